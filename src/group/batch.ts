@@ -4,6 +4,7 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { type SessionId, sessionId } from "../base/ids.ts";
+import { Slab } from "../base/slab.ts";
 
 /** Consecutive commands of one session, numbered `first`, `first + 1`, … */
 export interface CommandBatch {
@@ -25,21 +26,29 @@ export type EntryPart = CommandBatch | OpenSession;
 
 const TAG_COMMANDS = 1;
 const TAG_OPEN = 2;
+/** Parts stay in memory until their log is trimmed. The blocks are small, because an idle group retains its last ones. */
+const slab = new Slab(4 * 1024);
 
 export function encodePart(part: EntryPart): Uint8Array {
   if (part.type === "open-session") return new ByteWriter(16).u8(TAG_OPEN).u53(part.nonce).finish();
   let size = 40;
   for (const command of part.commands) size += command.length + 5;
-  const out = new ByteWriter(size).u8(TAG_COMMANDS).varint(part.session).varint(part.first).varint(part.resultsBelow);
+  const out = new ByteWriter(slab.allocate(size))
+    .u8(TAG_COMMANDS)
+    .varint(part.session)
+    .varint(part.first)
+    .varint(part.resultsBelow);
   out.varint(part.commands.length);
   for (const command of part.commands) out.bytes(command);
   return out.finish();
 }
 
 /** The commands are views of `body`, not copies. Throws `BytesError`. */
-export function* decodeParts(body: Uint8Array): Generator<EntryPart> {
+export function decodeParts(body: Uint8Array): readonly EntryPart[] {
   const input = new ByteReader(body);
-  while (input.remaining > 0) yield decodePart(input);
+  const parts: EntryPart[] = [];
+  while (input.remaining > 0) parts.push(decodePart(input));
+  return parts;
 }
 
 function decodePart(input: ByteReader): EntryPart {

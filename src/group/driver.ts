@@ -10,11 +10,12 @@
  *
  * Example: a follower receives entry 5 from its leader.
  *   1. step(message)      effects: persist entry 5 under ticket 7; send nothing yet
- *   2. end of iteration   wal.flush(): one sync for all writes of this iteration
+ *   2. end of iteration   the WAL is flushed: one sync for all writes of this iteration
  *   3. step(durable 7)    effects: send "I have entry 5" to the leader
  * The acknowledgement waits for the sync. Otherwise a power failure could lose entry 5 after the leader has counted
  * this copy.
  */
+import type { AlthingError } from "../base/errors.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
 import type { ConsensusCore, CoreEvent, Effects, Input, StepOutcome } from "../consensus/contract/core.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
@@ -44,13 +45,18 @@ export class CoreDriver {
   readonly core: ConsensusCore;
   /** They get no entries and no snapshots until they respond again (space-guard/full-counts-as-down). */
   pausedPeers: readonly NodeId[] = [];
+  /** The time of the latest step, on the monotonic clock. */
+  steppedMs = 0;
   readonly #listener: CoreDriverListener;
   readonly #timers = new Set<Timer>();
   /** The newest ticket whose records are in the WAL, and the newest one that is durable. */
   #lastTicket = 0;
   #flushedTicket = 0;
-  #flushing = false;
+  /** The ticket for which a flush is in progress. 0: none. */
+  #flushingTicket = 0;
   #batchScheduled = false;
+  /** The batch is running, and ends with a flush and the next tick. */
+  #isInBatch = false;
   #nextTick: { readonly timer: Timer; readonly atMs: number } | undefined;
   /**
    * A follower treats a very late tick as a process pause, and waits slightly longer (election/pause-is-not-silence).
@@ -85,7 +91,7 @@ export class CoreDriver {
   }
 
   get isFlushing(): boolean {
-    return this.#flushing;
+    return this.#flushingTicket !== 0;
   }
 
   /** When the core last received an input other than messages and ticks, on the monotonic clock. */
@@ -103,6 +109,7 @@ export class CoreDriver {
     // Before the clock is read, because waking may step the core too (quiescence/postponed-is-paused).
     if (!isRoutine && this.#quiescent) this.#listener.mustWake?.();
     const nowMs = this.ports.clock.monotonicMs();
+    this.steppedMs = nowMs;
     if (isRoutine) this.#reportSending(nowMs);
     else this.#lastActivityMs = nowMs;
     const effects = this.core.step(input, nowMs);
@@ -134,14 +141,18 @@ export class CoreDriver {
   scheduleBatch(): void {
     if (this.#batchScheduled || this.#closed) return;
     this.#batchScheduled = true;
-    this.ports.clock.afterIteration(() => {
-      this.#batchScheduled = false;
-      if (this.#closed) return;
-      this.#listener.runBatch(this.ports.clock.monotonicMs());
-      this.#flush();
-      this.scheduleTick();
-    });
+    this.ports.clock.afterIteration(this.#runBatch);
   }
+
+  readonly #runBatch = (): void => {
+    this.#batchScheduled = false;
+    if (this.#closed) return;
+    this.#isInBatch = true;
+    this.#listener.runBatch(this.ports.clock.monotonicMs());
+    this.#isInBatch = false;
+    this.#flush();
+    this.scheduleTick();
+  };
 
   /** Calls back once, unless the group is closed first. */
   timer(delayMs: number, callback: () => void): Timer {
@@ -248,7 +259,7 @@ export class CoreDriver {
     if (effects.persist !== undefined) {
       settings.wal.append(settings.group, effects.persist.records);
       this.#lastTicket = effects.persist.ticket;
-      this.scheduleBatch();
+      if (!this.#isInBatch) this.scheduleBatch();
     }
     for (const { to, frame, hasEntries } of effects.send)
       if (!hasEntries || !this.pausedPeers.includes(to)) this.send(to, { type: "consensus", frame, hasEntries });
@@ -256,25 +267,29 @@ export class CoreDriver {
     for (const { context, index } of effects.reads) this.#listener.granted(context, index);
     for (const event of effects.events) this.#listener.event(event);
     this.#listener.stepped();
-    if (this.#nextTick === undefined || this.core.deadlineMs < this.#nextTick.atMs) this.scheduleBatch();
+    if (this.#isInBatch) return;
+    if (this.#nextTick === undefined) this.scheduleBatch();
+    else if (this.core.deadlineMs < this.#nextTick.atMs) this.scheduleTick();
   }
 
   #flush(): void {
-    if (this.#flushing || this.#lastTicket === this.#flushedTicket) return;
-    this.#flushing = true;
-    const ticket = this.#lastTicket;
-    this.settings.wal
-      .flush()
-      .then(
-        () => {
-          this.#flushing = false;
-          this.#flushedTicket = ticket;
-          if (this.#closed) return;
-          this.step({ type: "durable", ticket });
-          this.#flush(); // records that arrived during the sync are written immediately
-        },
-        (error: unknown) => this.failed(error),
-      )
-      .catch((error: unknown) => this.settings.fatal(error));
+    if (this.#flushingTicket !== 0 || this.#lastTicket === this.#flushedTicket) return;
+    const { wal, peers } = this.settings;
+    this.#flushingTicket = this.#lastTicket;
+    wal.whenDurable(this.#flushed, peers.isAlone);
   }
+
+  readonly #flushed = (error: AlthingError | undefined): void => {
+    if (error !== undefined) return this.failed(error);
+    const ticket = this.#flushingTicket;
+    this.#flushingTicket = 0;
+    this.#flushedTicket = ticket;
+    if (this.#closed) return;
+    try {
+      this.step({ type: "durable", ticket });
+      this.#flush(); // records that arrived during the sync are written immediately
+    } catch (failure) {
+      this.settings.fatal(failure);
+    }
+  };
 }

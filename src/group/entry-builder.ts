@@ -3,6 +3,10 @@
  * Owns    routing a part (the leader may be local or remote); packing the local and forwarded parts of one event-loop
  *         iteration into as few entries as possible.
  * Leaves  numbering, resending and completing commands to `proposer.ts` on the originating node.
+ *
+ * entry-builder/paced. In a thrifty group the leader's own small commands wait while its last entry is being synced, so
+ *     that entries grow with the load. On a fast link they also wait for its commit. On a slow one that would cost
+ *     more latency than it saves work, so several entries are in flight there.
  */
 import { assert } from "../base/assert.ts";
 import { BytesError, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";
@@ -11,6 +15,12 @@ import { decodeParts } from "./batch.ts";
 import type { CoreDriver } from "./driver.ts";
 
 const ENTRY_BYTES_MAX = 4 * 1024 * 1024;
+/** entry-builder/paced: more bytes never wait; the commit time on a fast link; the longest wait for a commit. */
+const PACED_BYTES_MAX = 64 * 1024;
+const FAST_COMMIT_MS = 1;
+const PACED_MS_MAX = 5;
+/** The shortest commit time grows by this factor with each entry, so that it follows a link that has become slower. */
+const FORGET = 1.02;
 
 const rejectionReasons = ["not-leader", "overloaded"] as const;
 type ForwardRejection = (typeof rejectionReasons)[number];
@@ -35,6 +45,10 @@ export class EntryBuilder {
   readonly #driver: CoreDriver;
   readonly #port: EntryBuilderPort;
   #parts: WaitingPart[] = [];
+  /** entry-builder/paced: the last entry that was proposed, until it is committed. 0: none. */
+  #openIndex = 0;
+  #proposedMs = 0;
+  #shortestCommitMs = Number.POSITIVE_INFINITY;
 
   constructor(driver: CoreDriver, port: EntryBuilderPort) {
     this.#driver = driver;
@@ -43,6 +57,21 @@ export class EntryBuilder {
 
   get isEmpty(): boolean {
     return this.#parts.length === 0;
+  }
+
+  /** entry-builder/paced: true if `bytes` of local commands should wait. Each step of the core may change that. */
+  mustWait(bytes: number, nowMs: number): boolean {
+    if (this.#openIndex === 0 || bytes >= PACED_BYTES_MAX || this.#parts.length > 0) return false;
+    if (this.#driver.isFlushing) return true;
+    return this.#shortestCommitMs < FAST_COMMIT_MS && nowMs - this.#proposedMs < PACED_MS_MAX;
+  }
+
+  /** Called after each step of the core. */
+  stepped(): void {
+    if (this.#openIndex === 0 || this.#driver.core.commit < this.#openIndex) return;
+    this.#openIndex = 0;
+    const tookMs = this.#driver.steppedMs - this.#proposedMs;
+    this.#shortestCommitMs = Math.min(tookMs, Math.max(this.#shortestCommitMs, FAST_COMMIT_MS / 4) * FORGET);
   }
 
   /** Sends a local part to the leader, or queues it if this node leads. False: no leader is reachable. */
@@ -71,26 +100,32 @@ export class EntryBuilder {
   proposeAll(): void {
     if (!this.#port.mayPropose()) return;
     while (this.#parts.length > 0) {
-      const batch: WaitingPart[] = [];
-      let bytes = 0;
-      for (const waiting of this.#parts) {
-        if (batch.length > 0 && bytes + waiting.part.length > ENTRY_BYTES_MAX) break;
-        batch.push(waiting);
-        bytes += waiting.part.length;
+      const batch = this.#parts;
+      const waiting: NodeId[] = [];
+      let [count, bytes] = [0, 0];
+      for (const { from, part } of batch) {
+        if (count > 0 && bytes + part.length > ENTRY_BYTES_MAX) break;
+        if (from !== undefined) waiting.push(from);
+        count++;
+        bytes += part.length;
       }
-      this.#parts.splice(0, batch.length);
+      this.#parts = count === batch.length ? [] : batch.splice(count);
       const body = batch.length === 1 ? (batch[0]?.part ?? EMPTY_BYTES) : concatBytes(batch.map((t) => t.part));
-      const waiting = batch.flatMap((t) => t.from ?? []);
       const bodyCrc = this.#driver.ports.kernels.crc32(body);
       const outcome = this.#driver.step({ type: "propose", body, bodyCrc, waiting });
       assert(outcome !== undefined, "a proposal has an outcome");
       if (outcome.type === "rejected")
         this.#reject(batch, outcome.reason === "overloaded" ? "overloaded" : "not-leader");
+      else if (this.#driver.settings.isThrifty === true) {
+        this.#openIndex = outcome.index;
+        this.#proposedMs = this.#driver.steppedMs;
+      }
     }
   }
 
   /** Rejects the queued parts after this node loses leadership, so that their senders resend them. */
   rejectAll(): void {
+    this.#openIndex = 0;
     for (const part of this.#parts.splice(0)) this.#reject([part], "not-leader");
   }
 
@@ -104,7 +139,7 @@ export class EntryBuilder {
 
 function isReadable(part: Uint8Array): boolean {
   try {
-    for (const _ of decodeParts(part)) continue;
+    decodeParts(part);
     return true;
   } catch (error) {
     if (error instanceof BytesError) return false;

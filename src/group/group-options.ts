@@ -45,6 +45,11 @@ export interface GroupSettings {
   readonly snapshotBytesPerSecond: number;
   /** If set, the group becomes quiescent while idle (`quiescence.ts`). For nodes with many groups. */
   readonly awake?: AwakeGroups;
+  /**
+   * Saves messages and syncs at the expense of followers, which may lag by some milliseconds unless their clients wait
+   * (`consensus/raft/lazy-followers.ts`, entry-builder/paced). Not for state whose followers serve watches.
+   */
+  readonly isThrifty?: boolean;
   /** No caller is waiting for the group: it is opened at node startup (awake/requests-never-queue). */
   readonly mayPostponeWake?: boolean;
   /**

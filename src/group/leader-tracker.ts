@@ -56,11 +56,12 @@ export class LeaderTracker {
 
   checkReady(): void {
     const { isLeader, core } = this.#driver;
+    if (isLeader === this.#ready) return; // a ready leader stays ready until it stops leading
     const { applied, isComplete, isBehind } = this.#port.state;
     const ready = isLeader && isComplete && !isBehind && core.startAt(applied)?.term === core.term;
     if (ready === this.#ready) return;
-    this.#ready = ready || (this.#ready && isLeader); // a ready leader stays ready until it stops leading
-    if (ready || !isLeader) this.changed();
+    this.#ready = ready;
+    this.changed();
     if (ready) this.#port.becameReady();
   }
 }

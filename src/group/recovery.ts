@@ -178,6 +178,7 @@ function createCore(
       inflightMessagesMax: limits.inflightMessagesMax,
       inflightBytesMax: limits.inflightBytesMax,
       messageBytesMax: 1024 * 1024,
+      lazyMs: options.isThrifty === true ? Math.min(10, timings.heartbeatMs / 2) : 0,
       random: () => ports.random.unit(),
       crc32: (bytes) => ports.kernels.crc32(bytes),
     },

@@ -96,21 +96,8 @@ export class GroupReplica<Result, Query, QueryResult> {
       applied: this.#applied,
     });
     this.#applied = entry.index;
-    if (entry.kind === RecordKind.command) {
-      for (const steps = this.#applyCommands(entry, meter); steps.next().done !== true; ) {
-        this.#applied = logIndex(entry.index - 1); // group/applied-after-last-slice
-        this.#isMidEntry = true;
-        yield;
-        this.#isMidEntry = false;
-        this.#applied = entry.index;
-      }
-    }
-    this.machine.entryApplied?.(entry.index);
-  }
-
-  *#applyCommands(entry: LogRecord, meter: SliceMeter): Steps<void> {
     const { index } = entry;
-    for (const part of decodeParts(entry.body)) {
+    for (const part of entry.kind === RecordKind.command ? decodeParts(entry.body) : []) {
       if (part.type === "open-session") {
         const opened = this.sessions.open(index);
         this.#listener?.sessionOpened(part.nonce, opened, index);
@@ -124,7 +111,12 @@ export class GroupReplica<Result, Query, QueryResult> {
         if (check === "next") {
           const point = { index, term: entry.term, session, sequence };
           const steps = this.machine.applyInSlices?.(command, point, meter);
-          const result = steps === undefined ? this.machine.apply(command, point) : yield* steps;
+          let result: Result;
+          if (steps === undefined) result = this.machine.apply(command, point);
+          else {
+            const first = steps.next();
+            result = first.done === true ? first.value : yield* this.#laterSlices(steps, index);
+          }
           this.sessions.record(session, result);
           this.#listener?.executed(session, sequence, index, result);
         } else if (check === "gap") {
@@ -136,6 +128,20 @@ export class GroupReplica<Result, Query, QueryResult> {
         }
         sequence++;
       }
+    }
+    this.machine.entryApplied?.(index);
+  }
+
+  /** group/applied-after-last-slice */
+  *#laterSlices(steps: Steps<Result>, index: LogIndex): Steps<Result> {
+    for (;;) {
+      this.#applied = logIndex(index - 1);
+      this.#isMidEntry = true;
+      yield;
+      this.#isMidEntry = false;
+      this.#applied = index;
+      const step = steps.next();
+      if (step.done === true) return step.value;
     }
   }
 

@@ -38,6 +38,20 @@ describe("NodeDisk files", () => {
     await file.close();
   });
 
+  test("writeAndSync() writes small and large buffers, and calls back asynchronously also if it blocks", async () => {
+    const file = await create("a");
+    const parts = [...Array.from({ length: 20 }, (_, i) => Uint8Array.of(i)), new Uint8Array(200_000).fill(7)];
+    for (const [offset, part] of parts.entries()) {
+      const done = new Deferred<unknown>();
+      let hasReturned = false;
+      file.writeAndSync?.([part], offset, true, (error) => done.resolve(error ?? hasReturned));
+      hasReturned = true;
+      expect(await done.promise).toBe(true);
+    }
+    await file.close();
+    expect(readFileSync(join(directory, "a")).equals(Buffer.concat(parts))).toBe(true);
+  });
+
   test("write() accepts more buffers than one system call, and more bytes than a synchronous write", async () => {
     const file = await create("a");
     const many = Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i, i >> 8));

@@ -1,7 +1,7 @@
 /** The node's shared write-ahead log as one replica uses it, under its own log id (group-registry/unique-log-id). */
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
-import type { NodeLog, SlotLog, WalStats } from "../storage/wal/write-ahead-log.ts";
+import type { FlushCallback, NodeLog, SlotLog, WalStats } from "../storage/wal/write-ahead-log.ts";
 
 export class HostedLog implements SlotLog {
   readonly #wal: NodeLog;
@@ -19,6 +19,10 @@ export class HostedLog implements SlotLog {
 
   flush(): Promise<void> {
     return this.#wal.flush();
+  }
+
+  whenDurable(done: FlushCallback, mayBlock: boolean): void {
+    this.#wal.whenDurable(done, mayBlock);
   }
 
   trim(_group: GroupId, upTo: LogIndex, end?: LogIndex): void {

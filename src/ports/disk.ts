@@ -20,6 +20,16 @@ export interface DiskFile {
   readNow(target: Uint8Array, offset: number): number;
   /** fdatasync: makes the data durable, with the metadata needed to read it. */
   sync(): Promise<void>;
+  /**
+   * `write` and then `sync`, without promises. `done` is never called synchronously; its argument is undefined on
+   * success. `mayBlock`: no other node waits for this thread, so a short sync may run on it.
+   */
+  writeAndSync?(
+    buffers: readonly Uint8Array[],
+    offset: number,
+    mayBlock: boolean,
+    done: (error: unknown) => void,
+  ): void;
   truncate(length: number): Promise<void>;
   /** Reserves space up to `length` and does not change the content. An implementation may do nothing. */
   allocate(length: number): Promise<void>;

@@ -173,6 +173,7 @@ class FuzzRun {
         uncommittedEntriesMax: prng.pick([4, 64]),
         inflightMessagesMax: prng.pick([1, 2, 16]),
         messageBytesMax: prng.pick([1, 8, 1_000]),
+        lazyMs: options.seed % 3 === 0 ? HEARTBEAT_MS / 2 : 0,
       },
       observe: (fact) => this.#observe(fact),
     });

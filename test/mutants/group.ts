@@ -121,9 +121,9 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: driver,
-        find: "this.settings.wal\n      .flush()\n      .then(",
+        find: "wal.whenDurable(this.#flushed, peers.isAlone);",
         replace:
-          "this.settings.wal.flush().catch((error: unknown) => this.failed(error));\n    Promise.resolve().then(",
+          "wal.whenDurable(() => undefined, peers.isAlone);\n    queueMicrotask(() => this.#flushed(undefined));",
       },
     ],
     why: "the core is informed that its records are durable while they are being written",
@@ -135,9 +135,8 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: driver,
-        find: 'this.#flushedTicket = ticket;\n          if (this.#closed) return;\n          this.step({ type: "durable", ticket });',
-        replace:
-          'this.#flushedTicket = ticket;\n          if (this.#closed) return;\n          this.step({ type: "durable", ticket: this.#lastTicket });',
+        find: 'this.step({ type: "durable", ticket });',
+        replace: 'this.step({ type: "durable", ticket: this.#lastTicket });',
       },
     ],
     why: "a sync counts for records that were appended while it ran",
@@ -149,9 +148,8 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: driver,
-        find: "(error: unknown) => this.failed(error),\n      )",
-        replace:
-          '() => {\n          this.#flushing = false;\n          this.#flushedTicket = ticket;\n          this.step({ type: "durable", ticket });\n        },\n      )',
+        find: "if (error !== undefined) return this.failed(error);",
+        replace: "void error;",
       },
       {
         file: "src/group/disk-watchdog.ts",

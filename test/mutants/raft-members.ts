@@ -113,7 +113,7 @@ export const raftMembers: readonly Mutant[] = [
     edits: [
       {
         file: "src/consensus/raft/leader-replication.ts",
-        find: "const index = jointCommittedIndex(voters, match);",
+        find: "const index = isSoleVoter ? durability.index : jointCommittedIndex(voters, match);",
         replace:
           "const incoming = this.#replica.configuration.members.map((m) => m.id);\n    const index = jointCommittedIndex({ incoming, outgoing: voters.outgoing }, match);",
       },

@@ -18,8 +18,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "await file.write(encoded.buffers, segment.bytes);\n      await file.sync();",
-        replace: "await file.write(encoded.buffers, segment.bytes);",
+        find: "await file.write(buffers, offset);\n  await file.sync();",
+        replace: "await file.write(buffers, offset);",
       },
     ],
     why: "what was acknowledged is in the page cache only",
@@ -31,8 +31,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "await file.write(encoded.buffers, segment.bytes);\n      await file.sync();",
-        replace: "await file.sync();\n      await file.write(encoded.buffers, segment.bytes);",
+        find: "await file.write(buffers, offset);\n  await file.sync();",
+        replace: "await file.sync();\n  await file.write(buffers, offset);",
       },
     ],
     why: "each batch becomes durable with the next one",
@@ -44,8 +44,9 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "this.#start();\n        return durable;",
-        replace: "this.#start();\n        return this.#writing?.done?.promise ?? durable;",
+        find: "batch.mayBlock = mayBlock;",
+        replace:
+          "batch.mayBlock = mayBlock;\n      this.#writing?.waiting.push(batch.waiting.splice(-1, 1, () => undefined)[0] ?? done);",
       },
     ],
     why: "a flush responds when the batch before its own is durable",
@@ -57,8 +58,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "this.#waitForSpace(batch);\n      return;",
-        replace: "this.#space.full();\n      batch.done?.resolve();\n      return;",
+        find: 'if (hasCode(error, "DISK_FULL")) this.#waitForSpace(batch);',
+        replace: 'if (hasCode(error, "DISK_FULL")) queueMicrotask(() => batch.end(undefined));',
       },
     ],
     why: "records for which there was no space are acknowledged",
@@ -73,12 +74,6 @@ export const walMutants: readonly Mutant[] = [
         find: "batch.join(this.#pending);\n    this.#pending = batch;",
         replace: "this.#pending.join(batch);",
       },
-      {
-        file: "src/storage/wal/batch.ts",
-        find: 'const { done } = later;\n    if (done === undefined) return;\n    assert(this.done !== undefined, "an earlier batch was flushed before a later one");',
-        replace:
-          "const { done } = later;\n    if (done === undefined) return;\n    if (this.done === undefined) {\n      this.done = done;\n      return;\n    }",
-      },
     ],
     why: "what waited for space is written behind what came later",
   },
@@ -89,9 +84,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: 'this.#writing = undefined;\n      if (!hasCode(error, "DISK_FULL")) {',
-        replace:
-          'this.#writing = undefined;\n      if (!hasCode(error, "DISK_FULL") && !hasCode(error, "DISK_FAILED")) {',
+        find: 'if (hasCode(error, "DISK_FULL")) this.#waitForSpace(batch);',
+        replace: 'if (hasCode(error, "DISK_FULL") || hasCode(error, "DISK_FAILED")) this.#waitForSpace(batch);',
       },
     ],
     why: "a sync that succeeds after one that failed proves nothing (Rebello et al. 2020)",
@@ -103,8 +97,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "await file.sync();\n      active.hasStickyCopy = true;",
-        replace: "await file.sync().catch(() => undefined);\n      active.hasStickyCopy = true;",
+        find: "await file.sync();\n  return undefined;",
+        replace: "await file.sync().catch(() => undefined);\n  return undefined;",
       },
     ],
     why: "a batch whose sync failed is acknowledged",
@@ -296,8 +290,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: "durable: this.#nextLsn - 1,\n        batch: ++this.#batch,",
-        replace: "durable: this.#nextLsn - 1 + (to - from),\n        batch: ++this.#batch,",
+        find: "durable: this.#nextLsn - 1,\n      batch: ++this.#batch,",
+        replace: "durable: this.#nextLsn - 1 + (to - from),\n      batch: ++this.#batch,",
       },
     ],
     why: "a header marks its own batch as durable, so that a torn one is mistaken for damage",
@@ -331,8 +325,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: wal,
-        find: ".then(() => file.sync())\n          .catch",
-        replace: ".then(() => void file.path)\n          .catch",
+        find: ".then(() => file.sync())\n        .catch",
+        replace: ".then(() => void file.path)\n        .catch",
       },
     ],
     why: "the durability note is lost in the crash for which it was written",

@@ -42,8 +42,8 @@ export type Input =
       readonly bodyCrc: number;
       readonly waiting?: readonly NodeId[];
     }
-  /** Request a read index. The grant echoes `context`, which the caller chooses. */
-  | { readonly type: "read"; readonly context: number }
+  /** Request a read index. The grant echoes `context`, which the caller chooses. `from`: the peer that will read. */
+  | { readonly type: "read"; readonly context: number; readonly from?: NodeId | undefined }
   | { readonly type: "durable"; readonly ticket: number }
   /**
    * Change the members. `quorums`: the new quorum specification; if absent, the current one stays, minus the members
@@ -249,6 +249,8 @@ export interface CoreOptions {
   readonly inflightBytesMax: number;
   /** The maximum bytes of entries in one message. */
   readonly messageBytesMax: number;
+  /** Voters that the quorum does not need may get their entries in batches of this many milliseconds. Default 0. */
+  readonly lazyMs?: number;
   /** Uniform in [0, 1), from the seeded port. */
   readonly random: () => number;
   readonly crc32: (bytes: Uint8Array) => number;

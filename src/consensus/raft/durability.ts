@@ -30,6 +30,8 @@ export interface Held {
   readonly message: RaftMessage;
 }
 
+const NONE: readonly never[] = [];
+
 export class Durability {
   #open: Ticket[] = [];
   #next = 1;
@@ -52,8 +54,12 @@ export class Durability {
 
   /** Opens a ticket for the records of this step. `last` is the last index of the log. */
   begin(records: readonly LogRecord[], last: LogIndex): number {
-    const votes = records.filter((r) => r.kind === RecordKind.vote).map((r) => r.term);
-    const grows = records.some((r) => !isSticky(r.kind) || r.kind === RecordKind.start);
+    let votes: readonly Term[] = NONE;
+    let grows = false;
+    for (const { kind, term } of records) {
+      if (kind === RecordKind.vote) votes = [...votes, term];
+      else grows ||= !isSticky(kind) || kind === RecordKind.start;
+    }
     this.#open.push({ ticket: this.#next, last: grows ? last : this.#index, votes, held: [] });
     return this.#next++;
   }
@@ -68,16 +74,17 @@ export class Durability {
 
   /** Completes a ticket and all earlier ones. Returns the messages that waited, and the terms of durable votes. */
   complete(ticket: number): { readonly released: readonly Held[]; readonly votes: readonly Term[] } {
-    const released: Held[] = [];
-    const votes: Term[] = [];
+    let released: Held[] | undefined;
+    let votes: readonly Term[] = NONE;
     while (this.#open[0] !== undefined && this.#open[0].ticket <= ticket) {
       const done = this.#open.shift();
       assert(done !== undefined, "a ticket to complete");
-      released.push(...done.held);
-      votes.push(...done.votes);
+      if (released === undefined) released = done.held;
+      else for (const held of done.held) released.push(held);
+      if (done.votes.length > 0) votes = [...votes, ...done.votes];
       if (done.last > this.#index) this.#index = done.last;
     }
-    return { released, votes };
+    return { released: released ?? NONE, votes };
   }
 
   truncate(from: LogIndex): void {

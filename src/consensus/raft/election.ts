@@ -52,6 +52,19 @@ export class Election {
     const replica = this.#replica;
     const granted = request.term > replica.term && !this.#leaderForbids() && this.#mayVoteFor(request);
     this.#respond(from, request, granted);
+    if (!granted && (replica.options.lazyMs ?? 0) > 0) this.#campaignIfAhead(request);
+  }
+
+  /**
+   * A lazy follower usually lacks entries, and cannot win. Its pre-vote then starts the campaign of one that has them.
+   * With more than three voters several may have them, so they wait for a random time.
+   */
+  #campaignIfAhead({ lastTerm, lastIndex }: VoteRequest): void {
+    const { state, log, options, voters, nowMs } = this.#replica;
+    const isAhead = lastTerm === log.lastTerm && lastIndex < log.lastIndex;
+    if (state.type !== "follower" || !isAhead || this.#leaderForbids()) return;
+    const delayMs = voters.incoming.length > 3 ? options.random() * options.heartbeatMs : 0;
+    state.deadlineMs = Math.min(state.deadlineMs, nowMs + delayMs);
   }
 
   #respondToVote(from: NodeId, request: VoteRequest): void {
@@ -232,6 +245,10 @@ export class Election {
       heartbeatDueMs: replica.nowMs + options.heartbeatMs,
       commitDueMs: Number.POSITIVE_INFINITY,
       requestAllMs: Number.POSITIVE_INFINITY,
+      releasedIndex: replica.log.lastIndex,
+      batchDueMs: 0,
+      batchBytes: 0,
+      hedgeDueMs: Number.POSITIVE_INFINITY,
       transfer: undefined,
       campaignRequested: false,
       uncommittedBytes: 0,

@@ -20,6 +20,7 @@ import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
 import { contactAfterPauseMs, isQuorumConnected, wasPaused } from "../contract/election.ts";
 import { RecordKind } from "../contract/record.ts";
 import { hasQuorum, jointCommittedIndex } from "../quorum/quorum.ts";
+import { isWithheld, promoteIfAhead, restartHedge } from "./lazy-followers.ts";
 import type { LeadershipTransfer } from "./leadership-transfer.ts";
 import type { LinearizableReads } from "./linearizable-reads.ts";
 import type { Membership } from "./membership.ts";
@@ -76,21 +77,20 @@ export class LeaderReplication {
       return;
     }
     const entry = this.#replicator.appendOwn(state, RecordKind.command, body, bodyCrc);
-    for (const peer of waiting) {
-      const p = state.progress.get(peer);
-      if (p !== undefined) p.awaitedIndex = entry.index;
-    }
+    for (const peer of waiting) this.#replicator.awaited(state, peer, entry.index);
     if (this.#isCommitSent(state)) state.commitDueMs = Number.POSITIVE_INFINITY;
     effects.accept(entry);
   }
 
   /**
-   * True if the entry has carried the commit index to all followers. The commit timer must then be cancelled: with
-   * sequential writes it would fire between two of them, and send messages that the next entry makes redundant.
+   * True if the entry carries the commit index to all followers, now or in their next batch. The commit timer must
+   * then be cancelled: with sequential writes it would fire between two of them, and send messages that the next entry
+   * makes redundant.
    */
   #isCommitSent(state: Leader): boolean {
     const { commit } = this.#replica;
-    for (const p of state.progress.values()) if (p.state === "replicate" && p.sentCommit < commit) return false;
+    for (const p of state.progress.values())
+      if (p.state === "replicate" && p.sentCommit < commit && !isWithheld(state, p)) return false;
     return true;
   }
 
@@ -106,6 +106,7 @@ export class LeaderReplication {
       return;
     }
     this.#transfer.expire(state);
+    if (nowMs >= Math.min(state.hedgeDueMs, state.commitDueMs)) this.#replicator.releaseBatch(state); // lazy/hedged
     if (nowMs >= state.commitDueMs) {
       state.commitDueMs = Number.POSITIVE_INFINITY;
       this.#replicator.sendCommitIndex(state, () => true);
@@ -165,6 +166,7 @@ export class LeaderReplication {
       match,
     });
     p.accepted(match);
+    if (p.isLazy) promoteIfAhead(state, p);
     this.advanceCommit(state);
     if (replica.state !== state) return; // we may have stepped down because a membership change was committed
     this.#replicator.replicateTo(state, from, p);
@@ -202,22 +204,24 @@ export class LeaderReplication {
 
   /** Called when more copies have become durable, here or on a follower. */
   advanceCommit(state: Leader): void {
-    const { id, durability, voters, commit, log, term } = this.#replica;
+    const { id, durability, voters, commit, log, term, isSoleVoter } = this.#replica;
     const match = (voter: NodeId): number =>
       voter === id ? durability.index : (state.progress.get(voter)?.match ?? 0);
-    const index = jointCommittedIndex(voters, match);
+    const index = isSoleVoter ? durability.index : jointCommittedIndex(voters, match);
     if (index <= commit || log.termAt(logIndex(index)) !== term) return; // raft/commit-own-term
     this.#replica.commitUpTo(logIndex(index));
     assert(log.termAt(this.#replica.commit) === term, "raft/commit-own-term: only the own term is counted");
+    if (state.hedgeDueMs !== Number.POSITIVE_INFINITY) restartHedge(this.#replica, state);
     if (commit < state.readyIndex) this.#reads.ownTermCommitted(state);
-    else this.#announceCommit(state);
+    else if (state.progress.size > 0) this.#announceCommit(state);
     this.#membership.committed(state);
   }
 
   /** Notifies the followers whose clients wait. The others learn of the commit with the next entry, or by the timer. */
   #announceCommit(state: Leader): void {
     this.#replicator.sendCommitIndex(state, (p) => p.awaitedIndex > p.sentCommit);
-    state.commitDueMs = Math.min(state.commitDueMs, this.#replica.nowMs + COMMIT_NOTICE_MS);
+    const { nowMs, options } = this.#replica;
+    state.commitDueMs = Math.min(state.commitDueMs, nowMs + Math.max(COMMIT_NOTICE_MS, options.lazyMs ?? 0));
   }
 
   /** Check-quorum: true if a quorum responded within the last election timeout. */

@@ -41,6 +41,7 @@ export class LeadershipTransfer {
     }
     state.transfer = { to, deadlineMs: nowMs + options.electionMs };
     effects.accept({ index: log.lastIndex, term });
+    this.#replicator.releaseBatch(state); // lazy/waiting-clients
     if (!this.transferIfReady(state, to, p)) this.#replicator.replicateTo(state, to, p);
   }
 

@@ -46,8 +46,8 @@ export class LinearizableReads {
     this.#replicator = replicator;
   }
 
-  read(context: number): void {
-    const { state, commit, effects } = this.#replica;
+  read(context: number, from: NodeId | undefined): void {
+    const { state, commit, effects, options } = this.#replica;
     if (state.type !== "leader") {
       effects.grant({ context, index: undefined });
       return;
@@ -57,6 +57,7 @@ export class LinearizableReads {
       return;
     }
     state.reads.add(context, commit);
+    if (from !== undefined && (options.lazyMs ?? 0) > 0) this.#replicator.awaited(state, from, commit);
     const { voters, id, nowMs } = this.#replica;
     if (!hasQuorum(voters, (voter) => voter === id || state.progress.get(voter)?.isFast === true))
       return this.beginRound(state);
@@ -112,9 +113,9 @@ export class LinearizableReads {
 
   /** True if reads need no round. False for the rest of a term once the leader has asked a node to campaign. */
   leaseHolds(nowMs: number): boolean {
-    const { options, state, commit, voters, id } = this.#replica;
+    const { options, state, commit, isSoleVoter } = this.#replica;
     if (state.type !== "leader" || commit < state.readyIndex) return false; // raft/read-index
-    if (hasQuorum(voters, (voter) => voter === id)) return true; // a round would be confirmed as soon as it begins
+    if (isSoleVoter) return true; // a round would be confirmed as soon as it begins
     if (options.leaseMs === 0 || state.transfer !== undefined || state.campaignRequested) return false;
     const confirmedMs = state.reads.confirmedSinceMs((round) => this.#hasQuorum(state, round));
     return confirmedMs !== undefined && nowMs < confirmedMs + options.leaseMs;

@@ -100,9 +100,9 @@ export class RaftLog {
   }
 
   /** Appends a new entry with the given term. */
-  make(options: { kind: RecordKind; term: Term; body: Uint8Array; bodyCrc: number }): LogRecord {
-    const chain = chainHash(this.lastChain, options.term, options.bodyCrc);
-    const entry: LogRecord = { ...options, index: logIndex(this.lastIndex + 1), chain };
+  make({ kind, term, body, bodyCrc }: { kind: RecordKind; term: Term; body: Uint8Array; bodyCrc: number }): LogRecord {
+    const chain = chainHash(this.lastChain, term, bodyCrc);
+    const entry: LogRecord = { kind, index: logIndex(this.lastIndex + 1), term, chain, body, bodyCrc };
     this.push(entry);
     return entry;
   }

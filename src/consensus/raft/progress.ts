@@ -48,6 +48,8 @@ export class Progress {
   round = 0;
   /** True if the follower was among the first to acknowledge the newest round that a quorum has acknowledged. */
   isFast = false;
+  /** True if it gets its entries in batches (`lazy-followers.ts`). */
+  isLazy = false;
   /** True if it votes in either half of the active configuration. */
   isVoter = true;
   /** The current catch-up round of a learner (Ongaro 2014, section 4.2.1). */

@@ -57,6 +57,7 @@ export function recoverRaft(options: CoreOptions, recovered: Recovered, nowMs: n
 
 export class Raft implements ConsensusCore {
   readonly #replica: Replica;
+  readonly #replicator: Replicator;
   readonly #election: Election;
   readonly #followerReplication: FollowerReplication;
   readonly #leaderReplication: LeaderReplication;
@@ -71,6 +72,7 @@ export class Raft implements ConsensusCore {
     const replicator = new Replicator(replica);
     const transfer = new LeadershipTransfer(replica, replicator);
     this.#replica = replica;
+    this.#replicator = replicator;
     this.#transfer = transfer;
     this.#reads = new LinearizableReads(replica, replicator);
     this.#membership = new Membership(replica, replicator, transfer);
@@ -116,6 +118,7 @@ export class Raft implements ConsensusCore {
     return Math.min(
       state.heartbeatDueMs,
       state.commitDueMs,
+      state.hedgeDueMs,
       state.requestAllMs,
       state.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY,
     );
@@ -177,7 +180,7 @@ export class Raft implements ConsensusCore {
         this.#leaderReplication.propose(input.body, input.bodyCrc, input.waiting ?? NO_NODES);
         break;
       case "read":
-        this.#reads.read(input.context);
+        this.#reads.read(input.context, input.from);
         break;
       case "durable":
         this.#durable(input.ticket);
@@ -202,6 +205,7 @@ export class Raft implements ConsensusCore {
         replica.abstains = false;
         break;
       case "trim":
+        if (replica.state.type === "leader") this.#replicator.releaseBatch(replica.state); // or it would need a snapshot
         replica.log.trim(input.start);
         break;
       case "installed":
@@ -270,7 +274,7 @@ export class Raft implements ConsensusCore {
       if (message.type === "vote" && replica.state.type !== "candidate") continue;
       replica.effects.release(to, message);
     }
-    this.#election.ownVoteDurable(done.votes);
+    if (done.votes.length > 0) this.#election.ownVoteDurable(done.votes);
     if (replica.state.type === "leader") this.#leaderReplication.advanceCommit(replica.state);
   }
 

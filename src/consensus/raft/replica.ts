@@ -24,7 +24,7 @@ import {
   mayCampaign,
 } from "../contract/election.ts";
 import type { LogRecord } from "../contract/record.ts";
-import type { JointVoters } from "../quorum/quorum.ts";
+import { hasQuorum, type JointVoters } from "../quorum/quorum.ts";
 import { Durability } from "./durability.ts";
 import type { RaftLog } from "./log.ts";
 import type { RecoveredState } from "./recovery.ts";
@@ -33,6 +33,11 @@ import { StepEffects } from "./step-effects.ts";
 import { encodeVote, type VotedFor } from "./vote-record.ts";
 
 const NOTHING: readonly never[] = [];
+
+interface Voters extends JointVoters {
+  readonly configuration: Configuration;
+  readonly isSole: boolean;
+}
 
 export class Replica implements Eligibility {
   readonly options: CoreOptions;
@@ -56,7 +61,7 @@ export class Replica implements Eligibility {
   #delivered: LogIndex;
   #state: RoleState;
   /** The voters of the active configuration, cached so that they are not recomputed for every response. */
-  #votersOf: { readonly configuration: Configuration; readonly voters: JointVoters } | undefined;
+  #votersOf: Voters | undefined;
 
   constructor(options: CoreOptions, recovered: RecoveredState, nowMs: number) {
     this.options = options;
@@ -136,13 +141,18 @@ export class Replica implements Eligibility {
     return this.log.configuration;
   }
 
-  get voters(): JointVoters {
-    const { configuration } = this;
+  get voters(): Voters {
+    const { configuration } = this.log;
     if (this.#votersOf?.configuration !== configuration) {
       const voters = { incoming: incomingVoters(configuration), outgoing: configuration.outgoing };
-      this.#votersOf = { configuration, voters };
+      this.#votersOf = { ...voters, configuration, isSole: hasQuorum(voters, (id) => id === this.id) };
     }
-    return this.#votersOf.voters;
+    return this.#votersOf;
+  }
+
+  /** True if this node is a quorum on its own. */
+  get isSoleVoter(): boolean {
+    return this.voters.isSole;
   }
 
   otherVoters(): readonly NodeId[] {

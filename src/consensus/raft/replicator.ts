@@ -11,6 +11,7 @@ import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId, type Term } from "../../base/ids.ts";
 import { isVoter, replicas } from "../contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
+import { isWithheld, release, withholdOrRelease } from "./lazy-followers.ts";
 import { Progress } from "./progress.ts";
 import type { Replica } from "./replica.ts";
 import type { Leader } from "./roles.ts";
@@ -35,8 +36,29 @@ export class Replicator {
       replica.emitConfiguration();
       this.updatePeers(state);
     }
+    if (state.progress.size === 0) {
+      state.releasedIndex = entry.index;
+      return entry;
+    }
+    withholdOrRelease(replica, state, entry);
     for (const [peer, p] of state.progress) this.replicateTo(state, peer, p);
     return entry;
+  }
+
+  /** Sends the lazy followers all entries. */
+  releaseBatch(state: Leader): void {
+    const { lastIndex } = this.#replica.log;
+    if (state.releasedIndex === lastIndex) return;
+    release(state, lastIndex);
+    for (const [peer, p] of state.progress) this.replicateTo(state, peer, p);
+  }
+
+  /** lazy/waiting-clients: clients of `peer` wait for the entry at `index`. */
+  awaited(state: Leader, peer: NodeId, index: LogIndex): void {
+    const p = state.progress.get(peer);
+    if (p === undefined || index <= p.awaitedIndex) return;
+    p.awaitedIndex = index;
+    if (p.isLazy) this.replicateTo(state, peer, p);
   }
 
   /** raft/one-change-at-a-time: sends to exactly the members of the active configuration. */
@@ -62,7 +84,7 @@ export class Replicator {
   /** Sends as many entries as the follower's windows allow. */
   replicateTo(state: Leader, peer: NodeId, p: Progress): void {
     const { log, options } = this.#replica;
-    while (p.open && p.next <= log.lastIndex) {
+    while (p.next <= log.lastIndex && !isWithheld(state, p) && p.open) {
       const previousTerm = this.#termBefore(peer, p);
       if (previousTerm === undefined) return;
       const previousIndex = logIndex(p.next - 1);

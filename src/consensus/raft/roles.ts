@@ -39,6 +39,11 @@ export interface Leader {
   commitDueMs: number;
   /** When to send the round to all followers, because the selected ones have not confirmed a read. */
   requestAllMs: number;
+  /** `lazy-followers.ts`: the last entry that all may get; the batch after it; when a pending commit releases it. */
+  releasedIndex: number;
+  batchDueMs: number;
+  batchBytes: number;
+  hedgeDueMs: number;
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
   /** The leader asked another node to campaign. The request may arrive late, so this term has no more leases. */
   campaignRequested: boolean;

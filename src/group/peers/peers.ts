@@ -321,6 +321,11 @@ export class Peers {
     return this.#linkTo(to) !== undefined;
   }
 
+  /** True if this process has never known another node. */
+  get isAlone(): boolean {
+    return this.#peers.size === 0;
+  }
+
   get connected(): readonly NodeId[] {
     return [...this.#peers.keys()].filter((id) => this.isConnected(id));
   }

@@ -14,7 +14,6 @@ import { AlthingError } from "../../base/errors.ts";
 import type { LogIndex, NodeId, SessionId } from "../../base/ids.ts";
 import type { Limits } from "../../config/limits.ts";
 import { encodePart } from "../batch.ts";
-import type { CallOptions } from "../handle.ts";
 import { noMajorityText } from "../members/majority.ts";
 import type { Outcome, RejectReason, UnknownReason } from "../outcome.ts";
 
@@ -120,7 +119,7 @@ export class Proposer<Result> {
   submit(
     command: Uint8Array,
     done: (outcome: Outcome<Result>) => void,
-    options: CallOptions & { deadlineMs: number },
+    options: { readonly signal?: AbortSignal | undefined; readonly deadlineMs: number },
   ): RejectReason | undefined {
     if (this.#closed) return "closed";
     if (command.length > this.#limits.commandBytesMax) return "too-large";

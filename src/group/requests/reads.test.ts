@@ -80,6 +80,7 @@ const wal: SlotLog = {
   stats: { segments: 1, bytes: 0, flushes: 0, recycled: 0 },
   append: () => undefined,
   flush: () => Promise.resolve(),
+  whenDurable: (done) => queueMicrotask(() => done(undefined)),
   trim: () => undefined,
   repaired: () => undefined,
   oldestOpenMs: () => 0,

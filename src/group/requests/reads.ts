@@ -134,7 +134,7 @@ export class Reads {
   #requestFromCore(from: NodeId | undefined, context: number): void {
     const id = this.#nextRequest++;
     this.#requests.set(id, { from, context });
-    this.#driver.step({ type: "read", context: id });
+    this.#driver.step({ type: "read", context: id, from });
   }
 
   /** Handles the core's response. */

@@ -24,7 +24,7 @@ import { isLeap } from "../../consensus/contract/term-leap.ts";
 import { type Appended, AppendMachine, appendCommand } from "../../sim/testing/append-machine.ts";
 import { FakeDisk, FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import type { SlotLog, WalDamage } from "../../storage/wal/write-ahead-log.ts";
+import type { FlushCallback, SlotLog, WalDamage } from "../../storage/wal/write-ahead-log.ts";
 import { encodePart } from "../batch.ts";
 import { Group } from "../group.ts";
 import type { GroupSettings } from "../group-options.ts";
@@ -156,6 +156,10 @@ class FakeWal implements SlotLog {
   async flush(): Promise<void> {
     await this.flushGate;
     if (this.error !== undefined) throw this.error;
+  }
+
+  whenDurable(done: FlushCallback): void {
+    void this.flush().then(() => done(undefined), done);
   }
 
   trim(_: unknown, upTo: LogIndex): void {

@@ -4,7 +4,7 @@
  * copy.
  */
 import { assert } from "../../base/assert.ts";
-import { Deferred } from "../../base/deferred.ts";
+import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
 import {
@@ -18,12 +18,13 @@ import {
   recordBytes,
   SECTOR_BYTES,
 } from "./record-header.ts";
+import type { FlushCallback } from "./write-ahead-log.ts";
 
 const COPIED_BODY_BYTES_MAX = 1_024;
 const SCRATCH_BYTES = 64 * 1024;
 const NOTHING_DURABLE = { records: 0, bytes: 0 };
 
-/** Records in the order of `append`, as two parallel lists. The first `flush` creates the promise of the batch. */
+/** Records in the order of `append`, as two parallel lists. A batch is written once a flush waits for it. */
 export class Batch {
   readonly groups: GroupId[] = [];
   readonly records: LogRecord[] = [];
@@ -33,7 +34,10 @@ export class Batch {
   durable: { readonly records: number; readonly bytes: number } = NOTHING_DURABLE;
   /** Monotonic time of the first `flush`. */
   sinceMs = 0;
-  done: Deferred<void> | undefined;
+  /** When its write began. */
+  startMs = 0;
+  mayBlock = false;
+  readonly waiting: FlushCallback[] = [];
 
   add(group: GroupId, records: readonly LogRecord[]): void {
     for (const record of records) {
@@ -49,19 +53,12 @@ export class Batch {
     for (const group of later.groups) this.groups.push(group);
     for (const record of later.records) this.records.push(record);
     this.bytes += later.bytes;
-    const { done } = later;
-    if (done === undefined) return;
-    assert(this.done !== undefined, "an earlier batch was flushed before a later one");
-    this.done.promise.then(done.resolve, done.reject);
+    for (const done of later.waiting) this.waiting.push(done);
   }
 
-  /** Returns the promise that resolves when the batch is durable. */
-  request(nowMs: number): Promise<void> {
-    if (this.done === undefined) {
-      this.done = new Deferred<void>();
-      this.sinceMs = nowMs;
-    }
-    return this.done.promise;
+  /** Calls back the waiting flushes, each once. */
+  end(error: AlthingError | undefined): void {
+    for (const done of this.waiting.splice(0)) done(error);
   }
 }
 

@@ -27,6 +27,7 @@
  *     than its head says.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
+import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, LogIndex } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
@@ -42,7 +43,7 @@ import { type RecoveredFiles, recover } from "./recovery.ts";
 import { Segment } from "./segment.ts";
 import { SegmentFiles } from "./segment-files.ts";
 import type { StickyTable } from "./sticky-table.ts";
-import type { NodeLog, WalRecovery, WalStats } from "./write-ahead-log.ts";
+import type { FlushCallback, NodeLog, WalRecovery, WalStats } from "./write-ahead-log.ts";
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4 * 1024;
@@ -84,7 +85,10 @@ export class Wal implements NodeLog {
   #active: ActiveSegment | undefined;
   #pending = new Batch();
   #writing: Batch | undefined;
-  #writer: Promise<void> | undefined;
+  /** A batch or a note is being written. */
+  #isWriting = false;
+  /** Resolves when that write has ended. Only `close` waits for it. */
+  #closing: Deferred<void> | undefined;
   #maintenance: Promise<void> | undefined;
   #noteTimer: Timer | undefined;
   /** Set while a batch waits for space. */
@@ -210,18 +214,23 @@ export class Wal implements NodeLog {
   }
 
   flush(): Promise<void> {
-    switch (this.#state.type) {
-      case "failed":
-        return Promise.reject(this.#state.error);
-      case "closed":
-        return Promise.reject(new AlthingError("CLOSED", "Cannot write the log: it is closed"));
-      case "open": {
-        if (this.#pending.records.length === 0) return this.#writing?.done?.promise ?? Promise.resolve();
-        const durable = this.#pending.request(this.#ports.clock.monotonicMs());
-        this.#start();
-        return durable;
-      }
-    }
+    return new Promise((resolve, reject) => {
+      this.whenDurable((error) => (error === undefined ? resolve() : reject(error)), false);
+    });
+  }
+
+  whenDurable(done: FlushCallback, mayBlock: boolean): void {
+    const state = this.#state;
+    const batch = this.#pending;
+    if (state.type !== "open") {
+      const error = state.type === "failed" ? state.error : closedError();
+      queueMicrotask(() => done(error));
+    } else if (batch.records.length > 0) {
+      if (batch.waiting.push(done) === 1) batch.sinceMs = this.#ports.clock.monotonicMs();
+      batch.mayBlock = mayBlock;
+      this.#start();
+    } else if (this.#writing !== undefined) this.#writing.waiting.push(done);
+    else queueMicrotask(() => done(undefined));
   }
 
   trim(group: GroupId, upTo: LogIndex, end?: LogIndex): void {
@@ -240,21 +249,21 @@ export class Wal implements NodeLog {
   }
 
   oldestOpenMs(): number {
-    const oldest = this.#writing ?? (this.#pending.done === undefined ? undefined : this.#pending);
+    const oldest = this.#writing ?? (this.#pending.waiting.length === 0 ? undefined : this.#pending);
     return oldest === undefined ? 0 : this.#ports.clock.monotonicMs() - oldest.sinceMs;
   }
 
   /** Finishes the pending flushes and writes a synced note. Records that were never flushed are dropped. */
   async close(): Promise<void> {
     if (this.#state.type === "closed") return;
-    while (this.#writer !== undefined) await this.#writer;
+    while (this.#isWriting) await (this.#closing ??= new Deferred<void>()).promise;
     const failed = this.#state.type === "failed";
     this.#state = { type: "closed" };
     this.#noteTimer?.cancel();
     this.#retry?.cancel();
     if (this.#retry !== undefined) {
       const error = new AlthingError("DISK_FULL", "Cannot write the log: it was closed while the disk was full");
-      this.#pending.done?.reject(error);
+      this.#pending.end(error);
     }
     this.#space.close();
     await this.#files.idle();
@@ -274,66 +283,56 @@ export class Wal implements NodeLog {
     }
   }
 
-  /** Starts the writer, unless it is running. */
+  /** The single writer (wal/one-batch-in-flight): writes the next batch, or a note when there is none. */
   #start(): void {
-    this.#writer ??= this.#run().finally(() => {
-      this.#writer = undefined;
-      const waits = this.#retry !== undefined || this.#state.type !== "open";
-      if (this.#pending.done !== undefined && !waits) this.#start();
-    });
-  }
-
-  /** The single writer (wal/one-batch-in-flight): writes batches as they accumulate, and a note when there are none. */
-  async #run(): Promise<void> {
-    while (this.#state.type === "open" && this.#retry === undefined) {
-      if (this.#pending.done !== undefined) {
-        const batch = this.#pending;
-        this.#pending = new Batch();
-        await this.#flushBatch(batch);
-      } else if (this.#noteDue && this.#active !== undefined) {
-        this.#noteDue = false;
-        const { file } = this.#active;
-        await this.#note(this.#active)
-          .then(() => file.sync())
-          .catch((error: unknown) => {
-            if (!hasCode(error, "DISK_FULL")) this.#fail(error);
-          });
-      } else {
-        return;
-      }
+    if (this.#isWriting || this.#state.type !== "open" || this.#retry !== undefined) return;
+    const batch = this.#pending;
+    if (batch.waiting.length > 0) {
+      this.#isWriting = true;
+      this.#writing = batch;
+      this.#pending = new Batch();
+      batch.startMs = this.#ports.clock.monotonicMs();
+      this.#persist(batch);
+    } else if (this.#noteDue && this.#active !== undefined) {
+      this.#isWriting = true;
+      this.#noteDue = false;
+      const { file } = this.#active;
+      void this.#note(this.#active)
+        .then(() => file.sync())
+        .catch((error: unknown) => {
+          if (!hasCode(error, "DISK_FULL")) this.#fail(error);
+        })
+        .then(() => this.#writeEnded());
     }
   }
 
-  async #flushBatch(batch: Batch): Promise<void> {
-    this.#writing = batch;
-    const startMs = this.#ports.clock.monotonicMs();
-    try {
-      await this.#persist(batch);
-    } catch (error) {
-      this.#writing = undefined;
-      if (!hasCode(error, "DISK_FULL")) {
-        batch.done?.reject(this.#fail(error));
-        if (error instanceof AssertionError) throw error;
-        return;
-      }
-      this.#waitForSpace(batch);
-      return;
-    }
+  #writeEnded(): void {
+    this.#isWriting = false;
     this.#writing = undefined;
+    this.#start();
+    this.#closing?.resolve();
+    this.#closing = undefined;
+  }
+
+  #batchDurable(batch: Batch): void {
     const nowMs = this.#ports.clock.monotonicMs();
     this.#flushes++;
     this.#flushedAtMs = nowMs;
-    batch.done?.resolve();
     this.#noteDue = false;
     this.#armNote(NOTE_MS);
     this.#space.touch(nowMs);
     this.#maintain();
-    this.#ports.observer.observe({
-      type: "wal-flush",
-      records: batch.records.length,
-      bytes: batch.bytes,
-      tookMs: nowMs - startMs,
-    });
+    const { records, bytes, startMs } = batch;
+    this.#ports.observer.observe({ type: "wal-flush", records: records.length, bytes, tookMs: nowMs - startMs });
+    this.#writeEnded();
+    batch.end(undefined);
+  }
+
+  #batchFailed(batch: Batch, error: unknown): void {
+    if (hasCode(error, "DISK_FULL")) this.#waitForSpace(batch);
+    else this.#fail(error);
+    this.#writeEnded();
+    if (error instanceof AssertionError) throw error;
   }
 
   /** wal/stop-after-error: requeues the batch ahead of the records appended since. */
@@ -349,44 +348,59 @@ export class Wal implements NodeLog {
   }
 
   /** One write and one sync, unless the batch does not fit into the segment. */
-  async #persist(batch: Batch): Promise<void> {
+  #persist(batch: Batch): void {
+    const active = this.#active;
+    const leftBytes = batch.bytes - batch.durable.bytes;
+    if (active !== undefined && active.segment.bytes > 0 && active.fits(this.#copyBytes(active) + leftBytes))
+      return this.#write(batch, active, batch.records.length, leftBytes);
+    void this.#beginSegment(batch, leftBytes).catch((error: unknown) => this.#batchFailed(batch, error));
+  }
+
+  /** Writes as much of the batch as fits into an empty segment. */
+  async #beginSegment(batch: Batch, leftBytes: number): Promise<void> {
+    const { records, durable } = batch;
+    const active = await this.#activeFor(leftBytes);
+    const start = HEADER_BYTES + this.#copyBytes(active);
+    let [to, end] = [durable.records, start];
+    for (; to < records.length; to++) {
+      const size = recordBytes(records[to]?.body.length ?? 0);
+      if (to > durable.records && end + size > active.capacityBytes) break;
+      end += size;
+    }
+    await active.lengthen(end);
+    this.#write(batch, active, to, end - start);
+  }
+
+  /** Writes and syncs the records before `to` that are not durable yet, which take `bytes`. */
+  #write(batch: Batch, active: ActiveSegment, to: number, bytes: number): void {
     const { groups, records } = batch;
-    let leftBytes = batch.bytes - batch.durable.bytes;
-    for (let from = batch.durable.records; from < records.length; ) {
-      const active = await this.#activeFor(leftBytes);
-      const { segment, file } = active;
-      const carried = active.hasStickyCopy ? [] : this.#sticky.carried();
-      let end = segment.bytes === 0 ? HEADER_BYTES : segment.bytes;
-      for (const { record } of carried) end += recordBytes(record.body.length);
-      let to = from;
-      for (; to < records.length; to++) {
-        const size = recordBytes(records[to]?.body.length ?? 0);
-        if (to > from && end + size > active.capacityBytes) break;
-        end += size;
-        leftBytes -= size;
-      }
-      const isFirst = segment.bytes === 0;
-      if (isFirst) await active.lengthen(end);
-      const head = isFirst ? segment.fileBytes : undefined;
-      const encoded = this.#encoder.encode(head, carried, { groups, records, from, to }, this.#nextLsn, {
-        segment: segment.number,
-        durable: this.#nextLsn - 1,
-        batch: ++this.#batch,
-      });
-      await file.write(encoded.buffers, segment.bytes);
-      await file.sync();
+    const { segment, file } = active;
+    const from = batch.durable.records;
+    const carried = active.hasStickyCopy ? [] : this.#sticky.carried();
+    const head = segment.bytes === 0 ? segment.fileBytes : undefined;
+    const encoded = this.#encoder.encode(head, carried, { groups, records, from, to }, this.#nextLsn, {
+      segment: segment.number,
+      durable: this.#nextLsn - 1,
+      batch: ++this.#batch,
+    });
+    const written = (error: unknown): void => {
+      if (error !== undefined) return this.#batchFailed(batch, error);
       active.hasStickyCopy = true;
       segment.bytes += encoded.bytes;
       this.#nextLsn += encoded.records;
-      for (; from < to; from++) {
-        const group = groups[from];
-        const record = records[from];
+      for (let i = from; i < to; i++) {
+        const group = groups[i];
+        const record = records[i];
         assert(group !== undefined && record !== undefined, "a record for each group");
         segment.addRecord(group, record.kind, record.index);
         if (!this.#segments.isDeleted(group)) this.#sticky.keep(group, record);
       }
-      batch.durable = { records: to, bytes: batch.bytes - leftBytes };
-    }
+      if (to === records.length) return this.#batchDurable(batch);
+      batch.durable = { records: to, bytes: batch.durable.bytes + bytes };
+      this.#persist(batch);
+    };
+    if (file.writeAndSync !== undefined) file.writeAndSync(encoded.buffers, segment.bytes, batch.mayBlock, written);
+    else void writeAndSync(file, encoded.buffers, segment.bytes).then(written, written);
   }
 
   /** Returns the active segment if `bytes` fit into it, otherwise a new one. A new segment accepts any batch. */
@@ -502,8 +516,16 @@ export class Wal implements NodeLog {
     this.#noteTimer?.cancel();
     this.#retry?.cancel();
     this.#space.close();
-    this.#pending.done?.reject(failure);
-    this.#writing?.done?.reject(failure);
+    this.#writing?.end(failure);
+    this.#pending.end(failure);
     return failure;
   }
 }
+
+async function writeAndSync(file: DiskFile, buffers: readonly Uint8Array[], offset: number): Promise<undefined> {
+  await file.write(buffers, offset);
+  await file.sync();
+  return undefined;
+}
+
+const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot write the log: it is closed");

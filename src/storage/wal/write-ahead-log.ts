@@ -1,6 +1,10 @@
 /** The write-ahead log (WAL) as its users see it: one per node, shared by all groups. `wal.ts` implements it. */
+import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId, LogIndex } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
+
+/** `error` is undefined on success. */
+export type FlushCallback = (error: AlthingError | undefined) => void;
 
 export interface WriteAheadLog {
   /** Adds records to the open batch, in order. Nothing is written before `flush`. */
@@ -12,6 +16,8 @@ export interface WriteAheadLog {
    * process must stop.
    */
   flush(): Promise<void>;
+  /** Like `flush`, with a callback, which is never called synchronously. `mayBlock`: as in `DiskFile.writeAndSync`. */
+  whenDurable(done: FlushCallback, mayBlock: boolean): void;
   /**
    * The group no longer needs entries up to `upTo`. Segments that hold nothing else are recycled. `end`: the group's
    * log now ends there, and all of it is durable, so older entries above it are not needed either. If the last entry
