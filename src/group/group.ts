@@ -70,6 +70,8 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   readonly #watchdog: DiskWatchdog;
   readonly #space: SpaceGuard;
   readonly #abstention: Abstention;
+  /** entry-builder/paced: local commands wait for the entry in flight. */
+  #isPaced = false;
 
   private constructor(ports: Ports, settings: GroupSettings, recovered: RecoveredGroup<Result, Query, QueryResult>) {
     const { replica } = recovered;
@@ -79,7 +81,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       committed: (entries) => this.#applier.add(entries),
       granted: (context, index) => this.#reads.coreGranted(context, index),
       event: (event) => this.#event(event),
-      stepped: () => this.#leaderTracker.stepped(),
+      stepped: () => this.#stepped(),
       runBatch: (nowMs) => this.#runBatch(nowMs),
       mustWake: () => this.#quiescence.wake("something to do"),
       lacksMajority: () => this.#majority.isLacking,
@@ -315,7 +317,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
         ? "no-leader"
         : full
           ? "disk-full"
-          : this.#proposer.submit(command, done, { ...options, deadlineMs });
+          : this.#proposer.submit(command, done, { signal: options.signal, deadlineMs });
     if (reason === undefined) {
       this.#driver.scheduleBatch();
       return;
@@ -479,7 +481,9 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   // ---------------------------------------------------------------- the end of an iteration
 
   #runBatch(nowMs: number): void {
-    if (this.leader !== undefined && this.#proposer.hasUnsent) this.#proposer.flush(nowMs);
+    const hasUnsent = this.#proposer.hasUnsent && this.leader !== undefined;
+    this.#isPaced = hasUnsent && this.#entries.mustWait(this.#proposer.pendingBytes, nowMs);
+    if (hasUnsent && !this.#isPaced) this.#proposer.flush(nowMs);
     if (!this.#entries.isEmpty) this.#entries.proposeAll();
     this.#reads.sendAll();
     this.#applier.applySome();
@@ -495,6 +499,12 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   }
 
   // ---------------------------------------------------------------- events
+
+  #stepped(): void {
+    this.#entries.stepped();
+    if (this.#isPaced && !this.#entries.mustWait(0, this.#driver.steppedMs)) this.#driver.scheduleBatch();
+    this.#leaderTracker.stepped();
+  }
 
   #advanced(): void {
     this.#reads.advanced();

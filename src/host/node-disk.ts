@@ -14,7 +14,19 @@
  * next seconds go through the thread pool. Large writes always do, and cold ones may bypass the page cache
  * (`direct-writes.ts`).
  */
-import { close, constants, fdatasync, fstat, ftruncate, open, read, readSync, writev, writevSync } from "node:fs";
+import {
+  close,
+  constants,
+  fdatasync,
+  fdatasyncSync,
+  fstat,
+  ftruncate,
+  open,
+  read,
+  readSync,
+  writev,
+  writevSync,
+} from "node:fs";
 import { copyFile, open as openHandle, readdir, rename, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
@@ -27,6 +39,7 @@ import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { diskSpace } from "./disk-space.ts";
 import { lockFile } from "./lock-file.ts";
+import { LoneSyncs } from "./lone-syncs.ts";
 import { makeDirectory, tryMakeDirectory } from "./make-directory.ts";
 import { syncDirectory } from "./sync-directory.ts";
 
@@ -169,6 +182,7 @@ class NodeFile implements DiskFile {
   readonly path: string;
   readonly #fd: number;
   readonly #health: Health;
+  #loneSyncs: LoneSyncs | undefined;
   #inProgress = 0;
   #closing: Deferred<void> | undefined;
 
@@ -203,12 +217,59 @@ class NodeFile implements DiskFile {
         if (length > 0) left = skipBytes(left, written);
       }
     } catch (error) {
-      const failure = diskError(`write ${this.path}`, error);
-      if (failure.code !== "DISK_FULL") this.#health.failure ??= failure;
-      throw failure;
+      throw this.#writeFailed(error);
     } finally {
       this.#done();
     }
+  }
+
+  #writeFailed(error: unknown): AlthingError {
+    const failure = diskError(`write ${this.path}`, error);
+    if (failure.code !== "DISK_FULL") this.#health.failure ??= failure;
+    return failure;
+  }
+
+  writeAndSync(
+    buffers: readonly Uint8Array[],
+    offset: number,
+    mayBlock: boolean,
+    done: (error: unknown) => void,
+  ): void {
+    this.#check();
+    const { failure, throttledUntilMs } = this.#health;
+    let length = 0;
+    for (const buffer of buffers) length += buffer.length;
+    const isQuick = failure === undefined && length <= SYNC_WRITE_BYTES_MAX && performance.now() >= throttledUntilMs;
+    try {
+      if (isQuick && this.#writeSync(buffers, offset) === length) return this.#syncThen(mayBlock, done);
+    } catch (error) {
+      return void Promise.resolve(this.#writeFailed(error)).then(done);
+    }
+    void this.write(buffers, offset)
+      .then(() => this.sync())
+      .then(() => done(undefined), done);
+  }
+
+  #syncThen(mayBlock: boolean, done: (error: unknown) => void): void {
+    const lone = mayBlock ? (this.#loneSyncs ??= new LoneSyncs()) : undefined;
+    const startMs = performance.now();
+    if (lone?.mayBlock(startMs) === true) {
+      let failure: AlthingError | undefined;
+      try {
+        fdatasyncSync(this.#fd);
+      } catch (error) {
+        failure = latch(this.#health, `sync ${this.path}`, error);
+      }
+      lone.blocked(startMs, performance.now());
+      return void Promise.resolve(failure).then(done);
+    }
+    const idleMs = lone === undefined ? 0 : performance.nodeTiming.idleTime;
+    this.#inProgress++;
+    fdatasync(this.#fd, (error) => {
+      this.#done();
+      lone?.pooled(startMs, performance.now(), performance.nodeTiming.idleTime - idleMs);
+      done(error === null ? undefined : latch(this.#health, `sync ${this.path}`, error));
+    });
   }
 
   async read(target: Uint8Array, offset: number): Promise<number> {

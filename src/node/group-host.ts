@@ -239,6 +239,7 @@ export class GroupHost {
       bootstrap,
       inherits: true,
       awake: this.#port.awake,
+      isThrifty: true,
       mayPostponeWake,
       retainsLog: options.retainsLog,
       ...(holders === undefined ? {} : { holders }),
