@@ -12,6 +12,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { basename, dirname, join } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
 import { entryPoints, lowestNode } from "./manifest.ts";
@@ -88,6 +89,7 @@ export async function makeBundle(): Promise<void> {
       codeSplitting: groups !== undefined && { groups },
     });
   }
+  await bundleLmdb(collectPackages(packages));
   writeFileSync(join(root, bundleFolder, VERSION_CHECK), versionCheck());
   writeLicenses(bundleFolder, packages);
 }
@@ -125,6 +127,35 @@ async function bundle(
       },
     },
   });
+}
+
+/**
+ * lmdb and its dependency msgpackr-extract have install scripts, for which `pnpm add` fails. So the package contains
+ * lmdb's JavaScript, and depends on the packages with its binaries. msgpackr works without its own.
+ */
+async function bundleLmdb(plugin: Plugin): Promise<void> {
+  const outDir = join(bundleFolder, "lmdb");
+  await build({
+    root,
+    configFile: false,
+    publicDir: false,
+    logLevel: "warn",
+    ssr: { noExternal: true, external: ["bun:ffi"] },
+    plugins: [onlyAscii, plugin],
+    build: {
+      ssr: true,
+      target: "node22",
+      outDir,
+      minify: false,
+      rolldownOptions: {
+        input: createRequire(import.meta.url).resolve("lmdb"),
+        checks: { eval: false }, // in the encoding of keys as strings, which we do not use
+        // lmdb derives the names of its binaries' packages from this file. File tracers see only a literal path.
+        output: { format: "cjs", entryFileNames: "index.cjs", comments: false, intro: 'require("./package.json");' },
+      },
+    },
+  });
+  writeFileSync(join(root, outDir, "package.json"), '{ "name": "lmdb", "private": true }\n');
 }
 
 /** npm only warns about `engines`, and an old Node.js would otherwise fail at the first use of a missing function. */
@@ -169,8 +200,10 @@ export function collectPackages(names: Set<string>): Plugin {
 function licenseOf(name: string): string {
   const folder = join(root, "node_modules", name);
   const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry));
-  if (file === undefined) throw new Error(`Cannot bundle ${name}: it has no license file`);
-  return readFileSync(join(folder, file), "utf8").trim();
+  if (file !== undefined) return readFileSync(join(folder, file), "utf8").trim();
+  const { license, author } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as Record<string, unknown>;
+  if (typeof license === "string" && typeof author === "string") return `${license} License\n\nCopyright (c) ${author}`;
+  throw new Error(`Cannot bundle ${name}: it names no license and author`);
 }
 
 /** bundle/one-copy */

@@ -12,7 +12,7 @@ import { beforeAll, describe, expect, it, test } from "vitest";
 import { bundledName, bundleFolder, libraryEntries, programEntries } from "../../scripts/lib/bundle.ts";
 import { consoleFolder } from "../../scripts/lib/console.ts";
 import { dependencyFiles, INSTALLED_BYTES_MAX, INSTALLED_FILES_MAX, sizeOf } from "../../scripts/lib/installed-size.ts";
-import { entryPoints, manifest } from "../../scripts/lib/manifest.ts";
+import { entryPoints, type Manifest, manifest } from "../../scripts/lib/manifest.ts";
 import { filesBelow, root } from "../../scripts/lib/repository.ts";
 import { freePorts } from "../e2e/lib/free-ports.ts";
 import { brokenLinks } from "./lib/links.ts";
@@ -70,6 +70,15 @@ describe("the tarball", () => {
     const { files, bytes } = sizeOf([...packed.map((path) => join(root, path)), ...dependencies]);
     expect(files).toBeLessThanOrEqual(INSTALLED_FILES_MAX);
     expect(bytes).toBeLessThanOrEqual(INSTALLED_BYTES_MAX);
+  });
+
+  it("depends on the binaries of the lmdb that it contains, and on no package with an install script", () => {
+    const { optionalDependencies } = JSON.parse(read("node_modules/lmdb/package.json")) as Manifest;
+    expect(manifest().optionalDependencies).toEqual(optionalDependencies);
+    const manifests = dependencyFiles(root).filter((path) =>
+      /node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/.test(path),
+    );
+    expect(manifests.filter((path) => /"(?:pre|post)?install": /.test(readFileSync(path, "utf8")))).toEqual([]);
   });
 
   it("has the target of every link in the pages for users; they name a source or a test in a code span", () => {
@@ -179,6 +188,13 @@ describe("the bundle", () => {
       console.log(JSON.stringify({ isShared: classes.get("AlthingError").length > 1, twice, renamed }));
     `;
     expect(runProgram(program)).toBe('{"isShared":true,"twice":[],"renamed":[]}\n');
+  });
+
+  it("gives CommonJS the same modules, so none may have a top-level await", () => {
+    const program = `const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);
+      for (const name of ${JSON.stringify(entryPoints().map((it) => it.specifier))})
+        if (Object.values(require(name))[0] !== Object.values(await import(name))[0]) console.log(name);`;
+    expect(runProgram(program)).toBe("");
   });
 
   it("names its functions in a stack trace", () => {

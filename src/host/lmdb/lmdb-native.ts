@@ -153,8 +153,10 @@ export function prepareLmdb(): void {
 
 function load(): typeof import("lmdb") {
   try {
-    // As CommonJS the package is one file, and loads in half the time.
-    return createRequire(import.meta.url)("lmdb") as typeof import("lmdb");
+    // As CommonJS the package is one file, and loads in half the time. The bundle has its own copy.
+    const require = createRequire(import.meta.url);
+    const isBundled = !new URL(import.meta.url).pathname.endsWith(".ts");
+    return (isBundled ? require("./lmdb/index.cjs") : require("lmdb")) as typeof import("lmdb");
   } catch (error) {
     const platform = `${process.platform}-${process.arch}`;
     const advice = "install without leaving out optional dependencies, on Linux, macOS or Windows";
