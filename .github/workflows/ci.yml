@@ -30,12 +30,12 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest]
-        node: ["22", "24", latest]
+        node: ["22", "24", "26"]
         include:
           - os: macos-latest
             node: "24"
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 20
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -44,5 +44,10 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm run check
-      # npm scripts use the Node.js 24 in node_modules. This step runs the built package on the matrix's version.
+      # npm scripts use the Node.js 24 in node_modules. These steps run on the matrix's version.
       - run: npm run build && node dist/bundle/main.js demo
+      - if: matrix.node == '22'
+        run: node scripts/lower-using.ts
+      - run: node node_modules/vitest/vitest.mjs run --project unit
+        env:
+          ALTHING_TIER: quick
