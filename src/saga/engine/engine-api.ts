@@ -2,6 +2,7 @@
 import { type WaitOptions } from "../../ports/deadline.ts";
 import type { Saga } from "../context.ts";
 import type { RunView } from "../journal.ts";
+import type { AnySaga } from "../saga.ts";
 import type { Schedules } from "../schedules/schedules.ts";
 import type { StartRunOptions } from "./engine-options.ts";
 import type { ForkOptions } from "./fork.ts";
@@ -26,6 +27,13 @@ export interface SagaEngine extends AsyncDisposable {
    * ABORTED or TIMEOUT the run may still start: retry with the same id.
    */
   start<I, O>(saga: Saga<I, O>, input: I, options?: StartRunOptions): Promise<Run<O>>;
+  /**
+   * Replaces the definitions with the same name and version, as after a hot reload, and adds the others. A run that is
+   * in memory keeps its code until it is evicted. A definition that was replaced before is skipped, so that an older
+   * module cannot bring it back. A new name or version restarts the worker, which waits for attempts as `close` does.
+   * Fails with REQUEST_INVALID if the engine was opened without sagas.
+   */
+  register(sagas: readonly AnySaga[]): Promise<void>;
   /** Returns a handle for a run, which any process may have started. It does not check that the run exists. */
   run(id: string): Run;
   /**

@@ -3,7 +3,7 @@
  * Owns    the current worker, and its replacement after it was ended.
  * Leaves  ownership to `worker.ts`, waiting to `results.ts`.
  *
- * saga-engine/one-body. An engine executes only the definitions that it was opened with. A start with another one of
+ * saga-engine/one-body. An engine executes only the definitions that are registered. A start with another one of
  *     the same name and version, as after a hot reload, would otherwise run code that its own replay does not.
  */
 
@@ -71,15 +71,25 @@ export class SagaEngine implements api.SagaEngine {
   readonly #scheduler: Scheduler;
   /** The last start of each key that is in flight. */
   readonly #keyStarts = new Map<string, Promise<unknown>>();
+  /** The array in `#settings`. */
+  readonly #sagas: AnySaga[];
   /** The registered sagas for which `saga-redefined` has been emitted. */
-  readonly #redefined = new Set<AnySaga>();
+  readonly #redefined = new WeakSet<AnySaga>();
+  /** The definitions that `register` has replaced. Declared schedules and older modules still use them. */
+  readonly #replaced = new WeakSet<AnySaga>();
+  readonly #subscribe: ((sagas: readonly AnySaga[]) => Promise<void>) | undefined;
+  #lastRegistration: Promise<unknown> = Promise.resolve();
   #worker: Worker | undefined;
+  #rejoining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(ports: EnginePorts, settings: EngineSettings) {
+  /** `subscribe` updates the subscriptions of sagas that `register` has changed. */
+  constructor(ports: EnginePorts, settings: EngineSettings, subscribe?: (sagas: readonly AnySaga[]) => Promise<void>) {
     this.#ports = ports;
-    this.#settings = settings;
+    const sagas = (this.#sagas = [...settings.sagas]);
+    this.#settings = { ...settings, sagas };
+    this.#subscribe = subscribe;
     this.#results = new Results(ports, (run) => this.#worker?.owns(run) === true, settings.onEvent);
     const { journal, services } = ports;
     const share = journal.share.bind(journal);
@@ -107,7 +117,9 @@ export class SagaEngine implements api.SagaEngine {
       ended: (run, signal) => this.#results.of(run, signal),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next poll
       newId: () => hexOf(ports.random.bytes(12)),
-      errors: settings.sagas.flatMap(({ errors = [] }) => errors),
+      get errors() {
+        return sagas.flatMap(({ errors = [] }) => errors);
+      },
       checkOpen: () => {
         if (this.#isClosed) throw closedError();
       },
@@ -222,6 +234,44 @@ export class SagaEngine implements api.SagaEngine {
     throw new PermanentConflict(`Cannot start the saga ${saga.name}: ${reason}`, { details: { run: id } });
   }
 
+  async register(sagas: readonly AnySaga[]): Promise<void> {
+    const action = "register the sagas";
+    if (!Array.isArray(sagas) || sagas.some((one: Partial<AnySaga> | undefined) => typeof one?.run !== "function"))
+      throw invalid(action, "the argument must be an array of the results of saga()");
+    const given = Array.from<AnySaga>(sagas);
+    const twice = given.find((one, at) => given.findIndex((other) => isSameVersion(one, other)) !== at);
+    if (twice !== undefined) throw invalid(action, `${twice.name}, version ${twice.version} is there twice`);
+    if (this.#sagas.length === 0) throw invalid(action, "this engine is no worker; open it with at least one saga");
+    const registered = this.#lastRegistration.then(() => this.#register(given));
+    this.#lastRegistration = registered.catch(() => undefined);
+    await registered;
+  }
+
+  async #register(sagas: readonly AnySaga[]): Promise<void> {
+    if (this.#isClosed || this.#closing !== undefined) throw closedError();
+    const changed = sagas.filter((saga) => !this.#sagas.includes(saga) && !this.#replaced.has(saga));
+    if (changed.length === 0) return;
+    const replaced = this.#sagas.filter((old) => changed.some((saga) => isSameVersion(saga, old)));
+    const all = [...this.#sagas.filter((old) => !replaced.includes(old)), ...changed];
+    await this.#subscribe?.(all.filter(({ name }) => changed.some((saga) => saga.name === name)));
+    for (const old of replaced) this.#replaced.add(old);
+    this.#sagas.splice(0, this.#sagas.length, ...all);
+    if (replaced.length < changed.length) await this.#restartWorker();
+  }
+
+  /** The journal records the sagas of a worker when it joins. */
+  async #restartWorker(): Promise<void> {
+    await this.#rejoining;
+    const worker = this.#worker;
+    await worker?.drain();
+    if (this.#worker !== worker || this.#closing !== undefined) return await this.#rejoining;
+    // If it cannot leave, its runs are taken over as after a crash.
+    await worker
+      ?.close()
+      .catch((error: unknown) => this.#settings.onEvent({ type: "journal-failed", operation: "leave", error }));
+    await (this.#rejoining = this.#rejoin());
+  }
+
   run(id: string): Run {
     return new Run(id, this.#access);
   }
@@ -315,9 +365,11 @@ export class SagaEngine implements api.SagaEngine {
     return await begun.promise;
   }
 
-  #registered({ name: saga, version, run }: AnySaga): AnySaga | undefined {
+  #registered(given: AnySaga): AnySaga | undefined {
+    const { name: saga, version, run } = given;
     const registered = this.#settings.sagas.find((one) => one.name === saga && one.version === version);
-    if (registered !== undefined && registered.run !== run && !this.#redefined.has(registered)) {
+    if (registered === undefined || registered.run === run || this.#replaced.has(given)) return registered;
+    if (!this.#redefined.has(registered)) {
       this.#redefined.add(registered);
       this.#settings.onEvent({ type: "saga-redefined", saga, version });
     }
@@ -368,7 +420,7 @@ export class SagaEngine implements api.SagaEngine {
       evicted: (run) => this.#results.left(run),
       queues: this.#queues,
       children: this.#children,
-      ended: () => void this.#rejoin(),
+      ended: () => void (this.#rejoining = this.#rejoin()),
     });
     try {
       await worker.join();
@@ -416,5 +468,7 @@ export class SagaEngine implements api.SagaEngine {
     );
   }
 }
+
+const isSameVersion = (a: AnySaga, b: AnySaga): boolean => a.name === b.name && a.version === b.version;
 
 const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot use the engine: it was closed");

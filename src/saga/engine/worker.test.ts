@@ -221,3 +221,26 @@ it("saga-engine/one-body: a start with a reloaded definition executes the regist
     expect(await rig.until((await rig.until(engine.start(define(text), undefined))).result())).toBe("old");
   expect(rig.events.filter(({ type }) => type === "saga-redefined")).toHaveLength(1);
 });
+
+it("register() replaces a definition for all later runs, and a new saga gets a worker", async () => {
+  const rig = new SagaRig();
+  const define = (name: string, text: string) => saga(name, (ctx) => ctx.step("say", () => text));
+  const [old, edited, added] = [define("greet", "old"), define("greet", "new"), define("part", "bye")];
+  const waiting = saga("wait", (ctx) => ctx.sleep(60_000));
+  const engine = await rig.engine([old, waiting]);
+  const client = await rig.engine([]);
+  const resultOf = async (starting: ReturnType<typeof engine.start>) => rig.until((await rig.until(starting)).result());
+  await rig.until(engine.register([edited]));
+  await rig.until(engine.register([old])); // as the previous module does
+  expect([await resultOf(engine.start(old, undefined)), await resultOf(client.start(old, undefined))]).toEqual([
+    "new",
+    "new",
+  ]);
+  const asleep = await rig.until(engine.start(waiting, undefined));
+  await rig.until(engine.register([added]));
+  expect(await resultOf(client.start(added, undefined))).toBe("bye");
+  await rig.until(asleep.result());
+  expect(rig.events.filter(({ type }) => type === "saga-redefined")).toEqual([]);
+  await expect(engine.register([old, edited])).rejects.toThrow("is there twice");
+  await expect(client.register([old])).rejects.toThrow("no worker");
+});
