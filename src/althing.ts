@@ -1,21 +1,26 @@
 /**
- * `althing`: a node embedded in your application.
+ * `althing`: opens a database in memory, in a directory or on a cluster.
  *
  * ```ts
- * import { start } from "althing";
- * await using node = await start({ dir: "data" });
- * await node.kv.put("greeting", "hello");
- * console.log(await node.kv.get("greeting"));
+ * import { open } from "althing";
+ * await using app = await open("file:data");
+ * await app.kv.put("greeting", "hello");
+ * console.log(await app.kv.get("greeting"));
  * ```
  *
+ * `start` gives full control of an embedded node.
  * It is the same node that `althing node` runs, with the same data directory. The guide is `docs/guide/embed.md`.
  */
 
 import { readdir } from "node:fs/promises";
 import { resolve, sep } from "node:path";
 import { AlthingError } from "./base/errors.ts";
+import { checkKnownOptions } from "./base/known-options.ts";
+import type { Client } from "./client/client-api.ts";
 import { clock } from "./client/clock.ts";
 import { ownerFilesByEndpoints } from "./client/credentials.ts";
+import { subscribersByNode } from "./client/sagas/subscribe-sagas.ts";
+import type { ConnectOptions } from "./client.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
 import {
   type AutoCompaction,
@@ -30,6 +35,8 @@ import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import type { EmbeddedNode } from "./embedded/embedded-node.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
+import { parseOpenUrl } from "./client/open-url.ts";
+import { requireUnbundled, withDeploymentAdvice } from "./embedded/package-files.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
 import type { NodeServices } from "./embedded/services.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
@@ -38,19 +45,32 @@ import { isolated, noopObserver, type Observer } from "./ports/observer.ts";
 import { clientUrlOf } from "./protocols/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export type { Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
+export type { AccessKey } from "./client/request-signer.ts";
+export type { PgConfig } from "./client/sql/failover-socket.ts";
+export type { SqlLogin } from "./client/sql/remote-sql.ts";
+export type { ConnectOptions } from "./client.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
 export type { Change, ChangeFeed, ChangeFeedOptions } from "./database/change-feed-api.ts";
 export type { Database, DatabaseTransaction, SnapshotOptions } from "./database/database-api.ts";
 export type { Key } from "./database/database-key.ts";
 export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
-export type { Sql, SqlOptions, SqlParameter, SqlRows, SqlTransactionOptions } from "./database/sql-api.ts";
+export type {
+  CopySource,
+  ListenOptions,
+  Sql,
+  ChannelListener,
+  SqlOptions,
+  SqlParameter,
+  SqlRows,
+  SqlTransactionOptions,
+} from "./database/sql-api.ts";
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { KeyspaceServices } from "./embedded/keyspace-services.ts";
-export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices } from "./embedded/services.ts";
 export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
 export type { FileData } from "./fs/files/file-data.ts";
@@ -78,7 +98,7 @@ export const version = "0.1.0";
 export type StartOptions = NodeOptions &
   (
     | {
-        /** The data directory, which is created if it is missing. Only one process may use it at a time. */
+        /** The data directory, which is created if it is missing. Only one node may use it at a time. */
         readonly dir: string;
         readonly memory?: false;
       }
@@ -118,7 +138,7 @@ export interface NodeOptions extends WaitOptions {
   readonly quorums?: string | QuorumSpec;
   /**
    * A directory with `ca.crt`, `tls.crt` and `tls.key`, as `althing init` writes it. Addresses beyond loopback require
-   * it. Default: nodes authenticate each other with the local CA of this user, and clients do not get TLS.
+   * it. Default: nodes authenticate each other with the local CA of this user, and clients do not need TLS.
    */
   readonly certsDir?: string;
   /** Another certificate for the public port, in PEM. Default: the node's own. */
@@ -162,6 +182,74 @@ export interface NodeOptions extends WaitOptions {
   readonly thread?: boolean;
 }
 
+/** `signal` and `timeoutMs` apply to the `open` call only. */
+export interface OpenOptions extends WaitOptions {
+  /** For `memory:` and `file:`, whenever this process starts the node. An owner that runs already keeps its own. */
+  readonly node?: Omit<NodeOptions, "cluster" | "listen" | keyof WaitOptions> & { readonly listen?: string };
+  /** For a cluster. Default: from the environment, as for `connect`. */
+  readonly client?: Omit<ConnectOptions, keyof WaitOptions>;
+}
+
+/**
+ * Opens `memory:`, which is a new database each time, `file:DIRECTORY`, or a cluster's endpoints, separated by commas.
+ * Any number of processes of one user can open a directory. The first one runs the node, the others attach to it, and
+ * one of them takes over when it exits. Fails as `start` or `connect` does.
+ */
+export async function open(url: string, options: OpenOptions = {}): Promise<Client> {
+  const target = parseOpenUrl(url, process.cwd());
+  checkOpenOptions(options);
+  const { node = {}, client, ...wait } = options;
+  if (target.type === "cluster")
+    return await (await import("./client.ts")).connect(target.endpoints, { ...client, ...wait });
+  if (target.type === "memory") return clientOf(await start({ ...node, ...wait, memory: true }));
+  const { dir } = target;
+  checkStartOptions({ ...node, dir }); // also if this process only attaches
+  const paths = absolutePaths({ ...node, dir }); // a takeover may come after a change of the working directory
+  const startOwner = (real: string, previous: string | undefined): Promise<EmbeddedNode> => {
+    const listen = node.listen ?? (previous?.startsWith("127.0.0.1:") === true ? previous : undefined);
+    const given = Object.entries({ ...paths, listen }).filter(([, value]) => value !== undefined);
+    return start({ ...node, ...Object.fromEntries(given), dir: real });
+  };
+  const deadline = new Deadline(clock, "open the directory", wait);
+  try {
+    const [{ openDirectory }] = await Promise.all([import("./embedded/attached-client.ts"), checkDirectory(paths)]);
+    const opened = await openDirectory(dir, { version, start: startOwner }, deadline.signal);
+    if (!deadline.signal.aborted) return opened;
+    await opened.close();
+    throw deadline.signal.reason;
+  } finally {
+    deadline.close();
+  }
+}
+
+function checkOpenOptions(options: OpenOptions): void {
+  checkKnownOptions("open", options, ["node", "client", "signal", "timeoutMs"]);
+  const node = Object(options.node) as Readonly<Record<string, unknown>>; // `start` checks the values
+  const field = ["dir", "memory", "cluster", "signal", "timeoutMs"].find((name) => node[name] !== undefined);
+  if (field === undefined && node["listen"] !== false) return;
+  const message = `Cannot open: node.${field ?? "listen: false"} is an option of start() only`;
+  throw new AlthingError("CONFIG_INVALID", message, { details: { field: field ?? "listen" } });
+}
+
+/** Hides the members that a cluster lacks, so that code which passes its tests in memory also runs there. */
+function clientOf(node: EmbeddedNode): Client {
+  const { kv, db, sql, files, endpoints } = node;
+  const close = (): Promise<void> => node.close();
+  const client: Client = {
+    kv,
+    db,
+    sql,
+    files,
+    endpoints,
+    pgConfig: (none) => node.pgConfig(none),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+  const subscribe = subscribersByNode.get(node);
+  if (subscribe !== undefined) subscribersByNode.set(client, subscribe);
+  return client;
+}
+
 /**
  * Starts a node in this process. It never ends the process and installs no signal handlers.
  * Fails with AlthingError: CONFIG_INVALID (its message and `details.field` name the option), ADDRESS_IN_USE,
@@ -177,6 +265,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     const message = "Cannot start the node: on Windows it cannot run jobs, which need Unix sockets; remove jobSlots";
     throw new AlthingError("CONFIG_INVALID", message, { details: { field: "jobSlots" } });
   }
+  if (options.dir !== undefined || options.thread === true) requireUnbundled();
   const { cluster } = options;
   const quorums = typeof options.quorums === "string" ? parseQuorums(options.quorums) : options.quorums;
   const { insecure = false } = options;
@@ -213,10 +302,12 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     processMetrics: false,
     loadsOnDemand: options.listen === undefined,
     expectsRows: true,
+    localTls: paths.dir !== undefined, // for the command line (credentials/only-to-their-cluster)
   };
   const deadline = new Deadline(clock, "start the node", options);
   const opened = await checkDirectory(paths)
     .then(() => openNode(server, options))
+    .catch((error: unknown) => Promise.reject(withDeploymentAdvice(error)))
     .finally(() => deadline.close());
   const { dir, certsDir, publicCertFile } = paths;
   if (dir !== undefined) {

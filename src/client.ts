@@ -12,28 +12,29 @@
  */
 
 import { AlthingError } from "./base/errors.ts";
-import { checkKnownOptions } from "./base/known-options.ts";
+import { checkKnownOptions, checkNoOptions } from "./base/known-options.ts";
+import type { Client } from "./client/client-api.ts";
 import { clock } from "./client/clock.ts";
 import { resolveConnection } from "./client/connection-settings.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { endpointList, urlsOf } from "./client/endpoint-url.ts";
-import { type KeyValue, KvClient } from "./client/etcd/key-value.ts";
+import { KvClient } from "./client/etcd/key-value.ts";
 import { RemoteKv } from "./client/etcd/remote-kv.ts";
 import { openHttpFiles } from "./client/http-files.ts";
 import { openRemoteTransactions } from "./client/remote-database.ts";
 import type { AccessKey } from "./client/request-signer.ts";
-import { checkSqlLogin, remoteSqlSessions, type SqlLogin } from "./client/sql/remote-sql.ts";
+import { ClusterPg } from "./client/sql/cluster-pg.ts";
+import { checkSqlLogin, remoteSqlSessions, resolveLogin, type SqlLogin } from "./client/sql/remote-sql.ts";
 import { openSql } from "./client/sql/sql.ts";
 import { openDatabase } from "./database/database.ts";
-import type { Database } from "./database/database-api.ts";
-import type { Sql } from "./database/sql-api.ts";
-import type { FileApi } from "./fs/files/files.ts";
 import { NodeRandom } from "./host/node-random.ts";
 import { type WaitOptions, withDeadline } from "./ports/deadline.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export type { Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
 export type { AccessKey } from "./client/request-signer.ts";
+export type { PgConfig } from "./client/sql/failover-socket.ts";
 export type { SqlLogin } from "./client/sql/remote-sql.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
 export type { Change, ChangeFeed, ChangeFeedOptions } from "./database/change-feed-api.ts";
@@ -41,7 +42,16 @@ export type { Database, DatabaseTransaction, SnapshotOptions } from "./database/
 export type { Key } from "./database/database-key.ts";
 export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
-export type { Sql, SqlOptions, SqlParameter, SqlRows, SqlTransactionOptions } from "./database/sql-api.ts";
+export type {
+  CopySource,
+  ListenOptions,
+  Sql,
+  ChannelListener,
+  SqlOptions,
+  SqlParameter,
+  SqlRows,
+  SqlTransactionOptions,
+} from "./database/sql-api.ts";
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
@@ -64,22 +74,6 @@ export type { FileSplit } from "./fs/files/splits.ts";
 export { float64 } from "./keyspace/tuple.ts";
 export type { WaitOptions } from "./ports/deadline.ts";
 export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
-
-/** A connection to a cluster. Idle connections do not keep the process alive. */
-export interface Client extends AsyncDisposable {
-  /** Small string values with revisions, watches and expiry. etcd clients see the same keys. */
-  readonly kv: KeyValue;
-  /** ACID transactions over structured keys and values. */
-  readonly db: Database;
-  /** PostgreSQL-compatible SQL, over a connection pool that fails over between the endpoints. */
-  readonly sql: Sql;
-  /** Buckets and files of any size. S3 clients see the same objects. */
-  readonly files: FileApi;
-  /** The URLs of the nodes that were passed to `connect`. */
-  readonly endpoints: readonly string[];
-  /** Closes idle connections and ends watches. Running calls and transactions continue; new ones fail with CLOSED. */
-  close(): Promise<void>;
-}
 
 /** `signal` and `timeoutMs` apply to the `connect` call only. */
 export interface ConnectOptions extends WaitOptions {
@@ -132,11 +126,13 @@ export async function connect(endpoints?: string | readonly string[], options: C
   const files = openHttpFiles(ordered, credentials);
   const kv = new RemoteKv(ordered, credentials);
   const sessions = remoteSqlSessions(ordered, options.sql, credentials);
+  const pg = new ClusterPg(ordered, resolveLogin(options.sql, credentials));
   const ports = { clock, random: new NodeRandom() };
   const close = async (): Promise<void> => {
     transactions.close();
     files.rejectNewCalls();
     files.close();
+    pg.close();
     await Promise.all([kv.close(), sessions.end()]);
   };
   return {
@@ -145,6 +141,10 @@ export async function connect(endpoints?: string | readonly string[], options: C
     sql: openSql(sessions, ports),
     files,
     endpoints: urls,
+    pgConfig: (none) => {
+      checkNoOptions("create the pg configuration", none);
+      return pg.config();
+    },
     close,
     [Symbol.asyncDispose]: close,
   };

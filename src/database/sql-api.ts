@@ -48,6 +48,22 @@ export interface SqlTransactionOptions extends SqlOptions {
   readonly maxAttempts?: number;
 }
 
+/** The data of COPY FROM STDIN, in the statement's format. Pieces may end anywhere; strings are sent as UTF-8. */
+export type CopySource = string | Uint8Array | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>;
+
+/** `timeoutMs` applies to the `listen` call only. `signal` also closes the listener. */
+export interface ListenOptions extends WaitOptions {
+  /** The listener works again after a lost connection. Notifications in between are lost, so read the state again. */
+  readonly onReconnect?: (() => void) | undefined;
+  /** The connection was lost, or an attempt to reconnect has failed. The listener keeps trying. */
+  readonly onError?: ((error: unknown) => void) | undefined;
+}
+
+/** It keeps the process alive until it is closed. */
+export interface ChannelListener extends AsyncDisposable {
+  close(): Promise<void>;
+}
+
 /** Statements fail with `SqlError`, whose `code` is the SQLSTATE, or with AlthingError ABORTED, TIMEOUT or CLOSED. */
 export interface Sql {
   /** Runs one statement. */
@@ -75,6 +91,15 @@ export interface Sql {
   transaction<T>(work: (sql: Sql) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
   /** Iterates over the committed changes that a replication slot has recorded, in commit order. */
   changes<Row extends object = AnyRow>(options: ChangeFeedOptions): ChangeFeed<Row>;
+  /**
+   * Calls `onNotification` with the payload of each NOTIFY on `channel` that commits after this call has resolved. The
+   * name is case-sensitive, as in `pg_notify`. All listeners share one connection, which is replaced after a failure.
+   */
+  listen(channel: string, onNotification: (payload: string) => void, options?: ListenOptions): Promise<ChannelListener>;
+  /** Runs `COPY … FROM STDIN`, and returns the number of rows. If `data` throws, no row is loaded. */
+  copyFrom(text: string, data: CopySource, options?: WaitOptions): Promise<number>;
+  /** Runs `COPY … TO STDOUT`, and yields its data in chunks. The statement begins with the iteration. */
+  copyTo(text: string, options?: WaitOptions): AsyncGenerator<Uint8Array, void, undefined>;
   /** Returns a `Sql` whose calls have these default options: ``await sql.with({ timeoutMs: 500 })`select 1` ``. */
   with(options: SqlOptions): Sql;
   /**

@@ -1,5 +1,6 @@
 /**
- * RPC between two threads over a message port. A request is a name and bytes; a response is bytes or an error.
+ * RPC between two threads over a message port, or two processes over `socket-port.ts`.
+ * A request is a name and bytes; a response is bytes or an error.
  * Owns    the matching of responses to calls, and their batching.
  * Leaves  the payloads to `node-calls.ts` and its neighbours, the threads to `node-thread.ts`.
  * Source  Birrell & Nelson 1984, section 3 (a call and its response carry the same number).
@@ -205,6 +206,12 @@ export class CallServer<Name extends string> {
       this.#batches.push(new ByteReader(batch));
       if (!this.#isServing) this.#serve();
     });
+  }
+
+  /** The caller is gone. Calls that have not begun are dropped, and those with a signal are aborted. */
+  abandon(): void {
+    this.#batches.length = 0;
+    for (const abort of this.#signals.values()) abort.abort();
   }
 
   /** call-port/in-order, call-port/yields */

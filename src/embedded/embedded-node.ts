@@ -5,6 +5,7 @@ import { checkNoOptions } from "../base/known-options.ts";
 import { clock } from "../client/clock.ts";
 import { type KeyValue, KvClient } from "../client/etcd/key-value.ts";
 import { subscribersByNode } from "../client/sagas/subscribe-sagas.ts";
+import type { PgConfig } from "../client/sql/failover-socket.ts";
 import { openSql } from "../client/sql/sql.ts";
 import type { Database } from "../database/database-api.ts";
 import type { Sql } from "../database/sql-api.ts";
@@ -15,7 +16,8 @@ import { clientUrlOf } from "../protocols/address.ts";
 import { checkedCoordination } from "./checked-coordination.ts";
 import { type KeyspaceServices, keyspaceServices } from "./keyspace-services.ts";
 import { localKv } from "./local-kv.ts";
-import { type PgConfig, PgSocket } from "./pg-socket.ts";
+import type { Ticket } from "../client/owner-file.ts";
+import { PgSocket } from "./pg-socket.ts";
 import type { CoordinationServices, NodeServices } from "./services.ts";
 
 /** A node inside the application. After `close()`, calls fail with the code CLOSED. */
@@ -51,6 +53,9 @@ export interface EmbeddedNode extends AsyncDisposable {
   close(): Promise<void>;
 }
 
+/** It is not a property of the node, because applications log such objects. */
+export const ticketsByNode: WeakMap<EmbeddedNode, Ticket | undefined> = new WeakMap();
+
 export class OpenNode implements EmbeddedNode {
   readonly kv: KeyValue;
   readonly db: Database;
@@ -76,6 +81,7 @@ export class OpenNode implements EmbeddedNode {
     this.endpoints = node.address === "" ? [] : [clientUrlOf(node.address, { insecure })];
     this.failed = node.failed;
     subscribersByNode.set(this, node.subscribe);
+    ticketsByNode.set(this, node.ticket);
   }
 
   get address(): string {

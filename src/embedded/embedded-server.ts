@@ -1,9 +1,13 @@
-/** The server of an embedded node, with the worker for jobs if the node has job slots. */
+/** The server of an embedded node, with the worker for jobs if it has job slots, and the port for attachments. */
 import { confinementProbe, openJobHost } from "../server/job-hosting.ts";
 import { openServer, type Server, type ServerOptions } from "../server/server.ts";
+import { type AttachServer, openAttachServer } from "./attach-server.ts";
+import type { Ticket } from "../client/owner-file.ts";
 
 export interface EmbeddedServer {
   readonly server: Server;
+  /** Undefined: the node has no directory, or opens no port. */
+  readonly ticket: Ticket | undefined;
   /** The worker hands over its jobs before the server closes. */
   readonly close: () => Promise<void>;
 }
@@ -16,9 +20,18 @@ export async function openEmbeddedServer(given: ServerOptions): Promise<Embedded
     await server.close();
     throw error;
   });
+  let attachments: AttachServer | undefined;
   const close = async (): Promise<void> => {
+    await attachments?.close();
     await jobs?.close();
     await server.close();
   };
-  return { server, close };
+  try {
+    const { dir, listen } = options;
+    if (dir !== undefined && listen !== false) attachments = await openAttachServer(server, dir, options);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { server, ticket: attachments?.ticket, close };
 }

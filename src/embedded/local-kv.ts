@@ -5,7 +5,10 @@ import type { WatchRequest, WatchResponse } from "../coordination/messages.ts";
 import type { CoordinationServices } from "./services.ts";
 
 /** Watches fail with CLOSED once `closing` is aborted. */
-export function localKv({ kv, leases, watches }: CoordinationServices, closing: AbortSignal): KvService {
+export function localKv(
+  { kv, leases, watches }: Pick<CoordinationServices, "kv" | "leases" | "watches">,
+  closing: AbortSignal,
+): KvService {
   return {
     range: (request, options) => kv.range(request, options),
     put: (request, options) => kv.put(request, options),

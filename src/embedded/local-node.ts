@@ -18,7 +18,7 @@ import { StartGate } from "./start-gate.ts";
 
 /** Fails as `openServer` does. */
 export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {
-  const { server, close } = await openEmbeddedServer(options);
+  const { server, ticket, close } = await openEmbeddedServer(options);
   const { files, node } = server;
   const { coordination, keyspace } = node;
   assert(
@@ -34,6 +34,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
   return gate.services({
     address: server.address,
     guestPassword: server.guestPassword,
+    ticket,
     failed: server.failed,
     coordination,
     db: openDatabase(service, { ...ports, savepointScope, whenStarted: gate.opened }),

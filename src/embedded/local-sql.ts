@@ -1,40 +1,66 @@
 /** The connections of `node.sql`: sessions of the node's own SQL server, without the wire protocol. */
-import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "../client/sql/sql-service.ts";
+import { ByteWriter, utf8 } from "../base/bytes.ts";
+import type { NotificationInbox } from "../client/sql/notification-inbox.ts";
+import {
+  COPY_CHUNK_BYTES,
+  type CopyData,
+  EMPTY_RESPONSE,
+  type SqlRequest,
+  type SqlResponse,
+} from "../client/sql/sql-service.ts";
 import { type SqlConnection, SqlSessions, throwIfCancelled } from "../client/sql/sql-sessions.ts";
 import { HELD_OVERHEAD_BYTES } from "../sql/budget/size-limits.ts";
-import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../sql/contract/sql-session.ts";
+import type {
+  CopyInResult,
+  CopyOutResult,
+  RowsResult,
+  SqlListener,
+  SqlResult,
+  SqlServer,
+  SqlSession,
+} from "../sql/contract/sql-session.ts";
 import { SqlError } from "../sql/sql-error.ts";
 
 const ignore = (): undefined => undefined;
 
 export function localSqlSessions(server: SqlServer): SqlSessions {
   return new SqlSessions(async () => {
-    const listener = { notice: ignore, notification: ignore, setting: ignore };
+    const listener = new Listener();
     const session = await server.open({ user: "althing", database: "althing", settings: new Map(), listener });
-    return new LocalConnection(session);
+    return new LocalConnection(session, listener);
   });
+}
+
+class Listener implements SqlListener {
+  inbox: NotificationInbox | undefined;
+  readonly notice = ignore;
+  readonly setting = ignore;
+  readonly notification: SqlListener["notification"] = (notification) => this.inbox?.push(notification);
+  readonly terminated = (error: SqlError): void => this.inbox?.fail(error);
 }
 
 class LocalConnection implements SqlConnection {
   readonly #session: SqlSession;
+  readonly #listener: Listener;
   hasState = false;
 
-  constructor(session: SqlSession) {
+  constructor(session: SqlSession, listener: Listener) {
     this.#session = session;
+    this.#listener = listener;
   }
 
   get isBroken(): boolean {
-    return this.#session.isClosed;
+    return this.#session.isClosed || this.#listener.inbox !== undefined;
   }
 
   get inTransaction(): boolean {
     return this.#session.transaction !== "none";
   }
 
-  async run({ text, parameters, needsSafeIntegers }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  async run({ text, parameters, needsSafeIntegers, copy }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     const session = this.#session;
     try {
-      if (parameters === undefined) return await runScript(session, text, signal);
+      if (parameters === undefined) return await runScript(session, text, copy, signal);
       await bind(session, text, parameters);
       throwIfCancelled(signal);
       const reserved = { bytes: 0 };
@@ -60,18 +86,58 @@ class LocalConnection implements SqlConnection {
     this.#session.cancel();
   }
 
+  deliverTo(inbox: NotificationInbox): void {
+    this.#listener.inbox = inbox;
+  }
+
   close(): Promise<void> {
     return this.#session.close();
   }
 }
 
-async function runScript(session: SqlSession, text: string, signal: AbortSignal | undefined): Promise<SqlResponse> {
+async function runScript(
+  session: SqlSession,
+  text: string,
+  { read, write }: CopyData = {},
+  signal?: AbortSignal,
+): Promise<SqlResponse> {
   throwIfCancelled(signal);
+  let tag = "";
   for await (const result of session.query(text)) {
-    if (result.type !== "rows") await responseOf(session, result);
+    if (result.type === "copy-in" && read !== undefined) tag = await copyIn(result, read);
+    else if (result.type === "copy-out" && write !== undefined) tag = await copyOut(session, result, write);
+    else if (result.type !== "rows") await responseOf(session, result);
     else while ((await result.next()) !== undefined); // the rows are discarded
   }
-  return EMPTY_RESPONSE;
+  return { ...EMPTY_RESPONSE, tag };
+}
+
+async function copyIn(result: CopyInResult, read: NonNullable<CopyData["read"]>): Promise<string> {
+  for (;;) {
+    const chunk = await read().catch(() => result.fail("the source of the data has failed"));
+    if (chunk === undefined) return await result.finish();
+    await result.write(chunk);
+  }
+}
+
+async function copyOut(
+  { environment }: SqlSession,
+  result: CopyOutResult,
+  write: NonNullable<CopyData["write"]>,
+): Promise<string> {
+  let chunk = new ByteWriter();
+  for (let lines = await result.next(); lines !== undefined; lines = await result.next()) {
+    for (const line of lines) {
+      for (const piece of typeof line === "function" ? line(environment) : [line]) {
+        chunk.raw(typeof piece === "string" ? utf8(piece) : piece);
+        if (chunk.length < COPY_CHUNK_BYTES) continue;
+        await write(chunk.finish());
+        chunk = new ByteWriter(COPY_CHUNK_BYTES);
+      }
+    }
+  }
+  if (chunk.length > 0) await write(chunk.finish());
+  return result.tag;
 }
 
 async function bind(session: SqlSession, text: string, parameters: readonly (string | null)[]): Promise<void> {
@@ -103,9 +169,9 @@ async function responseOf(session: SqlSession, result: SqlResult, reservedBytes 
       return { columns, rows, tag: result.end?.type === "done" ? result.end.tag : "" };
     }
     case "copy-in":
-      return await result.fail("COPY FROM STDIN needs a PostgreSQL driver");
+      return await result.fail("COPY FROM STDIN needs sql.copyFrom() or a PostgreSQL driver");
     case "copy-out":
-      throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
+      throw new SqlError("0A000", "COPY TO STDOUT needs sql.copyTo()");
   }
 }
 

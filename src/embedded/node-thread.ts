@@ -13,7 +13,7 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { type Database, openDatabase } from "../database/database.ts";
-import { RemoteTransactions } from "../database/remote/remote-transactions.ts";
+import { type CallLink, RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { Files } from "../fs/files/files.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { closeWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
@@ -24,16 +24,16 @@ import { savepointScope } from "../host/savepoint-scope.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
-import { CallClient } from "./call-port.ts";
+import { CallClient, type PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
 import { forwardEvents } from "./event-calls.ts";
 import { fileClient } from "./file-calls.ts";
 import { embeddedHandles, inodeClient } from "./inode-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
+import type { OpenedNode } from "./node-handlers.ts";
 import type { NodeWorker } from "./node-worker.ts";
 import { pgClient } from "./pg-calls.ts";
-import type { OpenedNode } from "./served-node.ts";
 import type { CoordinationServices, NodeServices } from "./services.ts";
 import { sqlClient } from "./sql-calls.ts";
 import { StartGate } from "./start-gate.ts";
@@ -80,23 +80,18 @@ class NodeThread {
     this.#eventsForwarded = observer === undefined ? Promise.resolve() : forwardEvents(this.port, observer);
   }
 
-  services({ address, guestPassword, limits }: OpenedNode): NodeServices {
+  services({ address, guestPassword, limits, ticket }: OpenedNode): NodeServices {
     this.port.call("failed", EMPTY_BYTES).catch((reason: unknown) => {
       if (this.#state === "running") this.#failed.resolve(reason);
     });
     return this.#gate.services({
       address,
       guestPassword,
+      ticket,
       failed: this.#failed.promise,
       coordination: this.#coordination(),
-      db: this.#database(limits),
-      files: new Files(this.#gate.files(fileClient(this.port, this.#streams)), {
-        currentRun: attemptScope.current,
-        clock: new NodeClock(),
-        kernels: nodeKernels,
-        random: new NodeRandom(),
-        handles: embeddedHandles(this.#gate.inodes(inodeClient(this.port, this.#streams))),
-      }),
+      db: databaseOver({ nodes: 1, send: (_, call) => this.port.call("transaction", call) }, limits, this.#gate),
+      files: filesOver(this.port, this.#streams, this.#gate),
       sql: sqlClient(this.port),
       pg: pgClient(this.port),
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),
@@ -158,17 +153,32 @@ class NodeThread {
       maintenance: { ...maintenance, snapshot },
     };
   }
+}
 
-  #database(limits: TransactionService["limits"]): Database {
-    const ports = { clock: new NodeClock(), random: new NodeRandom() };
-    const link = { nodes: 1, send: (_: number, call: Uint8Array) => this.port.call("transaction", call) };
-    // The node does not wait for heartbeats: this process cannot exit without ending the node's thread.
-    return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
-      ...ports,
-      savepointScope,
-      whenStarted: this.#gate.opened,
-    });
-  }
+/** `gate`: the node may still be waiting for a majority. */
+export function databaseOver(link: CallLink, limits: TransactionService["limits"], gate?: StartGate): Database {
+  const ports = { clock: new NodeClock(), random: new NodeRandom() };
+  // The node does not wait for heartbeats: this process cannot exit without ending the node's thread or its connection.
+  return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
+    ...ports,
+    savepointScope,
+    ...(gate === undefined ? {} : { whenStarted: gate.opened }),
+  });
+}
+
+export function filesOver(
+  port: PortCaller<NodeCallName>,
+  streams: Pick<StreamClient, "items">,
+  gate?: StartGate,
+): Files {
+  const [files, inodes] = [fileClient(port, streams), inodeClient(port, streams)];
+  return new Files(gate?.files(files) ?? files, {
+    currentRun: attemptScope.current,
+    clock: new NodeClock(),
+    kernels: nodeKernels,
+    random: new NodeRandom(),
+    handles: embeddedHandles(gate?.inodes(inodes) ?? inodes),
+  });
 }
 
 /** The node may have executed the call before it ended. */

@@ -87,6 +87,11 @@ export class PgPipes implements PgTransport {
     this.#pipes.delete(connection);
   }
 
+  /** As if the client of each connection had disconnected. */
+  disconnectAll(): void {
+    for (const connection of this.#pipes.keys()) this.close(connection);
+  }
+
   /** Ends all connections. Running statements fail with 57P01, as over TCP. */
   async closeAll(): Promise<void> {
     this.#isClosed = true;

@@ -8,18 +8,6 @@
 import { Duplex } from "node:stream";
 import { hasCode } from "../base/errors.ts";
 
-/** Options for `new pg.Pool()` and `new pg.Client()`. Add others with a spread: `{ ...node.pgConfig(), max: 4 }`. */
-export interface PgConfig {
-  readonly user: string;
-  readonly database: string;
-  /** Overrides `PGSSLMODE`: the connection never leaves the process. */
-  readonly ssl: false;
-  /** An idle pool does not keep the process alive after the node has closed. */
-  readonly allowExitOnIdle: true;
-  /** Creates one connection. */
-  readonly stream: () => Duplex;
-}
-
 /** Numbered byte streams to the node. The first call with a new number opens that connection. */
 export interface PgTransport {
   /** Resolves when the node has accepted the bytes. Fails with CLOSED. */

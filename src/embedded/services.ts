@@ -6,6 +6,7 @@ import type { Database } from "../database/database.ts";
 import type { Files } from "../fs/files/files.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { SendKeyspaceCall } from "./keyspace-services.ts";
+import type { Ticket } from "../client/owner-file.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 /** etcd's services as methods that take and return its messages. They fail with `EtcdError`. */
@@ -26,6 +27,8 @@ export interface NodeServices {
   /** `host:port` of the public port. */
   readonly address: string;
   readonly guestPassword?: string | undefined;
+  /** Undefined: no process can attach. */
+  readonly ticket?: Ticket | undefined;
   /** Resolves with the reason when the node cannot continue. */
   readonly failed: Promise<unknown>;
   readonly coordination: CoordinationServices;

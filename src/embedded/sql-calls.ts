@@ -1,18 +1,31 @@
-/** SQL between threads. */
+/** SQL between threads. The data of a COPY travels in calls of its own, while the statement's call is open. */
 
-import type { OpenOptions, SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
+import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { ChunkPipe } from "../client/sql/chunk-pipe.ts";
+import type { CopyData, OpenOptions, SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
+import { cancelledByUser } from "../sql/sql-error.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 
-export const sqlCallNames = ["runSql", "openSql", "closeSql"] as const;
+/** An empty chunk ends the data of a COPY. */
+export const sqlCallNames = ["runSql", "openSql", "closeSql", "copy", "writeCopy", "readCopy", "failCopy"] as const;
 export type SqlCallName = (typeof sqlCallNames)[number];
+
+interface CopyCall {
+  readonly id: number;
+  readonly isFromCaller: boolean;
+  readonly request: SqlRequest;
+}
 
 /** The client side. */
 export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
+  let copies = 0;
   return {
     run: async (request, signal) =>
       decodeData<SqlResponse>(
-        await port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal }),
+        await (request.copy === undefined
+          ? port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal })
+          : runCopy(port, ++copies, request, request.copy, signal)),
       ),
     open: async ({ isUrgent, enclosing } = {}) =>
       decodeData<number>(await port.call("openSql", encodeData({ isUrgent, enclosing }))),
@@ -20,8 +33,35 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
   };
 }
 
+async function runCopy(
+  port: PortCaller<SqlCallName>,
+  id: number,
+  request: SqlRequest,
+  { read, write }: CopyData,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  const send = (name: SqlCallName, chunk = EMPTY_BYTES): Promise<Uint8Array> =>
+    port.call(name, new ByteWriter(8 + chunk.length).varint(id).raw(chunk).finish());
+  const pump = async (): Promise<void> => {
+    for (let isOpen = true; isOpen; ) {
+      const chunk = read === undefined ? await send("readCopy") : ((await read()) ?? EMPTY_BYTES);
+      isOpen = chunk.length > 0;
+      if (read !== undefined) await send("writeCopy", chunk);
+      else if (isOpen) await write?.(chunk);
+    }
+  };
+  const call: CopyCall = { id, isFromCaller: read !== undefined, request: { ...request, copy: undefined } };
+  const running = port.call("copy", encodeData(call), signal === undefined ? undefined : { signal });
+  const pumped = pump();
+  pumped.catch(() => send("failCopy")).catch(() => undefined); // the statement fails too
+  const response = await running;
+  if (read === undefined) await pumped;
+  return response;
+}
+
 /** The server side. */
 export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
+  const pipes = new Map<number, ChunkPipe>();
   return {
     runSql: (body, call) => {
       service.run(decodeData<SqlRequest>(body), call.options?.signal).then(encodeData).then(call.respond, call.fail);
@@ -34,6 +74,50 @@ export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
         .close(decodeData<number>(body))
         .then(() => encodeData(null))
         .then(call.respond, call.fail);
+    },
+    copy: (body, call) => {
+      const { id, isFromCaller, request } = decodeData<CopyCall>(body);
+      const pipe = new ChunkPipe();
+      pipes.set(id, pipe);
+      const run = async (): Promise<SqlResponse> => {
+        try {
+          const copy = isFromCaller ? { read: pipe.read } : { write: pipe.write };
+          const response = await service.run({ ...request, copy }, call.options?.signal);
+          if (!isFromCaller) pipe.end(); // the caller has yet to read the last chunk
+          return response;
+        } catch (error) {
+          pipe.fail(error);
+          pipes.delete(id);
+          throw error;
+        } finally {
+          if (isFromCaller) pipes.delete(id);
+        }
+      };
+      run().then(encodeData).then(call.respond, call.fail);
+    },
+    writeCopy: (body, call) => {
+      const input = new ByteReader(body);
+      const pipe = pipes.get(input.varint());
+      if (pipe === undefined) return call.fail(cancelledByUser());
+      if (input.remaining > 0)
+        return void pipe.write(input.raw(input.remaining)).then(() => call.respond(EMPTY_BYTES), call.fail);
+      pipe.end();
+      call.respond(EMPTY_BYTES);
+    },
+    readCopy: (body, call) => {
+      const id = new ByteReader(body).varint();
+      const pipe = pipes.get(id);
+      if (pipe === undefined) return call.fail(cancelledByUser());
+      pipe.read().then((chunk) => {
+        if (chunk === undefined) pipes.delete(id);
+        call.respond(chunk ?? EMPTY_BYTES);
+      }, call.fail);
+    },
+    failCopy: (body, call) => {
+      const id = new ByteReader(body).varint();
+      pipes.get(id)?.fail(cancelledByUser());
+      pipes.delete(id);
+      call.respond(EMPTY_BYTES);
     },
   };
 }

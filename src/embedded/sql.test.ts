@@ -106,7 +106,7 @@ test("parameters that would be stored as something else are rejected", async () 
     await expect(node.sql`select ${value}::text`).rejects.toMatchObject({ code: "0A000" });
   for (const ids of [new Set([1]).values(), { ids: [1].keys() }, new URLSearchParams("a=1")])
     await expect(node.sql`select 1 = any(${ids})`).rejects.toThrow("an iterable that is not an array");
-  await expect(node.sql`listen news`).rejects.toThrow("needs a PostgreSQL driver");
+  await expect(node.sql`listen news`).rejects.toThrow("needs a session of its own");
   await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");
   for (const limit of [Number.NaN, Number.POSITIVE_INFINITY, -1]) {
     await expect(node.files.setTrashDays("b", limit)).rejects.toThrow("neither a non-negative integer nor null");

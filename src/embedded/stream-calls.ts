@@ -87,8 +87,16 @@ export function streamHandlers(
   reads: Readonly<
     Record<"readFile" | "readInode", (request: Uint8Array, options: CallOptions) => AsyncIterable<Uint8Array>>
   >,
+  abandoned: AbortSignal,
 ): CallHandlers<StreamCallName> {
   const streams = new Map<number, ServerStream>();
+  const close = (id: number): void => {
+    const stream = streams.get(id);
+    streams.delete(id);
+    stream?.abort.abort();
+    stream?.items.return?.().catch(() => undefined); // stream-calls/abandoned-is-closed; the result is ignored
+  };
+  abandoned.addEventListener("abort", () => [...streams.keys()].forEach(close));
 
   const sendNext = async (id: number, { items, abort }: ServerStream, call: ServedCall): Promise<void> => {
     const stop = (): void => abort.abort();
@@ -131,11 +139,7 @@ export function streamHandlers(
       void sendNext(id, stream, call);
     },
     closeStream: (body, call) => {
-      const id = new ByteReader(body).varint();
-      const stream = streams.get(id);
-      streams.delete(id);
-      stream?.abort.abort();
-      stream?.items.return?.().catch(() => undefined); // stream-calls/abandoned-is-closed; the result is ignored
+      close(new ByteReader(body).varint());
       call.respond(EMPTY_BYTES);
     },
   };

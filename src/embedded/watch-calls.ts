@@ -115,8 +115,9 @@ class ClientStream implements WatchStream {
 
 // Server side
 
-export function watchHandlers(watches: Coordination["watches"]): CallHandlers<WatchCallName> {
+export function watchHandlers(watches: Coordination["watches"], abandoned: AbortSignal): CallHandlers<WatchCallName> {
   const streams = new Map<number, ServerStream>();
+  abandoned.addEventListener("abort", () => streams.forEach((stream) => stream.close()));
   return {
     watch: (body, call) => {
       const id = new ByteReader(body).varint();

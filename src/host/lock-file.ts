@@ -36,7 +36,7 @@ export function lockFile(path: string): DiskLock {
   }
   let held = true;
   try {
-    writeFileSync(ownerPath, `process ${process.pid} on ${hostname()}\n`, { mode: 0o600 });
+    writeFileSync(ownerPath, `${thisProcess()}\n`, { mode: 0o600 });
   } catch {
     // Without the name the lock works too. Only the error message for the next process is less helpful.
   }
@@ -100,6 +100,8 @@ function lockFailure(path: string, cause: unknown): AlthingError {
   return new AlthingError("DISK_FAILED", `Cannot lock ${path}: ${why}`, { cause });
 }
 
+const thisProcess = (): string => `process ${process.pid} on ${hostname()}`;
+
 function lockedBy(path: string, ownerPath: string, cause: unknown): AlthingError {
   let owner = "another process";
   try {
@@ -108,7 +110,10 @@ function lockedBy(path: string, ownerPath: string, cause: unknown): AlthingError
   } catch {
     // The holder has not written its name yet.
   }
-  const advice = "stop it first, or give this node another data directory";
+  const advice =
+    owner === thisProcess()
+      ? 'that is this process, so reuse its node, or share the directory with open("file:…") in place of start()'
+      : "stop it first, or give this node another data directory";
   return new AlthingError("DATA_LOCKED", `Cannot lock ${path}: ${owner} holds it; ${advice}`, {
     details: { path, owner },
     cause,

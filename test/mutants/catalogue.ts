@@ -34,6 +34,7 @@ import { mountMutants } from "./mount.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
+import { openMutants } from "./open.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
 import { plannerMutants } from "./planner.ts";
@@ -123,6 +124,7 @@ export const mutants: readonly Mutant[] = [
   ...fileSessionMutants,
   ...mountMutants,
   ...s3Mutants,
+  ...openMutants,
   ...sqlMutants,
   ...sqlObjectMutants,
   ...catalogLeaseMutants,

@@ -105,7 +105,7 @@ const forward = {
 };
 
 const probes: Probes = {
-  ...probesOf("althing ", { start: [{ memory: true, ...unknown }] }, althing),
+  ...probesOf("althing ", { start: [{ memory: true, ...unknown }], open: ["memory:", unknown] }, althing),
   ...probesOf("althing/client ", { connect: [node.address, unknown] }, client),
   ...probesOf("althing/mapreduce ", { "join broadcastJoin": [unknown], iterate: [nothing, unknown] }, mapreduce),
   ...probesOf("althing/mapreduce ", { "jsonl lines parquet parquetOutput": ["file", unknown] }, mapreduce),
@@ -118,6 +118,7 @@ const probes: Probes = {
     { transaction: [nothing, unknown], query: ["", [], unknown], exec: ["", unknown], "changes with": [unknown] },
     { ...node.sql },
   ),
+  ...probesOf("Sql.", { "listen copyFrom": ["a", nothing, unknown], copyTo: ["", unknown] }, { ...node.sql }),
   ...probesOf("KeyValue.", { "get delete list watch": ["a", unknown], put: ["a", "b", unknown] }, node.kv),
   ...probesOf(
     "Database.",
@@ -134,7 +135,7 @@ const probes: Probes = {
     node.db.transaction(probe),
   ),
   ...probesOf(
-    "EmbeddedNode.files.",
+    "Client.files.",
     {
       "buckets health": [unknown],
       "blockLocations bytes createBucket emptyTrash exists folderQuotas json list objectLock quota remove": [
@@ -299,6 +300,10 @@ const withoutOptions: Probes = {
     node.db.transaction(probe),
   ),
   ...probesOf("EmbeddedNode.", { pgConfig: [unknown] }, node),
+  ...probesOf("Client.", { pgConfig: [unknown] }, async (probe) => {
+    await using connected = await client.connect(node.address);
+    return await probe(connected);
+  }),
 };
 
 /** Parameters that look like options and are not a user's choice. */

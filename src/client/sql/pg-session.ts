@@ -13,7 +13,10 @@ import { POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../prot
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
-import type { SqlRequest, SqlResponse } from "./sql-service.ts";
+import { connectionLost } from "./failover-socket.ts";
+import type { NotificationInbox } from "./notification-inbox.ts";
+import { type CopyConnection, PgCopy } from "./pg-copy.ts";
+import type { CopyData, SqlRequest, SqlResponse } from "./sql-service.ts";
 
 export interface PgSessionOptions {
   readonly user: string;
@@ -54,7 +57,6 @@ type Driver = Client & {
   unref(): void;
   getStartupConf(): object;
 };
-type CopyConnection = Connection & { sendCopyFail(message: string): void };
 
 const CANCEL_REQUEST_CODE = 80_877_102;
 /** A node that ignores a cancel request for this long loses the connection. */
@@ -158,12 +160,33 @@ export class PgSession {
     parameters?: readonly (string | null)[],
     needsSafeIntegers = false,
   ): Promise<readonly PgResponse[]> {
+    return await this.#submit({ text, parameters, needsSafeIntegers });
+  }
+
+  /** Runs one COPY, whose data passes through `data`. Returns its tag. Fails as `query` and `data.write` do. */
+  async copy(text: string, data: CopyData): Promise<string> {
+    const copy = new PgCopy(this.#client.connection as CopyConnection, data);
+    try {
+      return (await this.#submit({ text, parameters: undefined }, copy))[0]?.tag ?? "";
+    } finally {
+      copy.end();
+      await copy.flushed();
+    }
+  }
+
+  deliverTo(inbox: NotificationInbox): void {
+    this.#client.on("notification", ({ channel, payload = "" }) => inbox.push({ channel, payload }));
+    this.#client.on("error", (cause) => inbox.fail(connectionLost(cause)));
+    if (this.#isLost) inbox.fail(connectionLost(undefined));
+  }
+
+  async #submit(request: SqlRequest, copy?: PgCopy): Promise<readonly PgResponse[]> {
     const client = this.#client;
     client.ref();
     this.#hasState = false; // the response reports it again
     try {
       return await new Promise((resolve, reject) => {
-        client.query(this.#submittable({ text, parameters, needsSafeIntegers }, resolve, reject));
+        client.query(this.#submittable(request, copy, resolve, reject));
       });
     } finally {
       client.unref(); // an idle connection does not keep the process alive
@@ -192,6 +215,7 @@ export class PgSession {
 
   #submittable(
     { text, parameters, needsSafeIntegers }: SqlRequest,
+    copy: PgCopy | undefined,
     resolve: (results: readonly PgResponse[]) => void,
     reject: (error: SqlError) => void,
   ) {
@@ -215,9 +239,11 @@ export class PgSession {
       },
       handleDataRow: ({ fields }: { readonly fields: readonly (string | null)[] }) => rows.push(fields),
       // `pg` reuses the memory of the chunk.
-      handleCopyData: ({ chunk }: { readonly chunk: Buffer }) => copied.push(Buffer.from(chunk)),
+      handleCopyData: ({ chunk }: { readonly chunk: Buffer }) =>
+        copy === undefined ? copied.push(Buffer.from(chunk)) : copy.receive(chunk),
       handleCopyInResponse: (connection: CopyConnection): void => {
-        connection.sendCopyFail("COPY FROM STDIN needs a PostgreSQL driver");
+        if (copy !== undefined) return void copy.send();
+        connection.sendCopyFail("COPY FROM STDIN needs sql.copyFrom() or a PostgreSQL driver");
         if (parameters !== undefined) connection.sync(); // the server ignores a Sync that arrives during COPY
       },
       handleCommandComplete: ({ text: tag }: { readonly text: string }): void => {
@@ -255,9 +281,3 @@ function sqlErrorOf(error: ServerMessage): SqlError {
   const fields = { detail, hint, position, ...internal, where, schema, table, column, dataType, constraint };
   return new SqlError(code, message, Object.fromEntries(Object.entries(fields).filter(([, v]) => v !== undefined)));
 }
-
-const connectionLost = (cause: unknown): SqlError =>
-  new SqlError("08006", "the connection to the node was lost", {
-    detail: "A COMMIT, or a statement outside a transaction, may or may not have taken effect.",
-    cause,
-  });

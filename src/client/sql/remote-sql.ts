@@ -2,9 +2,10 @@
 
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { tokensOf } from "../../database/transaction-control.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { Credentials } from "../credentials.ts";
+import { copiesOut } from "./copy.ts";
+import type { NotificationInbox } from "./notification-inbox.ts";
 import { CANCEL_MS, PgSession } from "./pg-session.ts";
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";
 import { type SqlConnection, SqlSessions, throwIfCancelled } from "./sql-sessions.ts";
@@ -19,7 +20,7 @@ export interface SqlLogin {
 }
 
 /** The first login also loads the node's SQL modules. */
-const CONNECT_MS = 10_000;
+export const CONNECT_MS = 10_000;
 const NO_QUORUM = "57P03";
 
 /** Throws AlthingError REQUEST_INVALID. */
@@ -31,8 +32,15 @@ export function checkSqlLogin(login: SqlLogin = {}): void {
   }
 }
 
-/** Opens no connection yet. */
-export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}, given: Credentials = {}): SqlSessions {
+export interface ResolvedLogin {
+  readonly user: string;
+  readonly database: string;
+  /** Throws SqlError 28P01 if there is none. */
+  readonly password: () => string;
+  readonly credentials: Credentials;
+}
+
+export function resolveLogin(login: SqlLogin = {}, given: Credentials = {}): ResolvedLogin {
   // An explicit login takes precedence over a token.
   const credentials = (login.user ?? login.password) === undefined ? given : { ...given, token: undefined };
   const { user = credentials.user ?? "althing", database = "althing" } = login;
@@ -43,8 +51,12 @@ export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {},
       hint: "Set the option sql.password of connect().",
     });
   };
-  const applicationName = "althing client";
-  const options = { user, database, password, credentials, applicationName, connectTimeoutMs: CONNECT_MS };
+  return { user, database, password, credentials };
+}
+
+/** Opens no connection yet. */
+export function remoteSqlSessions(urls: readonly string[], login?: SqlLogin, given?: Credentials): SqlSessions {
+  const options = { ...resolveLogin(login, given), applicationName: "althing client", connectTimeoutMs: CONNECT_MS };
   const endpoints = new Endpoints(urls);
   return new SqlSessions(async (signal) => {
     const order = endpoints.inOrder();
@@ -65,7 +77,7 @@ export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {},
  * sign of it is a caller that gives up. A node is suspected from then until it responds. So is a node that reports
  * that it has no quorum, because a partition may have cut it off from the others.
  */
-class Endpoints {
+export class Endpoints {
   readonly #urls: readonly string[];
   /** The latest suspect is last. */
   readonly #suspects = new Set<string>();
@@ -109,13 +121,6 @@ const ELEMENT_TYPE =
 const BASE_TYPE = "SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1 AND typtype = 'd'";
 const FIRST_USER_OID = 16_384;
 
-/** Checked before a script is sent: the node would commit `COPY (DELETE … RETURNING *)`, and its rows would be lost. */
-function copiesOut(script: string): boolean {
-  if (!/\bstd(?:out|in)\b/i.test(script)) return false;
-  const statements = [...tokensOf(script)].join(" ").split(";");
-  return statements.some((words) => /^ ?COPY\b.* TO STD(?:OUT|IN) /.test(words)); // the grammar accepts both
-}
-
 class RemoteConnection implements SqlConnection {
   readonly #session: PgSession;
   readonly #endpoints: Endpoints;
@@ -123,6 +128,7 @@ class RemoteConnection implements SqlConnection {
   readonly #elements = new Map<number, number | undefined>(SCALAR_TYPES.map((oid) => [oid, undefined]));
   #isRunning = false;
   #wasCancelled = false;
+  #hasListened = false;
   /** Lasts until the end of the transaction, because a node without a quorum still responds to ROLLBACK. */
   #hasNoQuorum = false;
   #cancelTimer: NodeJS.Timeout | undefined;
@@ -142,15 +148,16 @@ class RemoteConnection implements SqlConnection {
 
   /** A late cancel request must not hit another caller's statement. */
   get isBroken(): boolean {
-    return this.#session.isLost || this.#wasCancelled || this.#endpoints.avoids(this.#session.url);
+    return this.#session.isLost || this.#wasCancelled || this.#hasListened || this.#endpoints.avoids(this.#session.url);
   }
 
-  async run({ text, parameters, needsSafeIntegers }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  async run({ text, parameters, needsSafeIntegers, copy }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     throwIfCancelled(signal);
-    if (copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
+    if (copy === undefined && copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs sql.copyTo()");
     this.#isRunning = true;
     this.#hasNoQuorum &&= this.inTransaction;
     try {
+      if (copy !== undefined) return { ...EMPTY_RESPONSE, tag: await this.#session.copy(text, copy) };
       const [result] = await this.#session.query(text, parameters, needsSafeIntegers);
       return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
     } catch (error) {
@@ -171,6 +178,11 @@ class RemoteConnection implements SqlConnection {
     this.#session.cancel();
     clearTimeout(this.#cancelTimer);
     this.#cancelTimer = setTimeout(() => void this.close(), CANCEL_MS);
+  }
+
+  deliverTo(inbox: NotificationInbox): void {
+    this.#hasListened = true;
+    this.#session.deliverTo(inbox);
   }
 
   close(): Promise<void> {

@@ -1,4 +1,4 @@
-/** The contract below `Sql`. Parameters and results are strings, so every call can cross a thread or a socket. */
+/** The contract below `Sql`. Parameters and results are strings, so a call can cross a thread or a socket. */
 import type { ColumnType } from "./sql-values.ts";
 
 export interface SqlRequest {
@@ -9,10 +9,28 @@ export interface SqlRequest {
   readonly parameters: readonly (string | null)[] | undefined;
   /** The caller converts `bigint` to a number. A statement that returns a larger value must change nothing. */
   readonly needsSafeIntegers?: boolean | undefined;
-  /** The session belongs to a change feed, which never finishes. It ends when the client closes. */
+  /** The session belongs to a change feed or a listener, which never finishes. It ends when the client closes. */
   readonly isBackground?: boolean;
   /** The request runs even if the session's transaction has ended, as COMMIT PREPARED must. */
   readonly spansTransactions?: boolean;
+  /** `text` is one COPY, whose data passes through this. The response has its tag. */
+  readonly copy?: CopyData | undefined;
+  /** Runs no statement, but waits for notifications. The session keeps them from the first such request on. */
+  readonly takesNotifications?: boolean;
+}
+
+/** Has `read` for COPY FROM STDIN, and `write` for COPY TO STDOUT. One call runs at a time, and owns its chunk. */
+export interface CopyData {
+  /** Resolves with the next chunk, which is not empty, or with undefined at the end. */
+  readonly read?: () => Promise<Uint8Array | undefined>;
+  readonly write?: (chunk: Uint8Array) => Promise<void>;
+}
+
+export const COPY_CHUNK_BYTES: number = 64 * 1024;
+
+export interface Notification {
+  readonly channel: string;
+  readonly payload: string;
 }
 
 export interface SqlResponse {
@@ -20,6 +38,7 @@ export interface SqlResponse {
   readonly rows: readonly (readonly (string | null)[])[];
   /** The command tag, such as `UPDATE 5`. */
   readonly tag: string;
+  readonly notifications?: readonly Notification[];
 }
 
 export const EMPTY_RESPONSE: SqlResponse = { columns: [], rows: [], tag: "" };

@@ -10,9 +10,13 @@
  *     advisory locks, temporary tables, prepared statements, cursors or `currval`.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { SqlError } from "../../sql/sql-error.ts";
+import { abortable } from "../../ports/deadline.ts";
+import { cancelledByUser, SqlError } from "../../sql/sql-error.ts";
+import { NotificationInbox } from "./notification-inbox.ts";
 import { transactionEnded } from "./sql-block.ts";
 import {
+  type CopyData,
+  EMPTY_RESPONSE,
   type OpenOptions,
   SPARE_CONNECTIONS,
   type SqlRequest,
@@ -32,6 +36,8 @@ export interface SqlConnection {
   run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse>;
   /** The running statement fails with 57014. Does nothing if there is none. */
   cancel(): void;
+  /** Sends the notifications of the session to `inbox`, and fails it when the session is lost. */
+  deliverTo(inbox: NotificationInbox): void;
   close(): Promise<void>;
 }
 
@@ -48,6 +54,9 @@ interface Reserved {
   /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
   isBackground?: boolean;
+  inbox?: NotificationInbox;
+  /** The running COPY. `closing` ends its wait for the application, as the caller's `signal` does. */
+  copying?: { readonly closing: AbortController; readonly signal: AbortSignal | undefined } | undefined;
 }
 
 type Waiter = (connection: SqlConnection | Promise<SqlConnection>) => void;
@@ -63,6 +72,7 @@ export class SqlSessions implements SqlService {
   #count = 0;
   #lastId = 0;
   #isClosed = false;
+  #isAbandoned = false;
 
   /**
    * The signal of `connect` is aborted if the caller stops waiting. The connection then joins the pool.
@@ -80,6 +90,7 @@ export class SqlSessions implements SqlService {
     try {
       const connection = await this.#acquire(signal, isUrgent);
       this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false });
+      if (this.#isAbandoned) void this.close(number);
       return number;
     } catch (error) {
       this.#slots.leave(number);
@@ -91,6 +102,8 @@ export class SqlSessions implements SqlService {
     const reserved = this.#reserved.get(number);
     if (reserved === undefined) return;
     this.#reserved.delete(number);
+    reserved.inbox?.fail(this.#isClosed ? closed() : transactionEnded());
+    reserved.copying?.closing.abort(cancelledByUser());
     reserved.connection.cancel(); // a statement that the application did not await
     await inOrder(reserved, () => this.#release(reserved.connection));
     this.#slots.leave(number);
@@ -100,9 +113,23 @@ export class SqlSessions implements SqlService {
     const { session } = request;
     if (session === undefined) return await this.#runAutocommit(request, signal);
     const reserved = this.#reserved.get(session);
-    if (reserved === undefined) throw transactionEnded();
+    if (reserved === undefined) throw this.#isClosed && request.isBackground === true ? closed() : transactionEnded();
     if (request.isBackground === true) reserved.isBackground = true;
-    return await inOrder(reserved, async () => {
+    if (request.takesNotifications === true) return await takeNotifications(reserved);
+    // It would wait for the COPY, which may be waiting for its caller.
+    if (reserved.copying !== undefined && reserved.copying.signal?.aborted !== true) throw copyInProgress();
+    if (request.copy === undefined) return await this.#runReserved(session, reserved, request, signal);
+    const copying = (reserved.copying = { closing: new AbortController(), signal });
+    try {
+      const copy = untilAborted(request.copy, copying.closing.signal);
+      return await this.#runReserved(session, reserved, { ...request, copy }, signal);
+    } finally {
+      if (reserved.copying === copying) reserved.copying = undefined;
+    }
+  }
+
+  #runReserved(session: number, reserved: Reserved, request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+    return inOrder(reserved, async () => {
       const { connection } = reserved;
       const hasEnded = reserved.hasBegun && !connection.inTransaction && request.spansTransactions !== true;
       if (hasEnded && this.#isClosed) throw closed(); // the node has rolled it back
@@ -120,6 +147,12 @@ export class SqlSessions implements SqlService {
     for (const resolve of [...this.#urgent.splice(0), ...this.#waiting.splice(0)]) resolve(this.#acquire());
     for (const [number, { isBackground }] of this.#reserved) if (isBackground === true) void this.close(number);
     await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
+  }
+
+  /** As `end`, for a caller that is gone: rolls back its transactions too. */
+  async abandon(): Promise<void> {
+    this.#isAbandoned = true;
+    await Promise.all([this.end(), ...[...this.#reserved.keys()].map((number) => this.close(number))]);
   }
 
   get #connectionsMax(): number {
@@ -191,6 +224,24 @@ export class SqlSessions implements SqlService {
 
 const closed = (): AlthingError => new AlthingError("CLOSED", "Cannot run the statement: close() was called");
 
+const copyInProgress = (): SqlError =>
+  new SqlError("55000", "a COPY of this transaction is in progress", {
+    hint: "Finish it before the next statement, or run that statement outside the transaction.",
+  });
+
+async function takeNotifications(reserved: Reserved): Promise<SqlResponse> {
+  if (reserved.inbox === undefined) reserved.connection.deliverTo((reserved.inbox = new NotificationInbox()));
+  return { ...EMPTY_RESPONSE, notifications: await reserved.inbox.take() };
+}
+
+/** A cancelled COPY must not keep its locks while it waits for the application. */
+function untilAborted({ read, write }: CopyData, signal: AbortSignal): CopyData {
+  return {
+    ...(read === undefined ? {} : { read: () => abortable(read(), signal) }),
+    ...(write === undefined ? {} : { write: (chunk: Uint8Array) => abortable(write(chunk), signal) }),
+  };
+}
+
 function inOrder<T>(reserved: Reserved, work: () => Promise<T>): Promise<T> {
   const result = reserved.last.then(work);
   reserved.last = result.catch(() => undefined); // the caller receives the error
@@ -201,9 +252,10 @@ function runOn(connection: SqlConnection, request: SqlRequest, signal: AbortSign
   if (signal === undefined) return connection.run(request);
   const cancel = (): void => connection.cancel();
   signal.addEventListener("abort", cancel, { once: true });
-  return connection.run(request, signal).finally(() => signal.removeEventListener("abort", cancel));
+  const own = request.copy === undefined ? request : { ...request, copy: untilAborted(request.copy, signal) };
+  return connection.run(own, signal).finally(() => signal.removeEventListener("abort", cancel));
 }
 
 export function throwIfCancelled(signal: AbortSignal | undefined): void {
-  if (signal?.aborted === true) throw new SqlError("57014", "canceling statement due to user request");
+  if (signal?.aborted === true) throw cancelledByUser();
 }

@@ -25,14 +25,16 @@ import type {
 import { transactionControlIn } from "../../database/transaction-control.ts";
 import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
+import { checkWaitOptions, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { openChangeFeed } from "./changes.ts";
+import { ChannelListeners } from "./channel-listeners.ts";
+import { copyFrom, copyTo } from "./copy.ts";
 import { TransactionAsPgPool } from "./pg-adapter.ts";
 import { checkNotSessionOnly } from "./session-statements.ts";
 import { SqlBlock, type TransactionState } from "./sql-block.ts";
-import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
+import type { CopyData, SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
 
 export interface SqlPorts extends RetryPorts {
@@ -43,6 +45,7 @@ interface Context {
   readonly service: SqlService;
   readonly ports: SqlPorts;
   readonly defaults: SqlOptions;
+  readonly listeners: ChannelListeners;
   readonly block?: SqlBlock;
 }
 
@@ -59,7 +62,8 @@ export interface SqlInternals {
 /** Has every `Sql` outside a transaction. */
 export const sqlInternals: WeakMap<Sql, SqlInternals> = new WeakMap();
 
-export const openSql = (service: SqlService, ports: SqlPorts): Sql => sqlOf({ service, ports, defaults: {} });
+export const openSql = (service: SqlService, ports: SqlPorts): Sql =>
+  sqlOf({ service, ports, defaults: {}, listeners: new ChannelListeners(service, ports.clock) });
 
 function sqlOf(context: Context): Sql {
   const { service, ports, defaults, block } = context;
@@ -68,14 +72,15 @@ function sqlOf(context: Context): Sql {
     parameters: SqlRequest["parameters"],
     options: WaitOptions,
     needsSafeIntegers = false,
+    copy?: CopyData,
   ): Promise<SqlResponse> => {
     if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
-    if (LISTEN.test(text)) throw listenNeedsDriver();
+    if (LISTEN.test(text)) throw listenNeedsSession();
     if (parameters !== undefined && parameters.length > PARAMETERS_MAX) throw tooManyParameters(parameters.length);
     if (block === undefined) checkNotSessionOnly(text);
     else block.admit();
     const response = withDeadline(ports.clock, "run the statement", options, (signal) =>
-      service.run({ session: block?.session, text, parameters, needsSafeIntegers }, signal),
+      service.run({ session: block?.session, text, parameters, needsSafeIntegers, ...(copy && { copy }) }, signal),
     );
     return block?.calls.add(response) ?? response;
   };
@@ -118,6 +123,22 @@ function sqlOf(context: Context): Sql {
       if (block !== undefined) throw invalid("read the changes", "a change feed cannot be part of a transaction");
       return openChangeFeed(context, options);
     },
+    listen: async (channel, onNotification, options = {}) => {
+      if (block !== undefined) throw invalid("listen", "a listener cannot be part of a transaction");
+      const { signal = defaults.signal, timeoutMs = defaults.timeoutMs } = options;
+      return await context.listeners.listen(channel, onNotification, { ...options, signal, timeoutMs });
+    },
+    copyFrom: async (text, data, given) => {
+      const options = merged("copy", defaults, given, waitOptionNames);
+      return await copyFrom(text, data, (copy) => run(text, undefined, options, false, copy));
+    },
+    copyTo: (text, given) => {
+      const { signal, timeoutMs } = merged("copy", defaults, given, waitOptionNames);
+      return copyTo(text, block !== undefined, async (copy, stop) => {
+        const either = AbortSignal.any([signal, stop].filter((one) => one !== undefined));
+        return await run(text, undefined, { signal: either, timeoutMs }, false, copy);
+      });
+    },
     with: (options) =>
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
     pg: <T>(): T => {
@@ -150,8 +171,8 @@ const tooManyParameters = (count: number): SqlError =>
     hint: "Nothing was changed. Split the statement, or pass arrays to unnest().",
   });
 
-const listenNeedsDriver = (): SqlError =>
-  new SqlError("0A000", "LISTEN needs a PostgreSQL driver", { hint: "Use a pg.Client, as with node.pgConfig()." });
+const listenNeedsSession = (): SqlError =>
+  new SqlError("0A000", "LISTEN needs a session of its own", { hint: "Use sql.listen(channel, onNotification)." });
 
 const invalid = (action: string, reason: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${reason}`);

@@ -114,8 +114,8 @@ const settings: Readonly<Record<string, Setting>> = {
   "transactions.md": inTransaction,
 };
 
-/** The code of shop.md consists of excerpts of an application, which installed-shop.test.ts runs. */
-const guides = readdirSync(join(root, "docs/guide")).filter((page) => page !== "shop.md");
+/** These pages have the files of applications, which installed-shop.test.ts and frameworks.test.ts run. */
+const guides = readdirSync(join(root, "docs/guide")).filter((page) => !["shop.md", "frameworks.md"].includes(page));
 
 const examples = guides.flatMap((page) => {
   const blocks = codeBlocks(`docs/guide/${page}`).map((code) =>

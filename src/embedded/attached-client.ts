@@ -1,0 +1,253 @@
+/**
+ * The object that `open("file:…")` returns. It always calls the node through an attachment, also if this process is the
+ * owner, so it behaves the same before and after a takeover.
+ * Leaves  the search for the owner to `shared-directory.ts`, and the services' retries to their own modules.
+ *
+ * attach/sessions-stay. A SQL session, a stream and a `pg` connection end with their attachment. Their numbers never
+ *     reach another node, where a statement would run outside its transaction.
+ * attach/waits-for-owner. A call that is made between two owners waits for the next one, unless it is cancelled.
+ */
+import { AlthingError, hasCode } from "../base/errors.ts";
+import { checkNoOptions } from "../base/known-options.ts";
+import type { Client } from "../client/client-api.ts";
+import { clock } from "../client/clock.ts";
+import { ownerFilesByEndpoints } from "../client/credentials.ts";
+import { KvClient, type KvService } from "../client/etcd/key-value.ts";
+import { subscribersByNode } from "../client/sagas/subscribe-sagas.ts";
+import { connectionLost, type Dial, FailoverSocket } from "../client/sql/failover-socket.ts";
+import { openSql } from "../client/sql/sql.ts";
+import { transactionEnded } from "../client/sql/sql-block.ts";
+import type { SqlService } from "../client/sql/sql-service.ts";
+import type { CallLink } from "../database/remote/remote-transactions.ts";
+import { NodeRandom } from "../host/node-random.ts";
+import { abortable } from "../ports/deadline.ts";
+import type { Attachment } from "./attachment.ts";
+import type { PortCaller } from "./call-port.ts";
+import { decodeData, encodeData } from "./error-wire.ts";
+import { etcdClient } from "./etcd-calls.ts";
+import { localKv } from "./local-kv.ts";
+import type { NodeCallName } from "./node-calls.ts";
+import { databaseOver, filesOver } from "./node-thread.ts";
+import { pgClient } from "./pg-calls.ts";
+import { PgSocket } from "./pg-socket.ts";
+import { type DirectoryOptions, SharedDirectory } from "./shared-directory.ts";
+import type { StreamClient } from "./stream-calls.ts";
+
+/** How long `close` waits for the calls and transactions in progress. */
+const CLOSE_MS = 5_000;
+/** After a shorter attachment only a call looks for the next owner, so a failing node cannot restart in a loop. */
+const STABLE_MS = 1_000;
+
+/** Fails as `SharedDirectory.attach` does. */
+export async function openDirectory(path: string, options: DirectoryOptions, signal: AbortSignal): Promise<Client> {
+  const directory = SharedDirectory.enter(path);
+  const [first, { limits }] = await directory.attach(options, undefined, signal).catch(async (error: unknown) => {
+    await directory.leave();
+    throw error;
+  });
+  const owner = new Owner(directory, options, first);
+  const streams: Pick<StreamClient, "items"> = {
+    async *items(open, request, call) {
+      const [attachment, release] = await owner.hold(call?.signal);
+      try {
+        yield* attachment.streams.items(open, request, call); // attach/sessions-stay
+      } finally {
+        release();
+      }
+    },
+  };
+  const files = filesOver(owner, streams);
+  const dial = pgDial(owner);
+  let closed: Promise<void> | undefined;
+  const close = (): Promise<void> => {
+    files.rejectNewCalls();
+    files.close();
+    return (closed ??= owner.close());
+  };
+  const client: Client = {
+    kv: new KvClient(kvOver(owner), clock),
+    db: databaseOver(transactionsOver(owner), limits),
+    sql: openSql(sqlOver(owner), { clock, random: new NodeRandom() }),
+    files,
+    endpoints: owner.endpoints,
+    pgConfig: (none) => {
+      checkNoOptions("create the pg configuration", none);
+      const stream = (): FailoverSocket => new FailoverSocket(dial);
+      return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
+    },
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+  subscribersByNode.set(client, async (request) => decodeData(await owner.call("subscribe", encodeData(request))));
+  return client;
+}
+
+/** Whichever node owns the directory now. */
+class Owner implements PortCaller<NodeCallName> {
+  /** It changes if a new owner cannot get the previous port. */
+  readonly endpoints: string[] = [];
+  readonly #directory: SharedDirectory;
+  readonly #options: DirectoryOptions;
+  readonly #closing = new AbortController();
+  #attachment: Attachment;
+  #attaching: Promise<void> | undefined;
+
+  constructor(directory: SharedDirectory, options: DirectoryOptions, first: Attachment) {
+    this.#directory = directory;
+    this.#options = options;
+    this.#attachment = first;
+    this.#attached();
+  }
+
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** attach/waits-for-owner. A handover waits until the caller has called the returned function. */
+  async hold(signal?: AbortSignal): Promise<readonly [Attachment, () => void]> {
+    while (this.#attachment.isLeaving) {
+      this.closing.throwIfAborted();
+      await (signal === undefined ? this.#attachAgain() : abortable(this.#attachAgain(), signal));
+    }
+    return [this.#attachment, this.#attachment.hold()];
+  }
+
+  readonly call: PortCaller<NodeCallName>["call"] = async (name, given, options) => {
+    const body = given.slice(); // the caller may reuse it
+    const [attachment, release] = await this.hold(options?.signal);
+    return await attachment.port.call(name, body, options).finally(release);
+  };
+
+  async close(): Promise<void> {
+    this.#closing.abort(new AlthingError("CLOSED", "Cannot call the node: close() was called"));
+    this.#attachment.leave();
+    await this.#attaching?.catch(() => undefined);
+    const attachment = this.#attachment;
+    const timer = clock.timer(CLOSE_MS, () => attachment.disconnect());
+    await attachment.closed;
+    timer.cancel();
+    await this.#directory.leave();
+  }
+
+  #attachAgain(): Promise<void> {
+    const attach = async (): Promise<void> => {
+      [this.#attachment] = await this.#directory.attach(this.#options, this.#attachment.ticket, this.closing);
+      if (this.closing.aborted) this.#attachment.leave();
+      else this.#attached();
+    };
+    return (this.#attaching ??= attach().finally(() => void (this.#attaching = undefined)));
+  }
+
+  #attached(): void {
+    const attachment = this.#attachment;
+    const sinceMs = clock.monotonicMs();
+    this.endpoints[0] = attachment.ticket.endpoint;
+    // The administrator's token goes only to a port that this process holds.
+    const files = this.#directory.node && ownerFilesByEndpoints.get(this.#directory.node.endpoints);
+    if (files !== undefined) ownerFilesByEndpoints.set(this.endpoints, files);
+    void attachment.left.then(() => {
+      if (this.closing.aborted || clock.monotonicMs() - sinceMs < STABLE_MS) return;
+      this.#attachAgain().catch(() => undefined); // the next call tries again, and gets the error
+    });
+  }
+}
+
+const isLost = (error: unknown): boolean => hasCode(error, "OUTCOME_UNKNOWN") || hasCode(error, "UNREACHABLE");
+
+function kvOver(owner: Owner): KvService {
+  const { kv, leases } = etcdClient(owner);
+  return {
+    ...{ range: kv.range, put: kv.put, deleteRange: kv.deleteRange, grant: leases.grant },
+    // When the stream ends, the caller opens another one at its revision.
+    async *watch(request, signal) {
+      const [attachment, release] = await owner.hold(signal);
+      release();
+      try {
+        yield* localKv({ kv, leases, watches: attachment.watches }, owner.closing).watch(request, signal);
+      } catch (error) {
+        if (!attachment.isLeaving) throw error;
+      }
+    },
+  };
+}
+
+/**
+ * A transaction that loses its node is unknown to the next one. It is run again, unless its commit was in flight
+ * (txn-session/unknown-commit).
+ */
+function transactionsOver(owner: Owner): CallLink {
+  const send: CallLink["send"] = async (_, call, watch) => {
+    if (watch === undefined) return await owner.call("transaction", call);
+    const [attachment, release] = await owner.hold(watch.signal);
+    release(); // a watch must not delay a handover
+    return await attachment.port.call("transaction", call);
+  };
+  return { nodes: 1, send };
+}
+
+function sqlOver(owner: Owner): SqlService {
+  /** attach/sessions-stay */
+  const sessions = new Map<number, { attachment: Attachment; number: number; release: () => void }>();
+  let last = 0;
+  const failed = (attachment: Attachment, error: unknown): never => {
+    if (!attachment.isLeaving || !isLost(error)) throw error;
+    throw connectionLost(error);
+  };
+  return {
+    open: async (options = {}) => {
+      for (;;) {
+        const [attachment, release] = await owner.hold(options.signal);
+        const outer = (options.enclosing ?? []).flatMap((own) => sessions.get(own) ?? []);
+        const enclosing = outer.filter((it) => it.attachment === attachment).map(({ number }) => number);
+        try {
+          const number = await attachment.sql.open({ ...options, enclosing });
+          sessions.set(++last, { attachment, number, release });
+          return last;
+        } catch (error) {
+          release();
+          if (!attachment.isLeaving || !isLost(error)) throw error;
+        }
+      }
+    },
+    close: async (own) => {
+      const session = sessions.get(own);
+      sessions.delete(own);
+      await session?.attachment.sql.close(session.number).catch(() => undefined); // attach/loss-releases
+      session?.release();
+    },
+    run: async (request, signal) => {
+      if (request.session === undefined) {
+        const [attachment, release] = await owner.hold(signal);
+        return await attachment.sql
+          .run(request, signal)
+          .catch((error: unknown) => failed(attachment, error))
+          .finally(release);
+      }
+      const session = sessions.get(request.session);
+      if (session === undefined) throw transactionEnded();
+      const { attachment, number, release } = session;
+      if (request.isBackground === true) release(); // it never ends, and reconnects automatically
+      return await attachment.sql.run({ ...request, session: number }, signal).catch((error: unknown) => {
+        if (request.isBackground === true) owner.closing.throwIfAborted();
+        return failed(attachment, error);
+      });
+    },
+  };
+}
+
+function pgDial(owner: Owner): Dial {
+  let connections = 0;
+  return async (startup, socket, closed) => {
+    let [attachment, release] = await owner.hold(closed);
+    const stream = new PgSocket(pgClient(attachment.port), ++connections).on("error", () => undefined);
+    stream.write(startup);
+    attachment.pgSockets.add(socket);
+    if (attachment.isLeaving) socket.retire();
+    stream.once("close", () => attachment.pgSockets.delete(socket));
+    const onActivity = (isBusy: boolean): void => {
+      if (isBusy) release = attachment.hold();
+      else release();
+    };
+    return { stream, onActivity };
+  };
+}
