@@ -1,23 +1,32 @@
 /**
- * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else a named profile, else
- * ETCDCTL_ENDPOINTS, else the nearest local cluster, else the default port on loopback. `client/connection-settings.ts`
- * resolves the profile and the credentials.
+ * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else ALTHING_URL, else a named
+ * profile, else ETCDCTL_ENDPOINTS, else the nearest local cluster, else the project's embedded node, else the default
+ * port on loopback. `client/connection-settings.ts` resolves the profile and the credentials.
  */
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { redactedUrl } from "../base/redacted-url.ts";
-import type { FoundProfile } from "../client/client-profile.ts";
+import { type FoundProfile, findDevProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { parseEndpointUrl } from "../client/endpoint-url.ts";
 import type { AccessKey } from "../client/request-signer.ts";
+import { parseOpenUrl } from "../client/open-url.ts";
 import { isLoopback } from "../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "./context.ts";
+import { embeddedConnection, findEmbeddedDirectory } from "./embedded-owner.ts";
 import { CliFailure } from "./failure.ts";
 import { s3AccessOf } from "./s3-access.ts";
 
-export type EndpointSource = "--endpoints" | "ALTHING_ENDPOINTS" | "ETCDCTL_ENDPOINTS" | "the profile" | "the default";
+export type EndpointSource =
+  | "--endpoints"
+  | "ALTHING_ENDPOINTS"
+  | "ALTHING_URL"
+  | "ETCDCTL_ENDPOINTS"
+  | "the profile"
+  | "the embedded node"
+  | "the default";
 
 export interface Endpoints {
   /** URLs, at least one. */
@@ -35,29 +44,56 @@ export function endpointsOf({ env }: CommandContext, options: ClientOptions): En
 export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
   // ETCDCTL_ENDPOINTS may name another cluster, which must not receive the credentials of the profile.
   const hasProfile = (options.profile ?? env["ALTHING_PROFILE"] ?? "") !== "";
-  const variable = (["ALTHING_ENDPOINTS", "ETCDCTL_ENDPOINTS"] as const).find(
+  const variable = (["ALTHING_ENDPOINTS", "ALTHING_URL", "ETCDCTL_ENDPOINTS"] as const).find(
     (name) => (env[name] ?? "").trim() !== "" && !(hasProfile && name === "ETCDCTL_ENDPOINTS"),
   );
-  const given = options.endpoints === undefined ? variable : "--endpoints";
   const list = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
   const { caFile, certFile, keyFile, tokenFile } = options;
-  const request = { caFile, certFile, keyFile, tokenFile, profile: options.profile };
-  const listed = list === undefined ? undefined : entriesOf(list);
+  const isNamed = [certFile, tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"], env["ALTHING_CERT_FILE"]].some(
+    Boolean,
+  );
+  const maySearch = list === undefined && !hasProfile && findDevProfile(directory) === undefined;
+  const dir = maySearch ? findEmbeddedDirectory(directory) : directoryIn(list, directory);
+  const embedded = dir === undefined ? undefined : embeddedConnection(dir);
+  const found = dir === undefined ? undefined : "the embedded node";
+  const given = options.endpoints === undefined ? (variable ?? found) : "--endpoints";
+  const request = { ca: embedded?.ca, caFile, certFile, keyFile, profile: options.profile };
+  const listed = embedded?.endpoints ?? (list === undefined ? undefined : entriesOf(list));
+  // An empty variable must fail, and not fall back to the administrator.
+  const hasVariable = ["ALTHING_TOKEN", "ALTHING_TOKEN_FILE", "ALTHING_CERT_FILE"].some(
+    (name) => env[name] !== undefined,
+  );
   const resolve = (accessKey?: AccessKey): Endpoints => {
-    const settings = resolveConnection({ ...request, endpoints: listed, accessKey }, env, directory);
+    const ownToken = isNamed || hasVariable || accessKey !== undefined ? tokenFile : embedded?.tokenFile;
+    const settings = resolveConnection(
+      { ...request, tokenFile: ownToken, endpoints: listed, accessKey },
+      env,
+      directory,
+    );
     const { endpoints, credentials, profile } = settings;
     const source = given ?? ((profile?.endpoints.length ?? 0) > 0 ? "the profile" : "the default");
     return { urls: parseEndpoints(endpoints.join(","), source), source, credentials, profile };
   };
   const resolved = resolve();
   const { credentials, profile, urls } = resolved;
-  const isNamed = [certFile, tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"], env["ALTHING_CERT_FILE"]].some(
-    Boolean,
-  );
   // The local administrator's token is a default, so an access key takes precedence over it.
-  const hasIdentity = isNamed || (profile?.isDev !== true && (credentials.token ?? credentials.cert) !== undefined);
+  const hasIdentity =
+    isNamed ||
+    (profile?.isDev !== true &&
+      embedded?.tokenFile === undefined &&
+      (credentials.token ?? credentials.cert) !== undefined);
   const accessKey = hasIdentity ? undefined : accessKeyFor(urls, env, profile);
   return accessKey === undefined ? resolved : resolve(accessKey); // credentials/tls-unless-declined
+}
+
+/** The data directory, if `list` is a URL of `open()` that names one. */
+function directoryIn(list: string | undefined, base: string): string | undefined {
+  if (list === undefined || !/^(?:file|memory):/i.test(list)) return undefined;
+  const target = parseOpenUrl(list, base);
+  if (target.type === "directory") return target.dir;
+  throw new CliFailure("usage", "Cannot reach memory:, which exists only inside its application", {
+    next: "use a directory, as in file:data, or pass --endpoints",
+  });
 }
 
 /**

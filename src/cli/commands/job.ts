@@ -49,7 +49,7 @@ export async function run(
   const { urls, source, credentials } = endpointsOf(context, options);
   // If a cluster that the user has named is down, the path of a bucket must not become a local path.
   const hasProfile = (options.profile ?? env["ALTHING_PROFILE"] ?? "") !== "";
-  const isNamed = hasProfile || source === "--endpoints" || source === "ALTHING_ENDPOINTS";
+  const isNamed = hasProfile || ["--endpoints", "ALTHING_ENDPOINTS", "ALTHING_URL"].includes(source);
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {
