@@ -40,7 +40,7 @@ const quick: readonly string[] = [
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,data-format-2,engine-churn,erasure,kubernetes,resize,spark,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,data-format-2,engine-churn,erasure,frameworks,kubernetes,resize,spark,unread-responses,upgrade}.test.ts",
 ];
 
 /**
