@@ -3,6 +3,7 @@
  * sequence of its property names, its shape. A property of a known shape is cheap, and one that creates a shape or
  * enlarges a hash table costs several times as much.
  */
+import { runToEnd, SLICE_UNITS, type Steps } from "./slices.ts";
 
 /** V8 hashes only the length of a string of more than 16,383 characters, so such names cost quadratic time. */
 export const NAME_CHARS_MAX = 16_000;
@@ -14,7 +15,8 @@ const SHAPES_MAX = 1_000;
 /** The shapes that have one more name. */
 type Shape = Map<string, Shape>;
 
-function closingQuote(json: string, from: number): number {
+/** The end of the string whose content begins at `from`, or of the text. */
+export function closingQuote(json: string, from: number): number {
   for (let at = json.indexOf('"', from); at !== -1; at = json.indexOf('"', at + 1)) {
     let backslashes = 0;
     while (json[at - backslashes - 1] === "\\") backslashes++;
@@ -25,13 +27,22 @@ function closingQuote(json: string, from: number): number {
 
 /** Returns the limit that `json` exceeds, or undefined. It need not be valid JSON. Takes linear time. */
 export function exceededShapeLimit(json: string): "name" | "properties" | undefined {
+  return json.length <= NAME_CHARS_MAX ? undefined : runToEnd(findShapeLimit(json));
+}
+
+/** `exceededShapeLimit` in slices. */
+export function* findShapeLimit(json: string): Steps<"name" | "properties" | undefined> {
   if (json.length <= NAME_CHARS_MAX) return undefined;
   const empty: Shape = new Map();
   const enclosing: (Shape | undefined)[] = [];
   /** Of the innermost object so far. undefined: it is not remembered. */
   let shape: Shape | undefined;
   let [shapes, irregular, from, to] = [0, 0, 0, 0];
-  for (let at = 0; at < json.length; at++) {
+  for (let at = 0, pauseAt = SLICE_UNITS; at < json.length; at++) {
+    if (at >= pauseAt) {
+      pauseAt = at + SLICE_UNITS;
+      yield;
+    }
     switch (json[at]) {
       case '"':
         from = at + 1;

@@ -1,7 +1,7 @@
 /**
  * The JSON API through a complete protocol server: paths, wrong requests, administration, and the status of each error.
  */
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
@@ -270,6 +270,27 @@ describe("JsonApi", () => {
     }
     const { json } = await post("transactions/run", { statements: [{ type: "get", key }] });
     expect(json).toEqual({ results: [{ value: null }] });
+  });
+
+  it("parses a long body in pieces, and serves other work between them", async () => {
+    const json = Array.from({ length: 10_000 }, (_, i) => i);
+    const statements = [{ type: "put", key: { text: "k" }, value: { json } }];
+    const body = JSON.stringify({ statements }).replaceAll(",", `,${" ".repeat(50)}`);
+    let iteration = 0;
+    let counting = setImmediate(function count() {
+      iteration++;
+      counting = setImmediate(count);
+    });
+    const [parse, iterations] = [JSON.parse, new Set<number>()];
+    using spy = vi.spyOn(JSON, "parse").mockImplementation((text) => {
+      if (text.length > 60_000) iterations.add(iteration);
+      return parse(text) as unknown;
+    });
+    const { status } = await call("POST", "transactions/run", body).finally(() => clearImmediate(counting));
+    expect([status, iterations.size]).toEqual([200, 8]);
+    expect(Math.max(...spy.mock.calls.map(([text]) => text.length))).toBeLessThan(70_000);
+    const read = await post("transactions/run", { statements: [{ type: "get", key: { text: "k" } }] });
+    expect(read.json).toEqual({ results: [{ value: { text: JSON.stringify(json) } }] });
   });
 
   it("rejects requests from web pages of other origins", async () => {

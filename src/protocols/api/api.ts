@@ -14,8 +14,12 @@
 
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import { parseInPieces } from "../../base/json-pieces.ts";
+import type { Account } from "../../base/ledger.ts";
+import { runToEnd, type Steps } from "../../base/slices.ts";
 import type { Limits } from "../../config/limits.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
@@ -45,7 +49,7 @@ import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
 import { type JoinService, joinRoutes } from "./join-routes.ts";
-import { checkShapes, hasMoreValues, isDeeper } from "./json-depth.ts";
+import { checkShapesInSlices, findSizeLimit } from "./json-depth.ts";
 import { loginRoutes } from "./login-routes.ts";
 import { roleRoutes } from "./role-routes.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
@@ -211,7 +215,7 @@ export class JsonApi {
   async #respond(
     route: ApiRoute,
     { names, principal }: Caller,
-    read: () => unknown,
+    read: () => Steps<unknown>,
     path: string,
     response: ServerResponse,
   ): Promise<void> {
@@ -228,8 +232,18 @@ export class JsonApi {
       if (changesAccess(route)) await this.#options.http.authenticator.users?.refresh();
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
       if (reportsOnCluster(route) && this.#options.isRemoved?.() === true) throw removedError(operationAt(path));
-      const handle = (): Promise<object> =>
-        route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal, memory });
+      const { signal } = closed;
+      const handleInput = (input: unknown): Promise<object> =>
+        route.handle({ names, principal, input, request: response.req, signal, memory });
+      const handle = (): Promise<object> => {
+        const reading = read();
+        const first = reading.next();
+        if (first.done === true) return handleInput(first.value);
+        return this.#inSlices(reading, account, signal, (input) => {
+          this.#options.http.require(principal, route.rule, operationAt(path)); // it may have been revoked meanwhile
+          return handleInput(input);
+        });
+      };
       const isAudited = route.method === "POST" && route.rule === OPERATE;
       const action = isAudited ? route.path.replaceAll("/{}", "").replaceAll("/", ".") : undefined;
       result = await (action === undefined
@@ -246,6 +260,24 @@ export class JsonApi {
       return;
     }
     await result.send(response, path, this.#options.observer);
+  }
+
+  /** Runs each remaining slice, and then `handle`, in a turn of the account and an event-loop iteration of its own. */
+  async #inSlices(
+    steps: Steps<unknown>,
+    account: Account,
+    signal: AbortSignal,
+    handle: (result: unknown) => Promise<object>,
+  ): Promise<object> {
+    const { time } = this.#options.budget;
+    for (let step: IteratorResult<void, unknown> | undefined; ; step = time.run(account, () => steps.next())) {
+      await nextIteration();
+      for (let wait = time.turn(account); wait !== undefined; wait = time.turn(account)) await wait;
+      if (signal.aborted) throw new AlthingError("ABORTED", "Cannot read the request: its client has disconnected");
+      if (step?.done !== true) continue;
+      const { value } = step;
+      return await time.run(account, () => handle(value));
+    }
   }
 
   /** http-api/json-response */
@@ -287,7 +319,8 @@ function matches(parts: readonly string[], names: readonly string[]): boolean {
   );
 }
 
-function queryOf(url: string): unknown {
+// oxlint-disable-next-line require-yield -- a URL is one slice
+function* queryOf(url: string): Steps<unknown> {
   const at = url.indexOf("?");
   return Object.fromEntries(new URLSearchParams(at === -1 ? "" : url.slice(at + 1)));
 }
@@ -295,13 +328,13 @@ function queryOf(url: string): unknown {
 /** A value may be nested as deeply as in the embedded API, and the enclosing request adds a few levels. */
 const LEVELS_MAX: number = DEPTH_MAX + 10;
 
-/** Parsing and converting a request cannot be interrupted. The limit allows 10,000 statements of 40 values. */
+/** Converting a request cannot be interrupted. The limit allows 10,000 statements of 40 values. */
 const VALUES_MAX = 400_000;
 
 /** The fields of a POST. If others were ignored, such as `?namespace=` or `If-Match`, it would do something else. */
-function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array, route: ApiRoute): unknown {
+function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array, route: ApiRoute): Steps<unknown> {
   const ignored = /\?./.test(url) ? "the URL" : ["if-match", "if-none-match"].find((name) => name in headers);
-  if (ignored === undefined) return jsonOf(verified(bytes, headers), route.hasBigints);
+  if (ignored === undefined) return jsonInSlices(verified(bytes, headers), route.hasBigints);
   const reason = `a POST has its fields in the JSON body, not in ${ignored}`;
   throw new AlthingError("REQUEST_INVALID", `Cannot read the request: ${reason}`);
 }
@@ -322,25 +355,25 @@ export function verified(body: Uint8Array, headers: IncomingMessage["headers"]):
 }
 
 /** An empty body is an empty object. Fails with REQUEST_INVALID, REQUEST_TOO_LARGE or VALUE_TOO_DEEP. */
-export function jsonOf(body: Uint8Array, hasBigints = false): unknown {
+export const jsonOf = (body: Uint8Array): unknown => runToEnd(jsonInSlices(body));
+
+function* jsonInSlices(body: Uint8Array, hasBigints = false): Steps<unknown> {
   if (body.length === 0) return {};
-  if (isDeeper(body, LEVELS_MAX)) {
+  const limit = yield* findSizeLimit(body, LEVELS_MAX, VALUES_MAX);
+  if (limit === "depth") {
     throw new AlthingError(
       "VALUE_TOO_DEEP",
       `Cannot read the request: it is nested more than ${LEVELS_MAX} levels deep`,
     );
   }
-  if (body.length > VALUES_MAX && hasMoreValues(body, VALUES_MAX))
+  if (limit === "values")
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it has over ${VALUES_MAX} values; split it`);
-  const text = readAsJson(() => strict.decode(body));
-  checkShapes("read the request", text);
-  return readAsJson(() => (hasBigints ? parseJson(text, BigInt) : (JSON.parse(text) as unknown)));
-}
-
-function readAsJson<T>(read: () => T): T {
   try {
-    return read();
+    const text = strict.decode(body);
+    yield* checkShapesInSlices("read the request", text);
+    return yield* parseInPieces(text, hasBigints ? (piece) => parseJson(piece, BigInt) : JSON.parse);
   } catch (error) {
+    if (error instanceof AlthingError) throw error;
     const reason = error instanceof SyntaxError ? error.message : "it is not UTF-8";
     throw new AlthingError("REQUEST_INVALID", `Cannot read the request as JSON: ${reason}`, { cause: error });
   }

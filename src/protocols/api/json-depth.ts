@@ -1,35 +1,59 @@
 /** Checks JSON before parsing: our code and many applications traverse values recursively, and values need memory. */
 import { AlthingError } from "../../base/errors.ts";
-import { exceededShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-shapes.ts";
+import { findShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-shapes.ts";
+import { runToEnd, SLICE_UNITS, type Steps } from "../../base/slices.ts";
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-/** True if `json` nests objects and arrays more than `levels` deep. It need not be valid JSON. */
-export function isDeeper(json: Uint8Array, levels: number): boolean {
-  let depth = 0;
-  for (let at = 0; at < json.length; at++) {
-    const byte = json[at];
-    if (byte === QUOTE) {
-      for (at++; at < json.length && json[at] !== QUOTE; at++) if (json[at] === BACKSLASH) at++;
-    } else if (byte === 0x5b || byte === 0x7b) {
-      if (++depth > levels) return true;
-    } else if (byte === 0x5d || byte === 0x7d) depth--;
+/**
+ * The first limit that `json` exceeds: on the nesting of objects and arrays, or on the number of objects, arrays and
+ * commas, each of which can take 20 times its bytes when it is parsed. It need not be valid JSON.
+ */
+export function* findSizeLimit(
+  json: Uint8Array,
+  levels: number,
+  values: number,
+): Steps<"depth" | "values" | undefined> {
+  const scan: Scan = { at: 0, depth: 0, count: 0, isInString: false };
+  for (;;) {
+    scanSlice(json, scan, levels);
+    if (scan.depth > levels) return "depth";
+    if (scan.count > values) return "values";
+    if (scan.at >= json.length) return undefined;
+    yield;
   }
-  return false;
 }
 
-/** True if `json` has more than `max` objects, arrays and commas. Parsed, each can take 20 times its bytes. */
-export function hasMoreValues(json: Uint8Array, max: number): boolean {
-  let count = 0;
-  for (let at = 0; at < json.length; at++) {
-    const byte = json[at];
-    if (byte === QUOTE) {
-      for (at++; at < json.length && json[at] !== QUOTE; at++) if (json[at] === BACKSLASH) at++;
-    } else if ((byte === 0x5b || byte === 0x7b || byte === 0x2c) && ++count > max) return true;
-  }
-  return false;
+interface Scan {
+  at: number;
+  depth: number;
+  count: number;
+  isInString: boolean;
 }
+
+/** Stops early beyond `levels`. */
+function scanSlice(json: Uint8Array, scan: Scan, levels: number): void {
+  let { at, depth, count, isInString } = scan;
+  for (const end = Math.min(json.length, at + SLICE_UNITS); at < end && depth <= levels; at++) {
+    const byte = json[at];
+    if (byte === QUOTE) isInString = !isInString;
+    else if (isInString) at += byte === BACKSLASH ? 1 : 0;
+    else if (byte === 0x5d || byte === 0x7d) depth--;
+    else if (byte === 0x2c) count++;
+    else if (byte === 0x5b || byte === 0x7b) {
+      depth++;
+      count++;
+    }
+  }
+  Object.assign(scan, { at, depth, count, isInString });
+}
+
+export const isDeeper = (json: Uint8Array, levels: number): boolean =>
+  runToEnd(findSizeLimit(json, levels, Number.POSITIVE_INFINITY)) !== undefined;
+
+export const hasMoreValues = (json: Uint8Array, max: number): boolean =>
+  runToEnd(findSizeLimit(json, Number.POSITIVE_INFINITY, max)) !== undefined;
 
 const shapeAdvice = {
   name: `a property name of over ${NAME_CHARS_MAX} characters; use a shorter one`,
@@ -37,8 +61,10 @@ const shapeAdvice = {
 } as const;
 
 /** Fails with REQUEST_TOO_LARGE if the property names of `json` would make `JSON.parse` slow. */
-export function checkShapes(operation: string, json: string): void {
-  const limit = exceededShapeLimit(json);
+export const checkShapes = (operation: string, json: string): void => runToEnd(checkShapesInSlices(operation, json));
+
+export function* checkShapesInSlices(operation: string, json: string): Steps<void> {
+  const limit = yield* findShapeLimit(json);
   if (limit !== undefined)
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${operation}: its JSON has ${shapeAdvice[limit]}`);
 }
