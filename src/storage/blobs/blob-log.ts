@@ -8,7 +8,8 @@
  *     acknowledged bytes.
  * blob-log/rejected-is-truncated. If the disk is full, the batch is rejected, and its partial write is truncated before
  *     anything else is written. So a rejected record cannot reappear later, when the caller has forgotten it.
- * blob-log/stop-after-failure. After a failed sync, nothing more is written.
+ * blob-log/stop-after-failure. After a failed sync, nothing more is written, and its batch is truncated. The page cache
+ *     may count that as written (Rebello et al., ATC'20), and the next process would then take it for durable.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
@@ -189,6 +190,7 @@ export class BlobLog {
       await file.sync();
     } catch (error) {
       if (hasCode(error, "DISK_FULL")) await this.#truncate(file, active);
+      else await this.#truncate(file, active).catch(() => undefined); // blob-log/stop-after-failure
       throw error;
     }
   }

@@ -220,6 +220,18 @@ describe("damage", () => {
     expect([1, 2, 7].map((i) => world.store.find(blob(i)) !== undefined)).toEqual([false, true, true]);
   });
 
+  test("blob-log/stop-after-failure: the next process does not take the batch of a failed sync for durable", async () => {
+    await world.put(blob(1), 700);
+    world.disk.before = (operation) => {
+      if (operation === "sync") throw new AlthingError("DISK_FAILED", "Cannot sync");
+    };
+    expect(await codeOf(world.put(blob(2), 700))).toBe("DISK_FAILED");
+    world.disk.before = () => {};
+    await world.open();
+    expect(world.store.find(blob(2))).toBeUndefined();
+    expect(await world.store.read(blob(1))).toEqual(contentOf(blob(1), 700));
+  });
+
   test("does not start with a new salt while the old one cannot be read", async () => {
     await world.put(blob(1), 700);
     await world.store.close();
