@@ -5,19 +5,20 @@
  * charged-cache/largest-holder-pays. A value that does not fit evicts the oldest values of the user who holds most. So
  *     nothing is rejected, and one user can neither fill the heap nor evict the values of those who hold less.
  */
+import { assert } from "../../base/assert.ts";
 import type { Account, Resource } from "../../base/ledger.ts";
 
 /** Its owner keeps it for as long as the value may be needed. */
 export interface CacheSlot<Value> {
   /** Undefined after the eviction. */
   value: Value | undefined;
-  readonly onEvicted: (() => void) | undefined;
 }
 
 interface Charge {
   /** Weak, because a value can refer to a catalog version that is no longer in use. */
   readonly slot: WeakRef<CacheSlot<unknown>>;
   readonly bytes: number;
+  readonly onEvicted: () => void;
 }
 
 export class ChargedCache {
@@ -30,12 +31,14 @@ export class ChargedCache {
   }
 
   /** A value above the whole share is kept too, until the next one arrives. */
-  add<Value>(account: Account, value: Value, bytes: number, onEvicted?: () => void): CacheSlot<Value> {
-    const slot = { value, onEvicted };
+  add<Value>(account: Account, value: Value, bytes: number, onEvicted: () => void): CacheSlot<Value> {
+    const slot = { value };
     if (!Number.isFinite(this.#resource.spec.max)) return slot;
     while (this.#charges.size > 0 && !this.#resource.fits(account, bytes)) this.#evictOne();
     this.#resource.charge(account, bytes);
-    this.#charges.set(account, (this.#charges.get(account) ?? new Set()).add({ slot: new WeakRef(slot), bytes }));
+    // oxlint-disable-next-line no-restricted-globals -- only a slot that nobody can read is collected
+    const charge = { slot: new WeakRef(slot), bytes, onEvicted };
+    this.#charges.set(account, (this.#charges.get(account) ?? new Set<Charge>()).add(charge));
     return slot;
   }
 
@@ -46,12 +49,12 @@ export class ChargedCache {
       resource.heldBy(b[0]) > resource.heldBy(a[0]) ? b : a,
     );
     const [oldest] = charges;
-    if (oldest !== undefined) charges.delete(oldest);
+    assert(oldest !== undefined, "an account without charges is not listed");
+    charges.delete(oldest);
     if (charges.size === 0) this.#charges.delete(account);
-    resource.release(account, oldest?.bytes ?? 0);
-    const slot = oldest?.slot.deref();
-    if (slot === undefined) return;
-    slot.value = undefined;
-    slot.onEvicted?.();
+    resource.release(account, oldest.bytes);
+    const slot = oldest.slot.deref();
+    if (slot !== undefined) slot.value = undefined;
+    oldest.onEvicted();
   }
 }

@@ -48,7 +48,8 @@ function cached(
   compile: () => MaybePromise<Program>,
 ): MaybePromise<Program> {
   const store = (slot: CacheSlot<Program>): void => {
-    for (const [owner, key] of places) programs.set(owner, (programs.get(owner) ?? new Map()).set(key, slot));
+    for (const [owner, key] of places)
+      programs.set(owner, (programs.get(owner) ?? new Map<string, CacheSlot<Program>>()).set(key, slot));
   };
   const shared = places.map(([owner, key]) => programs.get(owner)?.get(key)).at(-1);
   if (shared?.value !== undefined) {
