@@ -5,9 +5,10 @@
  * them.
  */
 import { constants } from "node:fs";
-import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
+import { copyFile, mkdir, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { openNodeDisk } from "../host/node-disk.ts";
+import { open } from "../host/open-file.ts";
 import { syncDirectory } from "../host/sync-directory.ts";
 import { hasErrno } from "../host/system-error.ts";
 import { DiskRegistry, REGISTRY_FILE } from "../node/files/disks/disk-identity.ts";

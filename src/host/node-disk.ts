@@ -27,7 +27,7 @@ import {
   writev,
   writevSync,
 } from "node:fs";
-import { copyFile, open as openHandle, readdir, rename, rmdir, stat, unlink } from "node:fs/promises";
+import { copyFile, readdir, rename, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { assert } from "../base/assert.ts";
@@ -41,6 +41,7 @@ import { diskSpace } from "./disk-space.ts";
 import { lockFile } from "./lock-file.ts";
 import { LoneSyncs } from "./lone-syncs.ts";
 import { makeDirectory, tryMakeDirectory } from "./make-directory.ts";
+import { open as openHandle } from "./open-file.ts";
 import { syncDirectory } from "./sync-directory.ts";
 
 const SYNC_WRITE_BYTES_MAX = 128 * 1024;

@@ -1,6 +1,6 @@
 /** Makes the entries of a directory durable, on the platforms that have a call for it. */
-import { open } from "node:fs/promises";
 import { awaitDescriptor } from "./await-descriptor.ts";
+import { open } from "./open-file.ts";
 
 /**
  * Fails with system errors. Does nothing on Windows, where syncing a directory fails with EPERM: NTFS logs changes of

@@ -2,6 +2,8 @@
 import { privateCompileCache } from "../host/compile-cache.ts";
 
 const PASSED_ON = ["PATH", "TZ", "LANG", "LC_ALL", "LC_CTYPE"];
+// Under Yarn's Plug'n'Play, no package loads without the hooks that this variable names.
+if (process.versions["pnp"] !== undefined) PASSED_ON.push("NODE_OPTIONS");
 
 export function childEnvironment(compileCache: string | undefined = privateCompileCache()): NodeJS.ProcessEnv {
   const own: NodeJS.ProcessEnv = {};

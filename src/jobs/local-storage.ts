@@ -1,23 +1,11 @@
 /** Local files. Reads are synchronous: a task has nothing else to do, and a cached page costs less than a promise. */
 
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import {
-  chmod,
-  chown,
-  copyFile,
-  mkdir,
-  open,
-  readdir,
-  realpath,
-  rename,
-  rm,
-  rmdir,
-  stat,
-  unlink,
-} from "node:fs/promises";
+import { chmod, chown, copyFile, mkdir, readdir, realpath, rename, rm, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, sep } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { errnoOf } from "../host/disk-error.ts";
+import { open } from "../host/open-file.ts";
 import { syncDirectory } from "../host/sync-directory.ts";
 import {
   fixedPart,

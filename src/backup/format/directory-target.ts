@@ -6,13 +6,14 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { link, mkdir, open, readdir, realpath, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
+import { link, mkdir, readdir, realpath, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
 import { errnoOf } from "../../host/disk-error.ts";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
 import { NodeClock } from "../../host/node-clock.ts";
+import { open } from "../../host/open-file.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 import { type WaitOptions, withDeadline } from "../../ports/deadline.ts";

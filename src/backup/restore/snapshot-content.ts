@@ -1,10 +1,10 @@
 /** The initial state of a new cluster, from a snapshot of the key-value store in etcd's format or in Althing's. */
 import { createReadStream } from "node:fs";
-import { open } from "node:fs/promises";
 import { equalBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { beginsLikeEtcd, describeSnapshotFile } from "../../coordination/snapshot-file.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { open } from "../../host/open-file.ts";
 import { FORMAT_2_ADVICE } from "../../node/data-directory.ts";
 import { openEtcdFile } from "../etcd-file.ts";
 import type { CheckedContent } from "./chain-content.ts";

@@ -2,11 +2,12 @@
 
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { chown, open, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
+import { chown, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { shellWord } from "../../base/shell-word.ts";
 import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { open } from "../../host/open-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 import type { EncryptionStatus } from "../../node/master-key-rotation.ts";
 import { keyOnLine, readMasterKeyLines } from "../../server/config/master-key-file.ts";

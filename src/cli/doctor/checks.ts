@@ -1,6 +1,6 @@
 /** The checks of `althing doctor`. Each one undoes its changes and never throws: an inconclusive check is a warning. */
 
-import { mkdtemp, open, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { messageOf } from "../../base/errors.ts";
@@ -11,6 +11,7 @@ import { diskSpace } from "../../host/disk-space.ts";
 import { probeConfinement } from "../../host/job-sandbox.ts";
 import { openLmdb } from "../../host/lmdb/lmdb-native.ts";
 import { affordableConnections, OPEN_FILES_MIN, openFileLimit } from "../../host/open-file-limit.ts";
+import { open } from "../../host/open-file.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";

@@ -12,11 +12,12 @@
  */
 import { createHash } from "node:crypto";
 import type { Stats } from "node:fs";
-import { constants, type FileHandle, lstat, mkdir, open, readlink, rename, rm, stat, unlink } from "node:fs/promises";
+import { constants, type FileHandle, lstat, mkdir, readlink, rename, rm, stat, unlink } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import { PART_BYTES } from "../../fs/files/upload.ts";
+import { open } from "../../host/open-file.ts";
 import { hasSameContents } from "./file-etag.ts";
 import { forEachConcurrently } from "./for-each-concurrently.ts";
 import type { CopyJob } from "./upload-file.ts";

@@ -12,7 +12,7 @@
  */
 
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from "node:fs";
-import { mkdir, open, rm } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -20,6 +20,7 @@ import { isError } from "../../base/realm.ts";
 import { awaitDescriptor } from "../await-descriptor.ts";
 import { diskError } from "../disk-error.ts";
 import { diskSpace } from "../disk-space.ts";
+import { open } from "../open-file.ts";
 import { syncDirectory } from "../sync-directory.ts";
 
 const DIRECTORY = "segments";

@@ -116,9 +116,14 @@ describe("the services", () => {
     await run(project, ["npm", "install", tarball]);
   }, LIMIT_MS);
 
-  async function expectServices(runtime: readonly string[], storage: "disk" | "memory", env?: object): Promise<void> {
+  async function expectServices(
+    runtime: readonly string[],
+    storage: "disk" | "memory",
+    env?: object,
+    cwd = project,
+  ): Promise<void> {
     const [port] = await freePorts(1);
-    expect(JSON.parse(await run(project, [...runtime, "services.js", `${port}`, storage], env))).toEqual({
+    expect(JSON.parse(await run(cwd, [...runtime, "services.js", `${port}`, storage], env))).toEqual({
       ...{ parquet: { count: 5_000 }, longStatement: { count: 30_000 }, join: { count: 200_000 } },
       ...{ file: "größe", overTcp: { count: 5_000 }, saga: 7, jobs: ["oak\t7\n", "oak\t7\n"] },
       tablesAfterRestart: { count: storage === "disk" ? 1 : 0 },
@@ -128,6 +133,13 @@ describe("the services", () => {
   test("work on Node.js", () => expectServices([process.execPath], "disk"));
   test("work on Bun", async () => expectServices([await download("bun@1.5.0", "bun")], "disk"));
   test("work on Deno", async () => expectServices([await download("deno@2.9.6", "deno"), "run", "-A"], "disk"));
+
+  test("work under Yarn's Plug'n'Play", async () => {
+    const yarn = await download("@yarnpkg/cli-dist@4", "yarn");
+    const other = newProject({ "yarn.lock": "", "services.js": readFileSync(join(project, "services.js"), "utf8") });
+    await run(other, [yarn, "add", `althing@file:${tarball}`]);
+    await expectServices([yarn, "node"], "disk", {}, other);
+  });
 
   test("need AWS's providers only for a role, and name them", async () => {
     const env = {
