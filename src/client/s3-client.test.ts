@@ -8,12 +8,13 @@ const rejected: S3Request["rejected"] = (_, reason) => new AlthingError("REQUEST
 const put = { action: "write", bucket: "b", method: "PUT", target: "/a", body: Buffer.from("a"), rejected };
 const regionsAt = ({ requests }: MockS3) => requests.map(({ headers }) => headers.authorization?.split("/")[2]);
 
-test.each<MockResponse>([
+test.each<Required<MockResponse>>([
   [301, s3Error("PermanentRedirect"), { "x-amz-bucket-region": "eu-west-1" }],
   [400, s3Error("AuthorizationHeaderMalformed", "<Region>eu-west-1</Region>"), {}],
-])("S3Client moves to the region that a response with %i names, and stays there", async (...response) => {
+])("S3Client moves to the region that a response with %i names, and stays there", async (status, body, more) => {
   await using s3 = await MockS3.start();
-  s3.intercept = ({ headers }) => (headers.authorization?.includes("/eu-west-1/") === true ? undefined : response);
+  s3.intercept = ({ headers }) =>
+    headers.authorization?.includes("/eu-west-1/") === true ? undefined : [status, body, more];
   const client = new S3Client({ endpoint: s3.endpoint, accessKey });
   await client.download(put);
   await client.download(put);

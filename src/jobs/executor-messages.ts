@@ -39,7 +39,7 @@ export interface ReadyReport {
 
 export type ExecutorReport = ReadyReport | TaskReport;
 
-/** An executor that was loaded without `access.s3` asks before each request to S3, because its master renews the key. */
+/** An executor without `access.s3` asks before each request to S3, because its master renews the key. */
 export interface S3AccessRequest {
   readonly type: "s3-access";
   readonly id: number;

@@ -36,7 +36,9 @@ export async function checkEngine(): Promise<Finding> {
   try {
     const store = await openLmdb(directory);
     const probe = Uint8Array.of(7);
-    store.transactionSync(() => void store.putSync(probe, probe));
+    store.transactionSync(() => {
+      store.putSync(probe, probe);
+    });
     const found = store.getBinaryFast(probe)?.[0];
     await store.close();
     return found === probe[0]

@@ -79,12 +79,14 @@ beforeAll(async () => {
 
 const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
 const gitUrl = `git+file://${join(root, ".git")}#${commit}`;
+/** pnpm builds a package from Git only if the project approves that. The tarball needs no approval. */
+const pnpmApproval = JSON.stringify({ allowBuilds: { [`althing@${gitUrl}`]: true } });
 const QUERY =
   'start({ dir: "data", listen: false }).then(async (node) => { console.log(await node.sql`select 1 as one`); await node.close(); })';
 
 describe.each([
   { name: "npm", spec: "npm@11", command: "npm", files: {} },
-  { name: "pnpm", spec: "pnpm@12", command: "pnpm", files: {} },
+  { name: "pnpm", spec: "pnpm@12", command: "pnpm", files: { "pnpm-workspace.yaml": pnpmApproval } },
   { name: "Yarn 1", spec: "yarn@1", command: "yarn", files: {} },
   { name: "Yarn 4", spec: "@yarnpkg/cli-dist@4", command: "yarn", files: { "yarn.lock": "" } },
 ])("$name", ({ spec, command, files }) => {
