@@ -15,6 +15,8 @@ import { applicationPart } from "./lib/sql-application.ts";
 import { badInputPage } from "./lib/sql-bad-input.ts";
 import { bulkPart, diskPart, initPart, scanPart, upsertPart } from "./lib/sql-bulk.ts";
 import { growthPart } from "./lib/sql-growth.ts";
+import { helpdeskPart } from "./lib/sql-helpdesk.ts";
+import { inMemoryPage } from "./lib/sql-in-memory.ts";
 import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
 import { migrationsPart } from "./lib/sql-migrations.ts";
 import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
@@ -30,8 +32,8 @@ import { tpchPart } from "./lib/tpch/compare.ts";
 type Part = (context: PartContext) => Promise<void> | void;
 
 /** The parts that run without `--only`. */
-const DEFAULT_PARTS = "init,bulk,scan,tpch,pgbench,order-entry,sysbench,application,disk";
-const TIMEOUT_SECONDS = 240;
+const DEFAULT_PARTS = "init,bulk,scan,tpch,pgbench,order-entry,sysbench,application,helpdesk,memory,disk";
+const TIMEOUT_SECONDS = 480;
 const LONG_TIMEOUT_SECONDS = 3_600;
 
 function partsOf(directory: string, flags: { readonly scale: string; readonly times: string }): Map<string, Part> {
@@ -44,6 +46,8 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["order-entry", orderEntryPart],
     ["sysbench", sysbenchPart],
     ["application", applicationPart],
+    ["helpdesk", helpdeskPart],
+    ["memory", (context) => context.report.detail(inMemoryPage(context))],
     ["disk", diskPart],
     ["upsert", upsertPart],
     ["growth", growthPart],
@@ -110,10 +114,10 @@ export async function benchSql(args: readonly string[]): Promise<void> {
     options: {
       nodes: { type: "string", default: "1" },
       seconds: { type: "string", default: "2" },
-      rounds: { type: "string", default: "2" },
+      rounds: { type: "string", default: "3" },
       size: { type: "string", default: "1" },
       rows: { type: "string" },
-      scale: { type: "string", default: "1" },
+      scale: { type: "string", default: "10" },
       times: { type: "string", default: "1000" },
       timeout: { type: "string" },
       only: { type: "string" },

@@ -1,5 +1,5 @@
 /** The parts of `npm run bench sql` about many rows: loads, index builds, large updates, scans and disk space. */
-import { figure, type PartContext, rowCountOf, targetOf } from "./sql-report.ts";
+import { figure, type PartContext, rowCountOf } from "./sql-report.ts";
 import { connectTo, copyIn, execute, pgbench, requireSameResults, type System, textRows, timed } from "./sql-system.ts";
 
 const LINES_PER_CHUNK = 10_000;
@@ -46,7 +46,7 @@ export async function initPart(context: PartContext): Promise<void> {
   for (const system of [context.own, peer]) await execute(system, "SELECT 1");
   await compareOnce(context, peer, {
     work: `\`pgbench -i -s ${scale}\``,
-    target: targetOf(context, 0.6, 0.3),
+    target: 0.5,
     action: (system) => pgbench(system, ["-i", "-q", "-s", String(scale)]),
     checks: ["SELECT count(*), sum(aid), sum(bid) FROM pgbench_accounts", "SELECT count(*) FROM pgbench_tellers"],
   });

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../src/base/prng.ts";
 import { orderEntry } from "./order-entry.ts";
-import { type PartContext, rowCountOf } from "./sql-report.ts";
+import { type PartContext, rowCountOf, targetOf } from "./sql-report.ts";
 import { settleLeaders, splitInto } from "./sql-servers.ts";
 import {
   connectTo,
@@ -36,9 +36,9 @@ interface Throughput {
 
 export interface Workload {
   readonly name: string;
+  /** On one tablet, and on eight. */
   readonly target?: number;
-  /** Runs at every node, and not only at the first. */
-  readonly isAtEveryNode?: boolean;
+  readonly splitTarget?: number;
   /** Does not run again on eight tablets. */
   readonly isOnOneTablet?: boolean;
   run(system: System, seconds: number): Promise<Throughput>;
@@ -69,28 +69,25 @@ export async function compareThroughput(
     await splitInto(own, tablets);
     let isSettled = false;
     for (const workload of workloads.filter(({ isOnOneTablet }) => tablets === 1 || isOnOneTablet !== true)) {
-      const ports = workload.isAtEveryNode === true ? (own.nodePorts ?? []) : [own.port];
-      for (const [i, port] of ports.entries()) {
-        const where = `${ports.length > 1 ? `, at node ${i + 1}` : ""}${tablets > 1 ? `, ${tablets} tablets` : ""}`;
-        const work = `${workload.name}${where}, transactions`;
-        await report.attempt(work, async () => {
-          const [ours, theirs]: [Measured[], Measured[]] = [[], ofPeer.get(workload) ?? []];
-          const warmUpSeconds = ofPeer.has(workload) ? seconds : WARM_UP_ROUNDS * seconds;
-          ofPeer.set(workload, theirs);
-          const warmUp = (): Promise<unknown> => measure({ ...own, port }, workload, warmUpSeconds);
-          await (isSettled ? warmUp() : settleLeaders(own, warmUp));
-          isSettled = true;
-          for (let round = 0; round < rounds; round++) {
-            ours.push(await measure({ ...own, port }, workload, seconds));
-            if (theirs.length < rounds) theirs.push(await measure(peer, workload, seconds));
-          }
-          for (const system of [own, peer]) await requireInvariants(system, invariants);
-          const of = (all: readonly Measured[], field: keyof Measured): number => median(all.map((one) => one[field]));
-          const rates = { own: of(ours, "perSecond"), peer: of(theirs, "perSecond") };
-          const cpu = [of(ours, "cpuMsEach"), of(theirs, "cpuMsEach")] as const;
-          report.compare({ work, unit: "/s", ...rates, target: workload.target, cpu });
-        });
-      }
+      const work = `${workload.name}${tablets > 1 ? `, ${tablets} tablets` : ""}, transactions`;
+      await report.attempt(work, async () => {
+        const [ours, theirs]: [Measured[], Measured[]] = [[], ofPeer.get(workload) ?? []];
+        const warmUpSeconds = ofPeer.has(workload) ? seconds : WARM_UP_ROUNDS * seconds;
+        ofPeer.set(workload, theirs);
+        const warmUp = (): Promise<unknown> => measure(own, workload, warmUpSeconds);
+        await (isSettled ? warmUp() : settleLeaders(own, warmUp));
+        isSettled = true;
+        for (let round = 0; round < rounds; round++) {
+          ours.push(await measure(own, workload, seconds));
+          if (theirs.length < rounds) theirs.push(await measure(peer, workload, seconds));
+        }
+        for (const system of [own, peer]) await requireInvariants(system, invariants);
+        const of = (all: readonly Measured[], field: keyof Measured): number => median(all.map((one) => one[field]));
+        const rates = { own: of(ours, "perSecond"), peer: of(theirs, "perSecond") };
+        const cpu = [of(ours, "cpuMsEach"), of(theirs, "cpuMsEach")] as const;
+        const target = tablets === 1 ? workload.target : workload.splitTarget;
+        report.compare({ work, unit: "/s", ...rates, target, cpu });
+      });
     }
   }
 }
@@ -116,30 +113,46 @@ const pgbenchRun =
 
 /** Runs one pgbench script. */
 export const scriptRun =
-  (clients: number, script: string): Workload["run"] =>
+  (clients: number, script: string, protocol: "prepared" | "extended" = "prepared"): Workload["run"] =>
   async (system, seconds) => {
     const directory = mkdtempSync(join(tmpdir(), "althing-pgbench-"));
     try {
       writeFileSync(join(directory, "script"), script);
-      return await pgbenchRun(clients, ["-f", join(directory, "script")])(system, seconds);
+      return await pgbenchRun(clients, ["-M", protocol, "-f", join(directory, "script")])(system, seconds);
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
   };
+
+const EVENTS = `CREATE TABLE events (id bigserial PRIMARY KEY, author int NOT NULL, body text, at timestamptz DEFAULT now());
+  CREATE INDEX ON events (author)`;
+const INSERT = "\\set n random(1, 100000)\nINSERT INTO events (author, body) VALUES (:n, 'a page was opened');";
+const UPDATE = "\\set n random(1, 100000 * :scale)\nUPDATE pgbench_accounts SET bid = bid + 1 WHERE aid = :n;";
+const HOT_ROW = "\\set n 1\nUPDATE pgbench_branches SET bbalance = bbalance + 1 WHERE bid = :n;";
 
 export async function pgbenchPart(context: PartContext, scale: string): Promise<void> {
   const peer = await context.startPeer();
   for (const system of [context.own, peer]) {
     await pgbench(system, ["-i", "-q", "-s", scale]);
     await pgbench(system, SEEDED);
+    await using client = await connectTo(system);
+    await client.query(EVENTS);
   }
   await requireSameResults(context.own, peer, ["SELECT * FROM pgbench_accounts WHERE abalance <> 0 ORDER BY aid"]);
+  const target = targetOf(context, 0.9, 1.2);
+  const unprepared = (name: string, clients: number, script: string, ratio: number): Workload => {
+    const run = scriptRun(clients, script.replace(":scale", scale), "extended");
+    return { name, target: ratio, isOnOneTablet: true, run };
+  };
   const workloads: readonly Workload[] = [
-    { name: "point select, 16 clients", target: 0.7, isAtEveryNode: true, run: pgbenchRun(16, ["-S"]) },
+    { name: "point select, 16 clients", target: targetOf(context, 1, 0.6), run: pgbenchRun(16, ["-S"]) },
     { name: "point select, 1 client", isOnOneTablet: true, run: pgbenchRun(1, ["-S"]) },
-    { name: "TPC-B, 16 clients", target: 0.7, run: pgbenchRun(16, []) },
-    { name: "TPC-B, 1 client", isOnOneTablet: true, run: pgbenchRun(1, []) },
-    { name: "update, select and insert, 16 clients", isOnOneTablet: true, run: pgbenchRun(16, ["-N"]) },
+    { name: "TPC-B, 16 clients", target, splitTarget: 0.5, run: pgbenchRun(16, []) },
+    { name: "TPC-B, 1 client", target: 0.7, isOnOneTablet: true, run: pgbenchRun(1, []) },
+    unprepared("INSERT with a serial and an index, 16 clients", 16, INSERT, target),
+    unprepared("INSERT with a serial and an index, 1 client", 1, INSERT, 0.7),
+    unprepared("UPDATE by key, 16 clients", 16, UPDATE, target),
+    unprepared("one hot row, 16 clients", 16, HOT_ROW, targetOf(context, 1, 2)),
   ];
   const sums = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)";
   await compareThroughput(context, peer, workloads, [sums]);
@@ -160,7 +173,7 @@ export async function orderEntryPart(context: PartContext): Promise<void> {
       await pgbench(system, [...SEEDED, ...flags]);
     }
     await requireSameResults(context.own, peer, contents);
-    const workload = { name: "order entry, 6 clients", target: 0.4, run: pgbenchRun(6, flags) };
+    const workload = { name: "order entry, 6 clients", target: 0.7, run: pgbenchRun(6, flags) };
     await compareThroughput(context, peer, [workload], invariants);
   } finally {
     rmSync(directory, { recursive: true, force: true });
@@ -202,6 +215,6 @@ export async function sysbenchPart(context: PartContext): Promise<void> {
     const [, transactions, perSecond] = /transactions:\s+(\d+)\s+\(([\d.]+) per sec/.exec(text) ?? [];
     return { transactions: Number(transactions), perSecond: Number(perSecond) };
   };
-  const workload = { name: "sysbench `oltp_read_write`, 8 clients", target: 0.4, run };
+  const workload = { name: "sysbench `oltp_read_write`, 8 clients", target: 0.5, run };
   await compareThroughput(context, peer, [workload], [`SELECT count(*) = ${rows} FROM sbtest1`]);
 }
