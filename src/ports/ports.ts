@@ -14,6 +14,8 @@ export interface Ports {
   readonly disk: Disk;
   readonly kernels: Kernels;
   readonly observer: Observer;
+  /** Set by the simulator: checks that a node may omit, because another has made them, run as assertions. */
+  readonly repeatsChecks?: boolean | undefined;
   /** Lists the background tasks of the node. The node adds it to the ports that it was given. */
   readonly tasks?: TaskRegistry | undefined;
 }

@@ -76,6 +76,7 @@ export class Machine {
       network: network.port(process),
       disk: this.disk.port(process),
       kernels,
+      repeatsChecks: true,
       observer: {
         observe: (event) => {
           if (process.alive) observe(this.node, event);

@@ -394,7 +394,8 @@ export class TabletReplicas<Service extends ReplicaService> {
         this.scheduleReconcile();
       },
     };
-    const machine = new TabletMachine({ store, children, kernels: this.#options.ports.kernels });
+    const { kernels, repeatsChecks } = this.#options.ports;
+    const machine = new TabletMachine({ store, children, kernels, repeatsChecks });
     const contains = (error: unknown): boolean => {
       if (!hasCode(error, "DATA_CORRUPT") || this.#options.engine.damage !== undefined) return false;
       const open = this.#replicas.get(tablet);

@@ -88,6 +88,7 @@ const ROLLED_BACK: TransactionOutcome = { type: "aborted", why: { type: "rollbac
 const FORBIDDEN: TabletResponse = { type: "no", rejection: { type: "forbidden" } };
 const DONE: StepResult = { type: "done" };
 const NO_WRITES: readonly PlainWrite[] = [];
+const BLIND_WRITES_MAX = 64;
 /** Delay before an oracle request is retried for a commit in progress. */
 const ORACLE_PAUSE_MS = 100;
 
@@ -320,12 +321,25 @@ export class GatewayTransaction implements PlainTransaction, LocalOwner {
 
   /** gateway-txn/own-timestamp */
   #begin(call: Call): void {
+    const unproved = call.type === "commit" ? this.#localStart(call) : undefined;
+    if (unproved !== undefined) {
+      this.#snapshot = unproved;
+      return this.#startFirst(call, unproved);
+    }
     const needsNone =
       call.type === "step" &&
       (call.step.type === "locked-read" || call.step.type === "lease" || this.#continuesRead(call.step));
     const recent = needsNone ? this.#gateway.recentTimestamp() : undefined;
     if (recent === undefined) this.#callOracle(call.type === "commit" ? 2 : 1);
     else this.#startFirst(call, recent);
+  }
+
+  /** A few writes without a read never use their snapshot, except at REPEATABLE READ. So it needs no proof. */
+  #localStart({ writes }: CommitCall): Timestamp | undefined {
+    const [first] = writes;
+    if (first === undefined || writes.length > BLIND_WRITES_MAX || this.#options.level === "repeatable-read")
+      return undefined;
+    return this.#gateway.localTablet(first.key)?.proofs.readTimestamp();
   }
 
   /** True if the step reads at the timestamp of an earlier read outside the transaction. */

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from "vitest";
+import { assert } from "../../base/assert.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { Gateway } from "../gateway/gateway.ts";
@@ -6,7 +7,7 @@ import { type LocalFault, MemoryLink } from "../testing/memory-link.ts";
 import type { IsolationLevel, PlainTransaction } from "../transaction-service.ts";
 import type { LocalCalls, LocalValue, Resumption, Stop } from "./local-calls.ts";
 
-const text = (bytes) => (bytes === undefined ? undefined : new TextDecoder().decode(bytes));
+const text = (value: LocalValue) => (value instanceof Uint8Array ? new TextDecoder().decode(value) : value);
 const isStop = (value: unknown): value is Stop => typeof value === "string";
 
 function rig(splits: string[] = []) {
@@ -33,9 +34,14 @@ function rig(splits: string[] = []) {
   return { link, gateway, begin, set, get, delayNext };
 }
 
+function callsOf({ local }: PlainTransaction): LocalCalls {
+  assert(local !== undefined, "a gateway's transaction has local calls");
+  return local;
+}
+
 function localOf(transaction: PlainTransaction): LocalCalls {
-  const { local } = transaction;
-  if (local?.begin() !== true) throw new Error("the statement is not local");
+  const local = callsOf(transaction);
+  expect(local.begin()).toBe(true);
   return local;
 }
 
@@ -72,8 +78,10 @@ describe("a local transaction", () => {
     local.put(utf8("a"), undefined, "update");
     local.put(utf8("d"), utf8("4"), "update");
     local.put(utf8("b"), utf8("20"), "update");
-    const values = (reverse, limit) =>
-      local.scan({ from: utf8("a"), to: utf8("z") }, reverse, limit).map(([, value]) => text(value));
+    const values = (reverse: boolean, limit: number) => {
+      const rows = local.scan({ from: utf8("a"), to: utf8("z") }, reverse, limit);
+      return isStop(rows) ? rows : rows.map(([, value]) => text(value));
+    };
     expect([values(false, 2), values(true, 2), values(false, 9)]).toEqual([
       ["20", "3"],
       ["5", "4"],
@@ -102,14 +110,14 @@ describe("a local transaction", () => {
     const [first, second] = [begin(), begin()];
     add(localOf(first), "a", 1);
     add(localOf(second), "b", 1);
-    await Promise.all([finish(first.local, false), finish(second.local, false)]);
+    await Promise.all([finish(callsOf(first), false), finish(callsOf(second), false)]);
     const impatient = localOf(begin());
     expect(add(impatient, "a", 1)).toBe("locked");
     expect(await link.until(wait(impatient, 10))).toMatchObject({ why: { type: "lock-timeout" } });
     expect([add(localOf(first), "b", 1), add(localOf(second), "a", 1)]).toEqual(["locked", "locked"]);
-    const ends = await link.until(Promise.all([wait(first.local), wait(second.local)]));
+    const ends = await link.until(Promise.all([wait(callsOf(first)), wait(callsOf(second))]));
     expect(ends).toMatchObject(["ready", { why: { type: "deadlock" } }]);
-    expect(add(first.local, "b", 1)).toBe(2);
+    expect(add(callsOf(first), "b", 1)).toBe(2);
   });
 
   test("local-txn/locked-snapshot: REPEATABLE READ does not lock a row that is newer than its snapshot", async () => {
@@ -119,7 +127,7 @@ describe("a local transaction", () => {
     await finish(localOf(transaction), true);
     await set({ a: 2 });
     expect(text(localOf(transaction).read(utf8("a")))).toBe("1");
-    expect(add(transaction.local, "a", 1)).toBe("general");
+    expect(add(callsOf(transaction), "a", 1)).toBe("general");
   });
 
   test("SERIALIZABLE validates its local reads and scans", async () => {
@@ -156,7 +164,7 @@ describe("a local transaction", () => {
     const local = localOf(begin());
     local.put(utf8("a"), utf8("3"), "update");
     vi.spyOn(link, "takeNow").mockReturnValueOnce(stale);
-    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["committed", "3"]);
+    expect([await link.until(commit(local)), await get("a")]).toMatchObject([{ type: "committed" }, "3"]);
   });
 
   test("a write without a lock respects another transaction's lock, and a generated key must be new", async () => {
@@ -166,7 +174,7 @@ describe("a local transaction", () => {
     for (const [key, isNew] of [
       ["a", false],
       ["b", true],
-    ]) {
+    ] as const) {
       const local = localOf(begin());
       local.put(utf8(key), utf8("7"), "update", isNew);
       expect(await link.until(commit(local))).toMatchObject({ type: "retry" });
@@ -184,11 +192,11 @@ describe("local-txn/confirmed-before-visible", () => {
     expect(await finish(reader, false)).toBe("general");
     const transaction = begin();
     add(localOf(transaction), "a", 1);
-    expect(await finish(transaction.local, true)).toBe("general");
+    expect(await finish(callsOf(transaction), true)).toBe("general");
     await link.clock.advance(1);
     add(localOf(transaction), "a", 5);
-    expect(transaction.local.finish(false, () => undefined)).toBe(true);
-    await commit(transaction.local);
+    expect(callsOf(transaction).finish(false, () => undefined)).toBe(true);
+    await commit(callsOf(transaction));
     expect(await get("a")).toBe("6");
   });
 
@@ -198,7 +206,7 @@ describe("local-txn/confirmed-before-visible", () => {
     link.provesAtOnce = false;
     const transaction = begin();
     add(localOf(transaction), "a", 1);
-    await finish(transaction.local, false);
+    await finish(callsOf(transaction), false);
     link.changeLeaders();
     const result = await link.until(transaction.run([], { type: "read", keys: [utf8("a")] }));
     expect(result).toMatchObject({ type: "failed", outcome: { type: "retry" } });
@@ -220,20 +228,20 @@ describe("local-commit/early-release", () => {
 
   test("the next holder commits behind an entry in flight, while readers and general locks wait", async () => {
     const { link, begin, get, release, committed, second } = await chain();
-    const both = Promise.all([committed, commit(second.local)]);
+    const both = Promise.all([committed, commit(callsOf(second))]);
     const locking = begin().run([], { type: "read", keys: [utf8("a")], lock: "update" });
     expect(localOf(begin()).read(utf8("a"))).toBe("written");
     expect(await state(link, locking)).toBe("pending");
     release(undefined);
     expect(await both).toMatchObject([{ type: "committed" }, { type: "committed" }]);
-    expect([text((await link.until(locking)).values[0]), await get("a")]).toEqual(["3", "3"]);
+    expect([await link.until(locking), await get("a")]).toMatchObject([{ values: [utf8("3")] }, "3"]);
   });
 
   test.each(["rejected", "lost"] as const)(
     "local-commit/follows-predecessors, local-commit/no-second-attempt: both fail if the first entry is %s",
     async (fault) => {
       const { link, get, release, committed, second } = await chain();
-      const both = Promise.all([committed, commit(second.local)]);
+      const both = Promise.all([committed, commit(callsOf(second))]);
       release(fault);
       expect(await link.until(both)).toMatchObject([{ type: "retry" }, { type: "retry" }]);
       expect(await get("a")).toBe("1");
@@ -246,7 +254,7 @@ describe("local-commit/early-release", () => {
     ["rejected", { type: "retry", why: "unavailable" }],
   ] as const)("a value of the predecessor is shown only after its commit (fault: %s)", async (fault, end) => {
     const { link, release, second } = await chain();
-    const finished = finish(second.local, true);
+    const finished = finish(callsOf(second), true);
     expect(await state(link, finished)).toBe("pending");
     release(fault);
     expect(await link.until(finished)).toEqual(end);
@@ -258,12 +266,12 @@ describe("local-commit/early-release", () => {
     delayNext()("lost");
     const local = localOf(begin("serializable"));
     add(local, "a", 1);
-    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["retry", "1"]);
+    expect([await link.until(commit(local)), await get("a")]).toMatchObject([{ type: "retry" }, "1"]);
   });
 
   test("a general step waits for the predecessor, and fails with it", async () => {
     const { link, release, second } = await chain();
-    await finish(second.local, false);
+    await finish(callsOf(second), false);
     const read = second.run([], { type: "read", keys: [utf8("a")] });
     expect(await state(link, read)).toBe("pending");
     release("rejected");
@@ -276,7 +284,7 @@ describe("local-commit/early-release", () => {
     delayNext()("rejected");
     const local = localOf(begin());
     add(local, "a", 1);
-    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["committed", "2"]);
+    expect([await link.until(commit(local)), await get("a")]).toMatchObject([{ type: "committed" }, "2"]);
   });
 });
 
@@ -290,8 +298,7 @@ test.each([1, 2, 3, 4, 5, 6])("counters equal the sum of the commits, under faul
   const pause = (ms: number) => new Promise<void>((resolve) => link.clock.timer(ms, resolve));
   const faults: LocalFault[] = ["rejected", "lost", "lost-response"];
   link.onLocalCommit = () => pause(prng.below(4)).then(() => faults[prng.below(30)]);
-  const committed: Record<string, number[]> = { a: [], b: [], c: [] };
-  let localCommits = 0;
+  const committed: [key: string, sum: number][] = [];
 
   async function addGenerally(transaction: PlainTransaction, key: Uint8Array): Promise<number | undefined> {
     const result = await transaction.run([], { type: "read", keys: [key], lock: "no-key-update" });
@@ -302,7 +309,7 @@ test.each([1, 2, 3, 4, 5, 6])("counters equal the sum of the commits, under faul
   }
 
   async function addOne(transaction: PlainTransaction, key: string): Promise<number | undefined> {
-    const { local } = transaction;
+    const local = callsOf(transaction);
     const readsFirst = prng.below(4) === 0;
     if (prng.below(6) === 0 || !local.begin()) return await addGenerally(transaction, utf8(key));
     for (;;) {
@@ -326,21 +333,22 @@ test.each([1, 2, 3, 4, 5, 6])("counters equal the sum of the commits, under faul
         sums.push([key, await addOne(transaction, key)]);
         if (prng.below(3) === 0) await pause(1);
       }
-      const sent = link.sent.length;
-      const outcome = sums.some(([, sum]) => sum === undefined) ? transaction.abort() : transaction.commit([]);
-      if (outcome !== undefined && sums.length > 0 && link.sent.length === sent) localCommits++;
-      const type = (await outcome)?.type;
+      if (sums.some(([, sum]) => sum === undefined)) {
+        transaction.abort();
+        continue;
+      }
+      const { type } = await transaction.commit([]);
       expect(type).not.toBe("unknown");
-      if (type === "committed") for (const [key, sum] of sums) committed[key].push(sum);
+      if (type === "committed") for (const [key, sum] of sums) committed.push([key, sum ?? 0]);
     }
   }
 
   await link.until(Promise.all(Array.from({ length: 6 }, client)), 600_000);
   for (const key of keys) {
-    const sums = committed[key].toSorted((a, b) => a - b);
+    const sums = committed.flatMap(([each, sum]) => (each === key ? [sum] : [])).sort((a, b) => a - b);
     expect(sums).toEqual(Array.from({ length: Number(await get(key)) }, (_, i) => i + 1));
   }
-  expect(localCommits).toBeGreaterThan(10);
+  expect(link.localCommits).toBeGreaterThan(10);
   await link.clock.advance(200);
   expect(link.busy).toBe(0);
 });

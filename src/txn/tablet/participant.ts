@@ -39,7 +39,7 @@ import { applyRunCommand } from "../runs/run-commands.ts";
 import { oldestRunOf, RUN_ATTEMPT } from "../runs/run-records.ts";
 import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type { Decision, RequestOf, TransactionId } from "../tablet-protocol.ts";
-import { startOf } from "../transaction-id.ts";
+import { startOf, transactionId } from "../transaction-id.ts";
 import type { RightMerge } from "./merge-records.ts";
 import { applyHandover } from "./parked-locks.ts";
 import type {
@@ -65,7 +65,7 @@ import {
   setRecord,
   setRejectedAttempt,
 } from "./transaction-records.ts";
-import { FORBIDDEN, isWithin, lacksRecord, validateInSlices, wrongTablet, YES } from "./validation.ts";
+import { FORBIDDEN, isWithin, lacksRecord, validate, validateInSlices, wrongTablet, YES } from "./validation.ts";
 
 /** What the store needs for a split. */
 export interface SplitPlan {
@@ -79,6 +79,8 @@ export interface ParticipantOptions {
   /** Moves the keys from `at` on into the new tablet. Afterwards `state.range` ends at `at`. */
   readonly split: (plan: SplitPlan) => void;
   readonly kernels?: Checksums | undefined;
+  /** As in `Ports`. */
+  readonly repeatsChecks?: boolean | undefined;
 }
 
 const DONE: TabletResult = { type: "done" };
@@ -90,8 +92,10 @@ export class Participant {
   readonly #split: (plan: SplitPlan) => void;
   readonly #merging: TabletMerge;
   readonly #kernels: Checksums;
+  readonly #repeatsChecks: boolean;
 
-  constructor({ state, split, kernels = portableChecksums }: ParticipantOptions) {
+  constructor({ state, split, kernels = portableChecksums, repeatsChecks = false }: ParticipantOptions) {
+    this.#repeatsChecks = repeatsChecks;
     this.#kernels = kernels;
     this.#state = state;
     this.#split = split;
@@ -174,6 +178,7 @@ export class Participant {
       if (!containsKey(range, earlier.key)) return this.#wrongTablet();
       if (earlier.at <= horizon || state.get(earlier.key, earlier.at)?.timestamp !== earlier.at) return FORBIDDEN;
     }
+    if (this.#repeatsChecks) assertValid(state, command);
     for (const { key, stored } of writes) state.putVersion(key, { timestamp: at, value: stored });
     return YES;
   }
@@ -349,4 +354,11 @@ function isIntentOf(
   { attempt, at }: Pick<Extract<Decision, { readonly type: "committed" }>, "attempt" | "at">,
 ): boolean {
   return intent !== undefined && intent.transaction === transaction && intent.attempt === attempt && intent.at === at;
+}
+
+function assertValid(state: TabletState, { at, writes }: CheckedCommit<StoredWrite>): void {
+  const transaction = transactionId({ start: at, process: 0, counter: 0 });
+  const work = { writes, locks: [], absent: [], reads: [], snapshot: at };
+  const verdict = validate(state, { transaction, attempt: undefined, at, work }) ?? YES;
+  assert(verdict.type === "yes", "local-tablet/validated-once: the leader's validation still holds", verdict);
 }

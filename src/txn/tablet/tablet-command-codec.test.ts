@@ -26,7 +26,7 @@ import {
   transactionRow,
 } from "../transaction-id.ts";
 import { strengthOfWrite, valueOf } from "./stored-value.ts";
-import { changeRejections, type TabletCommand, type TabletResult } from "./tablet-command.ts";
+import { changeRejections, type StoredWrite, type TabletCommand, type TabletResult } from "./tablet-command.ts";
 import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "./tablet-command-codec.ts";
 import {
   decodeIntent,
@@ -132,7 +132,7 @@ const result: fc.Arbitrary<TabletResult> = fc.oneof(
 
 /** A command as it comes out of the log, with the values as they went in. */
 function plain(decoded: TabletCommand): unknown {
-  const plainWrite = ({ key: name, stored, strength }) => ({ key: name, value: stored && valueOf(stored), strength });
+  const plainWrite = ({ stored, ...rest }: StoredWrite) => ({ ...rest, value: stored && valueOf(stored) });
   if (decoded.type === "commit") return { ...decoded, writes: decoded.writes.map(plainWrite) };
   if (!("work" in decoded)) return decoded;
   return { ...decoded, work: { ...decoded.work, writes: decoded.work.writes.map(plainWrite) } };

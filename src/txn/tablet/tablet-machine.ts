@@ -43,6 +43,7 @@ export interface TabletMachineOptions {
   readonly store: TabletBackend;
   readonly children: ChildHost;
   readonly kernels?: Checksums;
+  readonly repeatsChecks?: boolean | undefined;
 }
 
 /** Queries of this replica's applied state. */
@@ -107,10 +108,14 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   /** The content of a sealed tablet, cached on first use. It does not change while the tablet is sealed. */
   #content: Uint8Array | undefined;
 
-  constructor({ store, children, kernels }: TabletMachineOptions) {
+  constructor({ store, children, ...checks }: TabletMachineOptions) {
     this.#store = store;
     this.durable = store.durable;
-    this.#participant = new Participant({ state: store, kernels, split: (plan) => splitStore(store, children, plan) });
+    this.#participant = new Participant({
+      state: store,
+      ...checks,
+      split: (plan) => splitStore(store, children, plan),
+    });
   }
 
   get state(): TabletState {

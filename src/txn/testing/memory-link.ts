@@ -299,7 +299,8 @@ class MemoryTablet {
     this.state = state;
     this.#link = link;
     this.#clock = link.clock;
-    this.#participant = new Participant({ state, split: () => assert(false, "these tablets are not split") });
+    const split = (): void => assert(false, "these tablets are not split");
+    this.#participant = new Participant({ state, split, repeatsChecks: true });
     this.leader = this.#newLeader(low);
     this.local = this.#localOf(this.leader);
   }
