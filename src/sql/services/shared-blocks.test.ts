@@ -33,6 +33,18 @@ describe("sequence/in-order", () => {
     expect([await next(b), await next(a)]).toEqual([33, 34]);
   });
 
+  test("sequence/growing-blocks: a busy sequence needs few commits, and a quiet one skips few values", async () => {
+    const { server, link, a, sent, next } = await setUp({ isLocal: true });
+    const commits = sent("one-phase-commit");
+    for (let i = 0; i < 480; i++) await next(a);
+    expect(sent("one-phase-commit") - commits).toBeLessThan(8);
+    await server.cluster.pass(100);
+    link.changeLeaders();
+    const first = await next(a);
+    link.changeLeaders();
+    expect(await next(a)).toBe(first + 32);
+  });
+
   test("values increase although requests, responses and leaders are lost", async () => {
     const { link, a, b, next } = await setUp();
     let requests = 0;

@@ -9,10 +9,13 @@
  * sequence/runs. A statement that needs many values takes a *run* of them with one request. No other statement uses
  *     them. The rest is returned with this node's next request, after `RUN_MS` at the latest. It is skipped if another
  *     call has taken a later value by then.
+ * sequence/growing-blocks. All calls wait for the commit of the next block. So a block that follows the previous one
+ *     within `GROWTH_MS` is twice as large, and any other has the smallest size again.
  */
 import { backoffMs } from "../../base/backoff.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
+import type { LocalCalls } from "../../txn/local/local-calls.ts";
 import type { DrawRequest, Tickets } from "../../txn/tablet-protocol.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import { decodeCatalogValue } from "../catalog/catalog-store.ts";
@@ -34,6 +37,9 @@ export interface SequenceCaller {
   /** The rows of the current batch whose defaults are not computed yet, including this one. 0: unknown. */
   readonly rowsLeft: number;
 }
+
+/** The transaction of a point program, whose statement or commit proves the tickets. */
+export type LocalTickets = Pick<LocalCalls, "draw">;
 
 /** `undefined` leaves the row as it is. */
 export type RowChange = (stored: StoredValue, bytes: Uint8Array | undefined) => MaybePromise<StoredValue | undefined>;
@@ -74,8 +80,12 @@ interface Source {
   last: { readonly receipt: Tickets["receipt"]; readonly run: Pick<Run, "ticket" | "end"> } | undefined;
   /** The row as it was last decoded. */
   known: { readonly version: number; readonly block: SharedBlock | undefined } | undefined;
+  /** The last block that this node has reserved. */
+  reserved: { readonly atMs: number; readonly size: number } | undefined;
 }
 
+const GROWTH_MS = 50;
+const GROWN_MAX = 1_024;
 const RUN_MS = 5;
 const RUN_MAX = 1_024;
 /** The limit of a run for a statement that does not know how many values it needs. */
@@ -98,10 +108,14 @@ export class SharedBlocks {
   }
 
   /** Synchronous within a run, and if this node is the only voter of the tablet. */
-  next(sequence: Sequence, caller: SequenceCaller): MaybePromise<bigint> {
+  next(sequence: Sequence, caller: SequenceCaller, local?: LocalTickets): MaybePromise<bigint> {
     const source = this.#sourceOf(sequence);
     const run = source.runs.get(caller);
     if (run !== undefined && run.ticket < run.end) return take(run);
+    return (local && drawLocally(source, sequence, local)) ?? this.#request(source, sequence, caller);
+  }
+
+  #request(source: Source, sequence: Sequence, caller: SequenceCaller): MaybePromise<bigint> {
     let value: bigint | undefined;
     const call = { sequence, caller, resolve: (it: bigint): void => void (value = it), reject: ignore };
     source.waiting.push(call);
@@ -134,7 +148,16 @@ export class SharedBlocks {
     let source = this.#sources.get(sequence.storage);
     if (source !== undefined) return source;
     const [key, runs, taken] = [keyOf(sequence), new Map<SequenceCaller, Run>(), new WeakMap<SequenceCaller, number>()];
-    source = { key, waiting: [], isServing: false, runs, taken, last: undefined, known: undefined };
+    source = {
+      key,
+      waiting: [],
+      isServing: false,
+      runs,
+      taken,
+      last: undefined,
+      known: undefined,
+      reserved: undefined,
+    };
     if (this.#sources.size >= SOURCES_MAX) this.#sources.clear(); // nothing reports a dropped sequence
     this.#sources.set(sequence.storage, source);
     return source;
@@ -167,17 +190,17 @@ export class SharedBlocks {
     const served = (tickets: Tickets): Promise<void> | undefined => {
       this.#distribute(source, sequence, tickets, calls, sizes);
       if (calls.length === 0) return undefined;
-      return this.#reserve(sequence, tickets.value, count).then(() => this.#serveCalls(source, sequence, calls));
+      return this.#reserve(source, sequence, tickets.value, count).then(() =>
+        this.#serveCalls(source, sequence, calls),
+      );
     };
     const tickets = this.#drawRetrying(source, sequence, count);
     return tickets instanceof Promise ? tickets.then(served) : served(tickets);
   }
 
   #distribute(source: Source, sequence: Sequence, tickets: Tickets, calls: Call[], sizes: readonly number[]): void {
-    const { value, receipt } = tickets;
-    if (source.known?.version !== receipt.version)
-      source.known = { version: receipt.version, block: value && decodeCatalogValue<StoredValue>(value).shared };
-    const { block } = source.known;
+    const { receipt } = tickets;
+    const block = blockOf(source, tickets);
     let ticket = tickets.first;
     if (block === undefined || ticket === undefined) return;
     source.last = { receipt, run: { ticket, end: block.count } };
@@ -206,11 +229,14 @@ export class SharedBlocks {
   }
 
   /** Replaces the block of the row `seen`, unless another node has just done that. */
-  #reserve(sequence: Sequence, seen: Uint8Array | undefined, wanted: number): Promise<void> {
+  #reserve(source: Source, sequence: Sequence, seen: Uint8Array | undefined, wanted: number): Promise<void> {
+    const [{ reserved }, atMs] = [source, this.#clock.monotonicMs()];
+    const grown = reserved !== undefined && atMs - reserved.atMs < GROWTH_MS ? 2 * reserved.size : 0;
+    source.reserved = { atMs, size: Math.min(Math.max(Number(BLOCK_SIZE), grown), GROWN_MAX) };
+    const size = BigInt(Math.max(source.reserved.size, DRAWS_PER_BLOCK * wanted));
     return this.#rows.change(sequence, async (stored, bytes) => {
       if (!isSame(bytes, seen)) return undefined;
       const closed = await this.close(sequence, stored, bytes);
-      const size = BigInt(Math.max(Number(BLOCK_SIZE), DRAWS_PER_BLOCK * wanted));
       const { first, count, last } = blockAfter(closed, sequence, size);
       const { increment, min, max } = sequence;
       const before = { last: closed.last, isCalled: closed.isCalled };
@@ -246,6 +272,23 @@ export class SharedBlocks {
 }
 
 const ignore = (): void => undefined;
+
+function blockOf(source: Source, { value, receipt }: Tickets): SharedBlock | undefined {
+  if (source.known?.version !== receipt.version)
+    source.known = { version: receipt.version, block: value && decodeCatalogValue<StoredValue>(value).shared };
+  return source.known.block;
+}
+
+/** undefined: the value needs a request, which also returns unused tickets and reserves the next block. */
+function drawLocally(source: Source, sequence: Sequence, local: LocalTickets): bigint | undefined {
+  if (source.last !== undefined && source.last.run.ticket < source.last.run.end) return undefined;
+  const tickets = local.draw({ type: "draw", key: source.key, count: 1, unused: undefined });
+  const block = tickets && blockOf(source, tickets);
+  if (block === undefined || tickets?.first === undefined || tickets.first >= block.count) return undefined;
+  if (hasSameParameters(block, sequence)) return BigInt(block.first) + BigInt(tickets.first) * BigInt(block.increment);
+  source.last = { receipt: tickets.receipt, run: { ticket: tickets.first, end: block.count } };
+  return undefined;
+}
 
 function take(run: Run): bigint {
   const value = run.next;
