@@ -9,6 +9,14 @@ export function andThen<T, R>(value: MaybePromise<T>, map: (value: T) => MaybePr
   return value instanceof Promise ? value.then(map) : map(value);
 }
 
+/** Runs a step for each item, and the next one only after it has ended. Returns a promise only if a step does. */
+export function eachInOrder<T>(items: readonly T[], step: (item: T) => unknown, from = 0): MaybePromise<void> {
+  for (let i = from; i < items.length; i++) {
+    const done = step(items[i] as T); // in bounds
+    if (done instanceof Promise) return done.then(() => eachInOrder(items, step, i + 1));
+  }
+}
+
 /**
  * The body of an `async` function as a generator, with `yield* awaited(x)` in place of `await x`. Declare it at module
  * level or as a method: each generator closure has a prototype of its own, which is expensive to create.

@@ -73,9 +73,9 @@ export const sqlObjectMutants: readonly Mutant[] = [
     test: gin,
     edits: [
       {
-        file: "src/sql/dml/table-writer.ts",
-        find: "yield* this.#removeEntries(old.values(), execution);",
-        replace: 'yield* this.#removeEntries(old.values().filter(({ index }) => index.method !== "gin"), execution);',
+        file: "src/sql/dml/table-indexes.ts",
+        find: "this.#removeEntries([...old.values()], execution)",
+        replace: 'this.#removeEntries([...old.values()].filter(({ index }) => index.method !== "gin"), execution)',
       },
     ],
     why: "an update leaves the entries of a row's former terms",

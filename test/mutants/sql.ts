@@ -236,8 +236,8 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/dml/table-writer.ts",
-        find: "this.#removeEntries(old.values(), execution)",
+        file: "src/sql/dml/table-indexes.ts",
+        find: "this.#removeEntries([...old.values()], execution)",
         replace: "this.#removeEntries([...old.values()].slice(1), execution)",
       },
     ],
@@ -459,7 +459,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: alterOnline,
     edits: [
       {
-        file: "src/sql/dml/table-writer.ts",
+        file: "src/sql/dml/row-rules.ts",
         find: " || announced?.notNull.includes(column.number) === true",
         replace: "",
       },

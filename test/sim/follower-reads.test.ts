@@ -203,9 +203,11 @@ describe("a session with althing.max_staleness", () => {
         await session.bind("", "p", []);
         await session.execute("", 0, true);
         await session.sync();
-        return [session.executeDirect("p", () => [])];
+        const result = session.call({ name: "p", parse: undefined, read: () => [], formats: [], limits: undefined });
+        await session.sync();
+        return [result];
       });
-      expect(direct).toMatchObject({ value: [{ rows: [[1]] }] });
+      expect(direct).toMatchObject({ value: [{ all: [[1]] }] });
       await follower("begin read only");
       expect(await follower(BY_KEY)).toBe(1);
       await follower("commit");

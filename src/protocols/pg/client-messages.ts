@@ -7,6 +7,7 @@
 
 import { freeChunk, markExclusive } from "../../base/exclusive-memory.ts";
 import { VALUE_BYTES_MAX } from "../../sql/budget/size-limits.ts";
+import { LONG_VALUE_LENGTH } from "../../sql/budget/steps.ts";
 import type { ResultLimits } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
@@ -18,18 +19,10 @@ const APPENDED_MESSAGES_MAX = 2_000;
 
 export type ClientMessage =
   | TextMessage
-  | {
-      readonly type: "bind";
-      readonly portal: string;
-      readonly statement: string;
-      /** 0 text, 1 binary: one for all, one for each, or none for text. */
-      readonly parameterFormats: readonly number[];
-      /** A short ASCII value in text format is a string. */
-      readonly parameters: readonly (Uint8Array | string | null)[];
-      readonly resultFormats: readonly number[];
-    }
+  | BindMessage
+  | CallMessage
   | { readonly type: "describe" | "close"; readonly kind: "statement" | "portal"; readonly name: string }
-  | { readonly type: "execute"; readonly portal: string; readonly rowsMax: number; readonly limits?: ResultLimits }
+  | ExecuteMessage
   | { readonly type: "sync" | "flush" | "terminate" | "copy-done" }
   | { readonly type: "copy-data"; readonly bytes: Uint8Array }
   | { readonly type: "copy-fail"; readonly message: string }
@@ -39,14 +32,53 @@ export type ClientMessage =
   | { readonly type: "long-text"; readonly message: TextMessage; readonly bytes: Uint8Array }
   | InvalidMessage;
 
-type TextMessage =
-  | { readonly type: "query"; readonly text: string }
-  | {
-      readonly type: "parse";
-      readonly name: string;
-      readonly text: string;
-      readonly parameterTypes: readonly number[];
-    };
+type TextMessage = { readonly type: "query"; readonly text: string } | ParseMessage;
+
+interface ParseMessage {
+  readonly type: "parse";
+  readonly name: string;
+  readonly text: string;
+  readonly parameterTypes: readonly number[];
+}
+
+interface BindMessage {
+  readonly type: "bind";
+  readonly portal: string;
+  readonly statement: string;
+  /** 0 text, 1 binary: one for all, one for each, or none for text. */
+  readonly parameterFormats: readonly number[];
+  /** A short ASCII value in text format is a string. */
+  readonly parameters: readonly (Uint8Array | string | null)[];
+  readonly resultFormats: readonly number[];
+}
+
+interface ExecuteMessage {
+  readonly type: "execute";
+  readonly portal: string;
+  readonly rowsMax: number;
+  readonly limits?: ResultLimits;
+}
+
+/**
+ * All messages between two ReadyForQuery, if they execute one statement through the unnamed portal and have arrived
+ * together: maybe Parse of the unnamed statement, Bind, maybe Describe, Execute for all rows, and Sync.
+ */
+interface CallMessage {
+  readonly type: "call";
+  readonly parse: ParseMessage | undefined;
+  readonly bind: BindMessage;
+  readonly isDescribed: boolean;
+  readonly execute: ExecuteMessage;
+}
+
+/** The messages of a call, for a session that serves them one by one. */
+export const messagesOf = ({ parse, bind, isDescribed, execute }: CallMessage): readonly ClientMessage[] => [
+  ...(parse === undefined ? [] : [parse]),
+  bind,
+  ...(isDescribed ? [DESCRIBE] : []),
+  execute,
+  SYNC,
+];
 
 export interface InvalidMessage {
   readonly type: "invalid";
@@ -71,11 +103,21 @@ const SHORT_TEXT_BYTES = 12;
 const longTypeCodes = "QPBdF";
 const typeCodes = `${longTypeCodes}DCESHXcfp`;
 const NO_NUMBERS: readonly number[] = [];
-const SYNC: ClientMessage = { type: "sync" };
+export const SYNC: ClientMessage = { type: "sync" };
+const DESCRIBE: ClientMessage = { type: "describe", kind: "portal", name: "" };
+const EXECUTE: ExecuteMessage = { type: "execute", portal: "", rowsMax: 0 };
+const EXECUTE_SAFELY: ExecuteMessage = { ...EXECUTE, limits: { needsSafeIntegers: true } };
+const DESCRIBE_BYTES = Buffer.from("D\0\0\0\x06P\0", "latin1");
+/** The row limit follows. */
+const EXECUTE_BYTES = Buffer.from("E\0\0\0\x09\0", "latin1");
+const SYNC_BYTES = Buffer.from("S\0\0\0\x04", "latin1");
+/** A call has no value that has to be decoded in steps. */
+const CALL_BYTES_MAX = Math.min(HUGE_BYTES, LONG_VALUE_LENGTH);
 
 const protocolError = (message: string): SqlError => new SqlError("08P01", message);
 
 const COPY_DATA = 0x64;
+const [PARSE, BIND] = [0x50, 0x42];
 
 /** Buffers bytes and returns complete messages. Never fails. */
 export class MessageReader {
@@ -89,6 +131,8 @@ export class MessageReader {
   #huge: Buffer | undefined;
   /** Long messages are accepted only after authentication. */
   isTrusted = false;
+  /** The server sends ReadyForQuery after the last message, so a call may follow. */
+  #isAfterReady = true;
 
   /** May free the chunk. */
   push(chunk: Buffer): void {
@@ -142,6 +186,8 @@ export class MessageReader {
     const huge = this.#huge;
     const all = huge ?? this.#joined();
     const from = this.#from;
+    const call = this.#isAfterReady && this.isTrusted && huge === undefined ? this.#nextCall(all) : undefined;
+    if (call !== undefined) return call;
     const typeCode = String.fromCharCode(all[from] as number); // five bytes are available
     const length = all.readUInt32BE(from + 1) + 1;
     const headerError = this.#checkHeader(typeCode, length);
@@ -150,6 +196,7 @@ export class MessageReader {
     if (this.#length < length) return undefined;
     this.skip(length);
     this.#messageBytes = 5;
+    this.#isAfterReady = typeCode === "S" || typeCode === "Q" || typeCode === "p";
     if (huge !== undefined) [this.#huge, this.#from] = [undefined, 0]; // the chunks are what follows it
     try {
       return decode(typeCode, new Fields(all, from + 5, from + length));
@@ -157,6 +204,35 @@ export class MessageReader {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", typeCode, error, isLast: false };
     }
+  }
+
+  /** Finds the messages of a call by their headers, and then decodes them in place. */
+  #nextCall(bytes: Buffer): CallMessage | undefined {
+    const from = this.#from;
+    const end = from + Math.min(this.#length, CALL_BYTES_MAX);
+    const bindAt = bytes[from] === PARSE ? endOfUnnamed(bytes, from, end) : from;
+    const bindEnd = bytes[bindAt] === BIND ? endOfUnnamed(bytes, bindAt, end) : end;
+    const isDescribed = hasAt(bytes, bindEnd, end, DESCRIBE_BYTES);
+    const executeAt = isDescribed ? bindEnd + DESCRIBE_BYTES.length : bindEnd;
+    const syncAt = executeAt + EXECUTE_BYTES.length + 4;
+    if (!hasAt(bytes, executeAt, end, EXECUTE_BYTES) || !hasAt(bytes, syncAt, end, SYNC_BYTES)) return undefined;
+    const rowsMax = bytes.readInt32BE(syncAt - 4);
+    if (rowsMax !== 0 && rowsMax !== SAFE_INTEGER_ROWS) return undefined;
+    let parse: ParseMessage | undefined;
+    let bind: BindMessage;
+    try {
+      if (bindAt > from) parse = decode("P", new Fields(bytes, from + 5, bindAt)) as ParseMessage; // it is short
+      const fields = new Fields(bytes, bindAt + 5, bindEnd);
+      bind = decodeBind(fields);
+      fields.end();
+    } catch (error) {
+      if (error instanceof SqlError) return undefined; // it is reported for its own message
+      throw error;
+    }
+    if (parse !== undefined && bind.statement !== "") return undefined;
+    this.skip(syncAt + SYNC_BYTES.length - from);
+    this.#messageBytes = 5;
+    return { type: "call", parse, bind, isDescribed, execute: rowsMax === 0 ? EXECUTE : EXECUTE_SAFELY };
   }
 
   /**
@@ -196,6 +272,19 @@ export class MessageReader {
     this.#from = 0;
     return all;
   }
+}
+
+/** The end of a message whose first field is the empty name. Returns `end` for any other, and for an incomplete one. */
+function endOfUnnamed(bytes: Buffer, at: number, end: number): number {
+  if (at + 6 > end || bytes[at + 5] !== 0) return end;
+  const length = bytes.readUInt32BE(at + 1);
+  return length < 5 ? end : Math.min(end, at + 1 + length);
+}
+
+function hasAt(bytes: Buffer, at: number, end: number, expected: Buffer): boolean {
+  if (at + expected.length > end) return false;
+  for (let i = 0; i < expected.length; i++) if (bytes[at + i] !== expected[i]) return false;
+  return true;
 }
 
 /** The body of one message, as a range of `bytes`: creating a view would cost more than parsing most messages. */
@@ -357,7 +446,7 @@ function decodeFields(code: string, fields: Fields): ClientMessage {
   }
 }
 
-function decodeBind(fields: Fields): ClientMessage {
+function decodeBind(fields: Fields): BindMessage {
   const portal = fields.text();
   const statement = fields.text();
   const parameterFormats = fields.numbers();

@@ -252,6 +252,11 @@ export class ClientStream {
     return this.#lookahead[skipped];
   }
 
+  /** Makes these the next messages. */
+  unshift(messages: readonly ClientMessage[]): void {
+    this.#lookahead.unshift(...messages);
+  }
+
   /** Consumes messages that were returned by `peek`. */
   skip(count: number): void {
     for (let i = 0; i < count; i++) this.#lookahead.shift();

@@ -8,7 +8,7 @@ import { describe, expect, test, vi } from "vitest";
 import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
-import { DirectReads } from "../../sql/session/direct-reads.ts";
+import { StatementCalls } from "../../sql/session/statement-calls.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { PgLoad } from "./pg-load.ts";
 import { MessageWriter } from "./server-messages.ts";
@@ -83,7 +83,7 @@ test("COPY TO sends one row per message, and many messages per write", async () 
 describe("a prepared query whose messages are all here", () => {
   test("gets the response that it gets message by message", async () => {
     await using port = new TestPort();
-    const direct = vi.spyOn(DirectReads.prototype, "rows");
+    const direct = vi.spyOn(StatementCalls.prototype, "call");
     const [client, other] = [await port.login(), await port.login()];
     await client.run("create table t (id int primary key, name text, share numeric(6, 2))");
     await client.run("insert into t values (1, 'one', 1.5), (2, null, 0), (3, 'three', 7)");
@@ -116,8 +116,6 @@ describe("a prepared query whose messages are all here", () => {
     expect(await both(["5"], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
     expect(await both(["1", "2"], { statement: "some" })).toHaveLength(6);
     expect(answers()).toBeGreaterThan(8);
-    const before = answers();
-    // sql-session/verified-plan: a null key reads nothing, so it takes the regular path.
     expect(await both([null], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
     expect(await both(["2"], { statement: "fails" })).toContain("ERROR 22012 division by zero");
     expect(await both(["x"], { statement: "row" })).toContain(badNumber);
@@ -128,7 +126,7 @@ describe("a prepared query whose messages are all here", () => {
     await client.run("begin; update t set name = 'mine' where id = 1");
     expect(await both(["1"], { statement: "row" })).toContain("D 1|mine|1.50");
     await client.run("rollback");
-    expect(answers()).toBe(before);
+    const before = answers();
     expect(await both(["1"], { statement: "row" })).toContain("D 1|one|1.50");
     expect(answers()).toBe(before + 2);
 
@@ -171,11 +169,11 @@ describe("a prepared query whose messages are all here", () => {
     client.send(...call, sync);
     expect(await client.ready()).toHaveLength(23);
 
-    const direct = vi.spyOn(DirectReads.prototype, "rows");
+    const direct = vi.spyOn(StatementCalls.prototype, "call");
     const sent = vi.spyOn(MessageWriter.prototype, "take");
     client.send(...call, sync);
     expect(await client.ready()).toHaveLength(23);
-    expect(direct.mock.results.map(({ value }) => (value as readonly unknown[] | undefined)?.length)).toEqual([20]);
+    expect(direct.mock.results).toMatchObject([{ value: { end: { tag: "SELECT 20" } } }]);
     expect(Math.max(...sent.mock.results.map(({ value }) => (value as Buffer).length))).toBeLessThan(200_000);
 
     const tooLong = new SqlError("54000", "too long");

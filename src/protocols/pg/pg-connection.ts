@@ -22,13 +22,12 @@ import type { Random } from "../../ports/random.ts";
 import { limitErrorOf } from "../../sql/budget/budget.ts";
 import { runSteps } from "../../sql/budget/steps.ts";
 import type {
-  DirectResult,
+  ParameterReader,
   SqlNotification,
   SqlResult,
   SqlServer,
   SqlSession,
   SqlSessionOptions,
-  StatementDescription,
 } from "../../sql/contract/sql-session.ts";
 import {
   andThen,
@@ -49,7 +48,7 @@ import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
 import { connectionOf } from "./client-connection.ts";
-import type { ClientMessage } from "./client-messages.ts";
+import { type ClientMessage, messagesOf, SYNC } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import { receiveCopy } from "./copy-in.ts";
 import { AUTH, exchangeScram, receiveStart, type Start } from "./handshake.ts";
@@ -61,7 +60,7 @@ import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
 import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
-import { limitsOf, readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
+import { WireCall } from "./statement-call.ts";
 import { UnreadOutput } from "./unread-output.ts";
 
 export interface PgConnectionOptions extends PgLoadOptions {
@@ -77,7 +76,14 @@ export interface PgConnectionOptions extends PgLoadOptions {
 }
 
 const LATEST_MINOR = 2;
-const CANCELLABLE: ReadonlySet<ClientMessage["type"]> = new Set(["query", "long-text", "parse", "bind", "execute"]);
+const CANCELLABLE: ReadonlySet<ClientMessage["type"]> = new Set([
+  "query",
+  "long-text",
+  "parse",
+  "bind",
+  "execute",
+  "call",
+]);
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
 
@@ -86,6 +92,7 @@ export class PgConnection {
   readonly #load: PgLoad;
   readonly #stream: ClientStream;
   readonly #socket: Duplex;
+  readonly #call = new WireCall();
   #stopWatching: (() => void) | undefined;
   /** The client has authenticated. */
   #isAdmitted = false;
@@ -341,18 +348,15 @@ export class PgConnection {
   }
 
   #serveOrFail(message: ClientMessage, session: SqlSession): MaybePromise<void> {
-    const isFirst = this.#isIdle;
-    if (isFirst) this.#beganMs = this.#options.traffic?.begin();
+    if (this.#isIdle) this.#beganMs = this.#options.traffic?.begin();
     this.#isIdle = false;
     const isCancelled = this.#isCancelled;
     this.#isCancelled = false;
-    if (this.#skipsToSync && message.type !== "sync") return;
+    if (this.#skipsToSync && message.type !== "sync")
+      return message.type === "call" ? this.#stream.unshift([SYNC]) : undefined;
     try {
       if (isCancelled) throw cancelledByUser();
-      const done =
-        isFirst && message.type === "parse"
-          ? runCoroutine(this.#parseFirst(message, session))
-          : this.#serveMessage(message, session);
+      const done = this.#serveMessage(message, session);
       return done instanceof Promise ? this.#finish(done, message, session) : undefined;
     } catch (error) {
       return this.#finish(rejected(error), message, session);
@@ -368,9 +372,11 @@ export class PgConnection {
       session.fail(); // pg-wire/error-fails-txn
       const sqlError = this.#sqlErrorOf(error);
       this.#hasFailed ||= isServerError(sqlError);
-      if (message.type === "execute" && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
+      const isExecute = message.type === "execute" || (message.type === "call" && message.parse === undefined);
+      if (isExecute && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
       this.#stream.writer.error(sqlError);
-      if (endsWithReady(message)) await this.#ready(session);
+      if (message.type === "call") this.#stream.unshift([SYNC]);
+      else if (endsWithReady(message)) await this.#ready(session);
       else {
         this.#skipsToSync = true;
         // pg-wire/skip-until-sync: the client may wait for this response before it sends Sync
@@ -391,13 +397,10 @@ export class PgConnection {
         return readLongText(message.bytes, this.#load).then((text) =>
           this.#serveMessage({ ...message.message, text }, session),
         );
-      case "bind": {
-        if (hasLongParameter(message)) return this.#bindLong(message, session);
-        const direct = this.#executeDirect(message, session);
-        return direct instanceof Promise
-          ? direct.then((result) => this.#respond(message, session, result))
-          : this.#respond(message, session, direct);
-      }
+      case "call":
+        return this.#serveCall(message, session);
+      case "bind":
+        return hasLongParameter(message) ? this.#bindLong(message, session) : this.#bind(message, session);
       case "describe":
         this.#describe(message, session);
         return undefined;
@@ -405,11 +408,9 @@ export class PgConnection {
         return this.#execute(message, session);
       case "close":
         return this.#close(message, session);
-      case "sync": {
+      case "sync":
         this.#skipsToSync = false;
-        const ended = session.sync();
-        return ended instanceof Promise ? ended.then(() => this.#ready(session)) : this.#ready(session);
-      }
+        return this.#sync(session);
       case "flush":
         return this.#stream.flush();
       case "invalid":
@@ -446,48 +447,79 @@ export class PgConnection {
     for await (const result of results) await this.#send(result, []);
   }
 
-  /** A Parse that follows ReadyForQuery may begin a call for the fast path of `unnamed-call.ts`. */
-  *#parseFirst(parse: Message<"parse">, session: SqlSession): Coroutine<void> {
-    const stream = this.#stream;
-    const bind = unnamedCall(parse, stream);
-    if (bind !== undefined && session.transaction === "none") {
-      const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
-      const result = yield* runOptimistically({ parse, bind }, { session, stream }, read);
-      const formats = bind.resultFormats;
-      if (result !== undefined)
-        return yield* awaited("type" in result ? this.#send(result, formats, true) : this.#sendNow(result, formats));
+  #sync(session: SqlSession): MaybePromise<void> {
+    const ended = session.sync();
+    return ended instanceof Promise ? ended.then(() => this.#ready(session)) : this.#ready(session);
+  }
+
+  /** One call of the session, and one write to the socket. */
+  #serveCall(message: Message<"call">, session: SqlSession): MaybePromise<void> {
+    let result: MaybePromise<SqlResult> | undefined;
+    try {
+      result = session.call(this.#call.set(message));
+    } catch (error) {
+      return this.#callFailed(message, error);
     }
-    yield* awaited(this.#parse(parse, session));
-    if (bind === undefined || bind.resultFormats.length > 1) return;
-    const { columns, parameterTypes } = session.describeStatement("");
-    if (columns !== undefined || parameterTypes.length > 0) yield* this.#executeAndDescribe(bind, session);
+    if (result === undefined) {
+      this.#call.clear();
+      if (message.parse === undefined) return this.#stream.unshift(messagesOf(message));
+      return runCoroutine(this.#prepareAndCall(message.parse, message, session));
+    }
+    if (!(result instanceof Promise)) return this.#respond(message, result, session);
+    return result.then(
+      (found) => this.#respond(message, found, session),
+      (error: unknown) => this.#callFailed(message, error),
+    );
   }
 
   /**
-   * Serves the Bind of such a call, and then its Describe and Execute in reverse order. PostgreSQL's Parse waits for
-   * DDL, and keeps its locks. Here Execute waits, and may then find other columns and other types of parameters.
+   * PostgreSQL's Parse waits for DDL, and keeps its locks. Here Execute waits, and may then find other columns and
+   * other types of parameters. So the description is sent with the result.
    */
-  *#executeAndDescribe(bind: Message<"bind">, session: SqlSession): Coroutine<void> {
-    const stream = this.#stream;
-    stream.skip(1);
+  *#prepareAndCall(parse: Message<"parse">, message: Message<"call">, session: SqlSession): Coroutine<void> {
+    const { bind, execute } = message;
+    yield* awaited(this.#parse(parse, session));
+    const { columns, parameterTypes } = session.describeStatement("");
+    if (!message.isDescribed || bind.resultFormats.length > 1 || (columns === undefined && parameterTypes.length === 0))
+      return this.#stream.unshift(messagesOf({ ...message, parse: undefined }));
     yield* awaited(this.#bind(bind, session));
-    let columns = session.describePortal("");
-    const limits = limitsOf(stream.peek(1));
-    stream.skip(2);
+    let described = session.describePortal("");
     let result: SqlResult;
     try {
-      result = yield* awaited(
-        session.execute("", 0, true, {
-          limits,
-          reread: (known, environment) => parametersOf(bind, known, environment),
-        }),
-      );
-      if (result.type === "rows") ({ columns } = result);
+      const reread: ParameterReader = (known, environment) => parametersOf(bind, known, environment);
+      result = yield* awaited(session.execute("", 0, true, { limits: execute.limits, reread }));
+      if (result.type === "rows") described = result.columns;
     } finally {
-      if (columns === undefined) stream.writer.plain("n");
-      else stream.writer.rowDescription(columns, bind.resultFormats);
+      this.#describeRows(described, bind.resultFormats);
     }
     yield* awaited(this.#send(result, bind.resultFormats, true));
+    if (result.type !== "copy-in") this.#stream.unshift([SYNC]); // COPY ignores it
+  }
+
+  /** Writes the responses that precede the result of a call. */
+  #acknowledge({ parse, bind, isDescribed }: Message<"call">, columns: readonly ResultColumn[] | undefined): void {
+    const { writer } = this.#stream;
+    this.#call.clear();
+    if (parse !== undefined) writer.plain("1");
+    writer.plain("2");
+    if (isDescribed) this.#describeRows(columns, bind.resultFormats);
+  }
+
+  #respond(message: Message<"call">, result: SqlResult, session: SqlSession): MaybePromise<void> {
+    this.#acknowledge(message, result.type === "rows" ? result.columns : undefined);
+    const sent = this.#send(result, message.bind.resultFormats, true);
+    if (sent instanceof Promise) return sent.then(() => this.#stream.unshift([SYNC]));
+    return this.#sync(session);
+  }
+
+  #callFailed(message: Message<"call">, error: unknown): never {
+    this.#acknowledge(message, this.#call.description?.columns);
+    throw error;
+  }
+
+  #describeRows(columns: readonly ResultColumn[] | undefined, formats: readonly number[]): void {
+    if (columns === undefined) this.#stream.writer.plain("n");
+    else this.#stream.writer.rowDescription(columns, formats);
   }
 
   async #parse({ name, text, parameterTypes }: Message<"parse">, session: SqlSession): Promise<void> {
@@ -509,44 +541,16 @@ export class PgConnection {
     this.#stream.writer.plain("3");
   }
 
-  /**
-   * Fast path for Bind, optional Describe, Execute and Sync, as drivers send them for a prepared statement. Returns the
-   * whole result if all these messages have arrived. undefined: nothing has happened, and each message is handled
-   * separately. The query's errors are also reported that way.
-   */
-  #executeDirect(message: Message<"bind">, session: SqlSession): ReturnType<SqlSession["executeDirect"]> {
-    if (message.portal !== "" || session.transaction !== "none") return undefined;
-    const stream = this.#stream;
-    const second = stream.peek();
-    const isDescribed = second?.type === "describe" && second.kind === "portal" && second.name === "";
-    const execute = isDescribed ? stream.peek(1) : second;
-    const others = isDescribed ? 3 : 2;
-    if (execute?.type !== "execute" || execute.portal !== "" || execute.rowsMax > 0) return undefined;
-    if (stream.peek(others - 1)?.type !== "sync") return undefined;
-    return readDirect(session, (known, environment) => parametersOf(message, known, environment), message.statement);
-  }
-
-  #respond(
-    message: Message<"bind">,
-    session: SqlSession,
-    response: DirectResult | undefined,
-  ): Promise<void> | undefined {
-    if (response === undefined) return this.#bind(message, session);
-    const stream = this.#stream;
-    const isDescribed = stream.peek()?.type === "describe";
-    // Sync is handled separately, even if a value cannot be encoded (pg-wire/skip-until-sync).
-    stream.skip(isDescribed ? 2 : 1);
-    stream.writer.plain("2");
-    if (isDescribed) stream.writer.rowDescription(response.columns, message.resultFormats);
-    return this.#sendNow(response, message.resultFormats);
-  }
-
   /** Returns a promise if the client must read some rows before more can be written. */
   #sendNow(
-    response: DirectResult,
+    response: {
+      readonly columns: readonly ResultColumn[];
+      readonly rows: readonly SqlRow[];
+      readonly environment: SqlEnvironment;
+    },
     formats: readonly number[],
-    from = 0,
-    tag = `SELECT ${response.rows.length}`,
+    from: number,
+    tag: string,
   ): Promise<void> | undefined {
     const { writer } = this.#stream;
     const { columns, rows, environment } = response;
@@ -612,8 +616,7 @@ export class PgConnection {
     if ((description?.parameterTypes.length ?? 0) > 0xffff)
       throw new SqlError("54000", "a statement with more than 65535 parameters cannot be described");
     if (description !== undefined) this.#stream.writer.parameterDescription(description.parameterTypes);
-    if (columns === undefined) this.#stream.writer.plain("n");
-    else this.#stream.writer.rowDescription(columns, kind === "portal" ? session.formatsOf(name) : []);
+    this.#describeRows(columns, kind === "portal" ? session.formatsOf(name) : []);
   }
 
   // Results

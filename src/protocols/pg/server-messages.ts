@@ -31,6 +31,9 @@ function put32(buffer: Buffer, at: number, value: number): void {
   buffer[at + 3] = value;
 }
 
+/** The encoded fields of RowDescription by their format. All executions of a plan have the same array of columns. */
+const descriptions = [0, 1].map(() => new WeakMap<readonly ResultColumn[], Uint8Array>());
+
 export class MessageWriter {
   #buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   /** The bytes before this offset have been taken. */
@@ -81,8 +84,8 @@ export class MessageWriter {
   #begin(typeCode: string): this {
     if (this.#start > 0) this.#length = this.#start - 1;
     if (typeCode !== "T" && typeCode !== "n") this.#bound = typeCode === "2" ? this.#length : undefined;
-    this.#reserve(5);
-    this.#buffer[this.#length] = code(typeCode);
+    if (this.#length + 6 > this.#buffer.length) this.#reserve(6); // with the one field of ReadyForQuery
+    this.#buffer[this.#length] = typeCode.charCodeAt(0);
     this.#start = this.#length + 1;
     this.#length += 5;
     return this;
@@ -182,9 +185,9 @@ export class MessageWriter {
   }
 
   ready(transaction: "none" | "open" | "failed"): void {
-    this.#begin("Z")
-      .#u8(code(transaction === "none" ? "I" : transaction === "open" ? "T" : "E"))
-      .#end();
+    this.#begin("Z");
+    this.#buffer[this.#length++] = (transaction === "none" ? "I" : transaction === "open" ? "T" : "E").charCodeAt(0);
+    this.#end();
   }
 
   parameterDescription(types: readonly { readonly oid: number }[]): void {
@@ -195,6 +198,9 @@ export class MessageWriter {
 
   /** `formats`: as in Bind. Before that, all are 0. */
   rowDescription(columns: readonly ResultColumn[], formats: readonly number[]): void {
+    const known = formats.length > 1 ? undefined : descriptions[formats[0] ?? 0];
+    const fields = known?.get(columns);
+    if (fields !== undefined) return this.#begin("T").#raw(fields).#end();
     this.#begin("T").#i16(columns.length);
     for (let i = 0; i < columns.length; i++) {
       const { name, type, typmod, tableOid, columnNumber } = columns[i] as ResultColumn; // in bounds
@@ -206,6 +212,7 @@ export class MessageWriter {
         .#u32(type.baseTypmod ?? typmod)
         .#i16(formatOf(formats, i));
     }
+    known?.set(columns, new Uint8Array(this.#buffer.subarray(this.#start + 4, this.#length)));
     this.#end();
   }
 

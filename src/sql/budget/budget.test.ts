@@ -156,14 +156,10 @@ describe("the size of values", async () => {
 
   test("a prepared read by keys gets all its rows, also if their batch ends early", async () => {
     await client.run("CREATE TABLE k (id int PRIMARY KEY); INSERT INTO k VALUES (1), (2), (3)");
-    const { session } = client;
-    await server.until(session.prepare("p", "SELECT repeat('x', $1 + id) FROM k WHERE id IN (1, 2, 3)", []));
-    await session.bind("", "p", [1]);
-    await server.until(Promise.resolve(session.execute("", 0, true)).then((result) => client.textOf(result)));
-    await server.until(session.sync());
-    const rowCount = async (length: number): Promise<number | undefined> =>
-      (await session.executeDirect("p", () => [length]))?.rows.length;
-    expect([await rowCount(1), await rowCount(5_000_000)]).toEqual([3, undefined]);
+    await client.prepare("p", "SELECT repeat('x', $1 + id) FROM k WHERE id IN (1, 2, 3)", [1]);
+    const rowCount = async (length: number): Promise<number> =>
+      (await server.until(client.call("p", [length]))).split("\n").length;
+    expect([await rowCount(1), await rowCount(5_000_000)]).toEqual([3, 3]);
   });
 
   test("two sub-queries that fail in one expression leave no unhandled rejection", async () => {

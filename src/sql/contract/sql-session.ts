@@ -134,31 +134,17 @@ export interface SqlSession {
   queryCached(text: string): MaybePromise<SqlResult | AsyncIterable<SqlResult>> | undefined;
 
   /**
-   * Fast path for `bind`, `execute` and `sync` of a prepared query. It applies if the query reads rows by key and no
-   * transaction is open. Otherwise it returns undefined without any effect, and the regular calls report any error.
-   * `parametersOf` may throw. The result is a promise if the read needs another node. That promise fails if the
-   * statement was cancelled or timed out, or the cluster is unavailable.
+   * In place of `prepare`, `bind` and `execute`, for a statement that this node has planned before. The previous call
+   * was `sync` or a simple query, and the next one is `sync`. undefined: nothing has happened, and the separate calls
+   * report any error. With `parse`, the columns are known only from the result.
    */
-  executeDirect(
-    statement: string,
-    parametersOf: ParameterReader,
-  ): DirectResult | undefined | Promise<DirectResult | undefined>;
+  call(call: StatementCall): MaybePromise<SqlResult> | undefined;
 
   /**
    * Prepares one statement, or none (`""`). Parameter types that are 0 or missing are inferred. Fails with 42P05 if the
-   * name is taken. `usesCachedCatalog`: use this node's cached catalog. If a newer catalog yields different types,
-   * `execute` fails before it has any effect, with the routine `RevalidateCachedQuery`.
+   * name is taken.
    */
-  prepare(
-    name: string,
-    text: string,
-    parameterTypes: readonly number[],
-    usesCachedCatalog?: boolean,
-  ): Promise<StatementDescription>;
-  /**
-   * A synchronous `prepare("", text, parameterTypes, true)`. undefined: no plan is cached, and nothing has happened.
-   */
-  prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined;
+  prepare(name: string, text: string, parameterTypes: readonly number[]): Promise<StatementDescription>;
   /** Fails with 26000 if the statement does not exist. */
   describeStatement(name: string): StatementDescription;
   /** Updates the labels and fields of the parameter types, when a value cannot be decoded with the old ones. */
@@ -226,18 +212,23 @@ export interface ResultLimits {
   readonly reserved?: { bytes: number };
 }
 
-export interface DirectResult {
-  readonly columns: readonly ResultColumn[];
-  readonly rows: readonly SqlRow[];
-  readonly environment: SqlEnvironment;
+/** One execution of a statement, with all its rows. It must not change until the call has ended. */
+export interface StatementCall {
+  /** The prepared statement. */
+  readonly name: string;
+  /** Prepares the unnamed statement first. */
+  readonly parse: { readonly text: string; readonly parameterTypes: readonly number[] } | undefined;
+  /** May throw, and may be called again with another description. */
+  readonly read: ParameterReader;
+  /** The result formats, as in Bind. */
+  readonly formats: readonly number[];
+  readonly limits: ResultLimits | undefined;
 }
 
 export interface StatementDescription {
   readonly parameterTypes: readonly SqlType[];
   /** undefined: the statement returns no rows. */
   readonly columns: readonly ResultColumn[] | undefined;
-  /** As in `SqlSession.prepare`. */
-  readonly usesCachedCatalog?: true;
 }
 
 export type SqlResult =

@@ -25,6 +25,10 @@ export interface RowRecorder {
   truncate(capture: TableCapture, options: { readonly isCascade: boolean; readonly restartsIdentity: boolean }): void;
 }
 
+export interface SequenceSource {
+  next(sequence: Sequence, caller: { readonly rowsLeft: number }): MaybePromise<bigint>;
+}
+
 /** The session services that DML needs. */
 export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
@@ -42,6 +46,8 @@ export interface ChangeSession extends TableLocks {
   logKey(log: number): Uint8Array;
   capturedChanges(execution: ChangeExecution): RowRecorder;
   nextValue(sequence: number): bigint | Promise<bigint>;
+  /** As `nextValue`, for a caller that has checked the privileges. `source` replaces the sequences of the node. */
+  drawValue(sequence: Sequence, source?: SequenceSource): MaybePromise<bigint>;
   /** sequence/current-storage. Call it before advancing or setting the sequence. Fails with 40001. */
   lockSequence(sequence: Sequence): MaybePromise<void>;
   /** table-lock/before-read. Call it before the statement's first read. */

@@ -3,7 +3,8 @@
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import { awaited, type Coroutine, runCoroutine } from "../maybe-promise.ts";
-import { rowChanged } from "../query/query-plan.ts";
+import { type PointProgram, rowChanged } from "../query/query-plan.ts";
+import { atOnce, stopProgram } from "../storage/point-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import { spillWrites } from "./large-writes.ts";
@@ -21,6 +22,34 @@ import { TargetStream } from "./target-stream.ts";
  */
 export function changeLocked(plan: LockedChange): ChangeRun {
   return (execution, emit) => runCoroutine(changeRows(plan, changing(execution), emit));
+}
+
+/** A program runs without a pause, so no row changes between its read and its lock. */
+export function pointChange(plan: LockedChange): PointProgram | undefined {
+  const { targets, writer, strength } = plan;
+  const { point: source, returning } = targets;
+  if (source === undefined || !writer.isPointTarget || targets.isRowByRow) return undefined;
+  const lockOnRead = targets.isByKey && typeof strength === "string" ? strength : undefined;
+  return (given, results) => {
+    const execution = changing(given);
+    const reads = execution.point ?? stopProgram();
+    reads.lockOnRead = lockOnRead;
+    const rows = source(execution);
+    for (const row of rows) {
+      const locked = reads.lock(keyOfTarget(row), typeof strength === "string" ? strength : strength(row), "wait");
+      if (locked === undefined) stopProgram();
+    }
+    reads.willCount(writer.counters);
+    let count = 0;
+    for (const row of rows) {
+      const change = atOnce(changeOf(plan, row, execution));
+      if (change === undefined) continue;
+      const result = atOnce(applyChange(plan, change, execution, false));
+      if (result !== undefined && returning?.columns !== undefined) results.push(result);
+      count++;
+    }
+    return count;
+  };
 }
 
 interface LockedChange extends TargetChange {

@@ -19,6 +19,8 @@ import { withPolicyCheck } from "../query/policy-checks.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { newestChunks, type RowLoader } from "../storage/large-values.ts";
+import { atOnce, stopProgram } from "../storage/point-reads.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
@@ -28,10 +30,15 @@ import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
 import { flushWrites, sendWrites } from "./large-writes.ts";
 import { checkNotNested, isWrittenByNested } from "./nested-changes.ts";
 import { assignedKeys, assignments, assignmentsRunSql, defaultsOf } from "./plan-update.ts";
-import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
+import { isKey, type TableEntry } from "./table-indexes.ts";
+import type { TableWriter } from "./table-writer.ts";
 
-/** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
-export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
+export interface PlannedConflict {
+  /** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
+  readonly run: (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
+  /** The same for one row of a point program, whose table has neither partitions nor deferrable keys. */
+  readonly point: (row: SqlRow, execution: ChangeExecution) => SqlRow | undefined;
+}
 
 export function planConflict(
   clause: OnConflictClause,
@@ -39,7 +46,7 @@ export function planConflict(
   change: ChangeBinding,
   writer: TableWriter,
   context: PlanContext,
-): ConflictRun {
+): PlannedConflict {
   const { table } = writer;
   const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
   const siteOf = conflictSites(writer, clause.infer === undefined ? undefined : arbiters, context);
@@ -49,7 +56,7 @@ export function planConflict(
       arbiters.flatMap(({ key }) => key.flatMap(({ column }) => column ?? [])),
     );
   if (clause.action !== "ONCONFLICT_UPDATE") {
-    return async (rows, execution) => {
+    const run: PlannedConflict["run"] = async (rows, execution) => {
       const written: SqlRow[] = [];
       for await (const proposed of proposedRows(rows, { siteOf, strength: undefined, isRowByRow: false }, execution)) {
         const { row, site } = proposed;
@@ -59,6 +66,12 @@ export function planConflict(
       }
       return written;
     };
+    const point: PlannedConflict["point"] = (row, execution) => {
+      const proposed = proposedAtOnce(row, siteOf, execution);
+      if (isOwn(proposed, execution) || conflictAtOnce(proposed, execution) !== undefined) return undefined;
+      return [...row, 0, atOnce(writer.insert(row, execution))];
+    };
+    return { run, point };
   }
   if (arbiters.some(isExclusion))
     throw new SqlError("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints");
@@ -71,7 +84,34 @@ export function planConflict(
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
   const isRowByRow = change.binding.hasSideEffects || assignmentsRunSql(change, writer, defaults, context);
   const batches: BatchPlan = { siteOf, strength, isRowByRow };
-  return async (rows, execution) => {
+  /** Updates the existing row, which is locked. undefined: WHERE or a trigger has skipped it. */
+  const updateRow = (
+    { key, stored, before }: ExistingRow,
+    row: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<SqlRow | undefined> => {
+    const values = update.evaluate([...before, ...row, key], execution);
+    return andThen(
+      andThen(values, (known) => known && assign(key, before, known, execution)),
+      (after) => {
+        if (after === undefined) return undefined;
+        const checked = checkNotNested(key, stored, "updated", execution);
+        const written = andThen(checked, () => writer.update(key, stored, before, after, execution));
+        return andThen(written, () => [...after, transactionId(execution), execution.work.lastKey]);
+      },
+    );
+  };
+  const reader = writer.reader();
+  const point: PlannedConflict["point"] = (row, execution) => {
+    const proposed = proposedAtOnce(row, siteOf, execution);
+    if (isOwn(proposed, execution)) stopProgram();
+    const key = conflictAtOnce(proposed, execution);
+    if (key === undefined) return [...row, 0, atOnce(writer.insert(row, execution))];
+    const stored = execution.point?.lock(key, strength, "wait");
+    if (stored === undefined || isLargeRow(stored) || execution.writes.hasReplaced(key)) stopProgram();
+    return atOnce(updateRow({ key, stored, before: reader.open(stored).values() }, row, execution));
+  };
+  const run: PlannedConflict["run"] = async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
     for await (const proposed of proposedRows(rows, batches, execution)) {
@@ -86,18 +126,39 @@ export function planConflict(
       affected.found(key);
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
       if (execution.session.hasNestedChanges && (await isWrittenByNested(key, execution))) throw affectedTwice();
-      const values = await update.evaluate([...before, ...row, key], execution);
-      if (values === undefined) continue; // rejected by WHERE
-      const after = await assign(key, before, values, execution);
-      if (after === undefined) continue;
-      const checked = checkNotNested(key, stored, "updated", execution);
-      if (checked !== undefined) await checked;
-      await writer.update(key, stored, before, after, execution);
+      const updated = await updateRow({ key, stored, before }, row, execution);
+      if (updated === undefined) continue;
       affected.written(execution.work.lastKey ?? key);
-      written.push([...after, transactionId(execution), execution.work.lastKey]);
+      written.push(updated);
     }
     return written;
   };
+  return { run, point };
+}
+
+interface ExistingRow {
+  readonly key: Uint8Array;
+  readonly stored: Uint8Array;
+  readonly before: SqlRow;
+}
+
+function proposedAtOnce(row: SqlRow, siteOf: SiteOf, execution: ChangeExecution): ProposedRow {
+  const site = atOnce(siteOf(row, execution));
+  return { row, site, entries: atOnce(arbiterEntries(row, site, execution)) };
+}
+
+/** As `findConflict`, for a point program. Returns the key of the row. */
+function conflictAtOnce(proposed: ProposedRow, execution: ChangeExecution): Uint8Array | undefined {
+  const reads = execution.point ?? stopProgram();
+  const { keys, rowOf } = conflictKeys(proposed, false, execution);
+  // lock-order/on-conflict: no key stays reserved if a later one exists, or is waited for.
+  const existing = keys.length > 1 ? reads.get(keys).findIndex((value) => value !== undefined) : -1;
+  for (let at = Math.max(0, existing); at < keys.length; at++) {
+    const value = reads.reserve(keys[at] as Uint8Array, at === 0); // in bounds
+    if (value !== undefined) return rowOf(at, value);
+    if (existing >= 0) stopProgram();
+  }
+  return undefined;
 }
 
 /** The table in which a row may conflict: the target of the statement, or one of its partitions. */
@@ -217,11 +278,11 @@ const isOwn = ({ entries }: ProposedRow, { work }: ChangeExecution): boolean =>
   entries.some(({ key }) => work.hasInserted(key));
 
 /** The entries that the row would have in the arbiter indexes. */
-async function arbiterEntries(
+function arbiterEntries(
   row: SqlRow,
   { arbiters, writer, toLeaf }: ConflictSite,
   execution: ChangeExecution,
-): Promise<readonly TableEntry[]> {
+): MaybePromise<readonly TableEntry[]> {
   const isDeferrable = (index: Index): boolean =>
     isExclusion(index)
       ? writer.table.constraints.some((it) => "index" in it && it.index === index.oid && it.isDeferrable)
@@ -234,8 +295,10 @@ async function arbiterEntries(
       constraint: deferrable.name,
     });
   }
-  const entries = await writer.allEntries(toLeaf(row), execution, EMPTY_BYTES); // only their keys are used
-  return entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
+  // Only their keys are used.
+  return andThen(writer.allEntries(toLeaf(row), execution, EMPTY_BYTES), (entries) =>
+    entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid)),
+  );
 }
 
 /** Whether an EXCLUDE constraint among the arbiters rejects the row. Its groups stay locked (exclusion/no-conflict). */
@@ -271,7 +334,7 @@ async function lockExisting(
   proposed: ProposedRow,
   strength: LockStrength,
   execution: ChangeExecution,
-): Promise<{ readonly key: Uint8Array; readonly stored: Uint8Array; readonly before: SqlRow } | undefined> {
+): Promise<ExistingRow | undefined> {
   if (isOwn(proposed, execution)) throw affectedTwice();
   const { site, batch } = proposed;
   const { writer } = site;

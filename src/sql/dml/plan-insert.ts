@@ -18,10 +18,12 @@ import {
   DEFAULT_VALUE,
   type InsertRows,
   type PlanContext,
+  type PointProgram,
   type ReturningRows,
   type RowExpression,
 } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import { atOnce } from "../storage/point-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
@@ -60,8 +62,8 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   // A trigger sees the rows that the statement has written before it.
   const hasReadingTriggers = writer.mayRunSql || (writer.triggers !== undefined && conflict !== undefined);
-  const isRowByRow =
-    hasReadingTriggers || defaultsReadSequences || change.binding.readsSequence || returning?.seesLaterRows === true;
+  const seesOrder = defaultsReadSequences || change.binding.readsSequence || returning?.seesLaterRows === true;
+  const isRowByRow = hasReadingTriggers || seesOrder;
   const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange, isRowByRow };
   const isUpsert = statement.onConflictClause?.action === "ONCONFLICT_UPDATE";
   const run: ChangeRun = (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit));
@@ -70,6 +72,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     table,
     description: { title: `Insert on ${table.name}`, source: source?.operator },
     run: withStatementTriggers(writer.triggers, isUpsert ? ["INSERT", "UPDATE"] : ["INSERT"], run),
+    point: seesOrder || writer.mayRunSql ? undefined : pointInsert(plan),
   };
 }
 
@@ -85,6 +88,40 @@ interface InsertPlan {
   readonly isOnlyChange: boolean;
   /** change/one-row-at-a-time */
   readonly isRowByRow: boolean;
+}
+
+function pointInsert(plan: InsertPlan): PointProgram | undefined {
+  const { writer, source, allDefaults, complete, conflict, returning } = plan;
+  const input = source === undefined ? () => [allDefaults] : source.point;
+  if (input === undefined || !writer.isPointTarget) return undefined;
+  return (given, results) => {
+    const execution = changing(given);
+    const batch = input(execution);
+    execution.point?.willCount(writer.counters);
+    let count = 0;
+    let rows: SqlRow[] = [];
+    for (let i = 0; i < batch.length; i++) {
+      execution.session.rowsLeft = plan.isRowByRow ? 1 : batch.length - i;
+      const completed = atOnce(complete(batch[i] as SqlRow, execution)); // in bounds
+      if (completed !== undefined) rows.push(completed);
+      if (!plan.isRowByRow && i < batch.length - 1) continue;
+      execution.session.rowsLeft = 0;
+      for (const row of rows) {
+        let written: SqlRow | undefined = row;
+        if (conflict !== undefined) written = conflict.point(row, execution);
+        else {
+          const key = atOnce(writer.insert(row, execution));
+          if (returning !== undefined) written = [...row, 0, key];
+        }
+        if (written === undefined) continue;
+        const result = returning && atOnce(returning.evaluate(written, execution));
+        if (result !== undefined && returning?.columns !== undefined) results.push(result);
+        count++;
+      }
+      rows = [];
+    }
+    return count;
+  };
 }
 
 function* insertRows(
@@ -122,7 +159,7 @@ function* insertRows(
       }
       execution.session.rowsLeft = 0;
       rest = taken < batch.length ? batch.slice(taken) : undefined;
-      const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
+      const written = conflict === undefined ? rows : yield* awaited(conflict.run(rows, execution));
       const keys: SqlValue[] = [];
       for (const row of conflict === undefined ? rows : []) {
         const inserted = writer.insert(row, execution);

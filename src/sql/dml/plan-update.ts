@@ -3,7 +3,7 @@
 import type { Node, UpdateStmt } from "@pgsql/types";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Table } from "../catalog/relation.ts";
-import { type MaybePromise } from "../maybe-promise.ts";
+import { andThen, eachInOrder, type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { withPolicyCheck } from "../query/policy-checks.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
@@ -14,7 +14,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { changeInstead } from "./instead-of.ts";
-import { changeLocked } from "./lock-targets.ts";
+import { changeLocked, pointChange } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
 import { isSame } from "./same-value.ts";
@@ -47,16 +47,14 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
       : keys.some(({ at }) => assigned[at]?.isDefault === true)
         ? "update"
         : strengthOf;
+  const plan = { targets, writer, strength, assign, assignRunsSql } as const;
   return {
     columns: returning?.columns,
     table,
     description: { title: `Update on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
-    run: withStatementTriggers(
-      writer.triggers,
-      ["UPDATE"],
-      changeLocked({ targets, writer, strength, assign, assignRunsSql }),
-    ),
+    run: withStatementTriggers(writer.triggers, ["UPDATE"], changeLocked(plan)),
+    point: pointChange(plan),
   };
 }
 
@@ -123,13 +121,12 @@ export function assignments(
     });
   }
   const byDefault = positions.filter((_, i) => assigned[i]?.isDefault === true);
-  const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
-    for (const position of byDefault) after[position] = await defaults.value(position, execution);
-  };
+  const setDefaults = (after: SqlValue[], execution: ChangeExecution): MaybePromise<void> =>
+    eachInOrder(byDefault, (at) => andThen(defaults.value(at, execution), (value) => void (after[at] = value)));
   return (key, before, values, execution) => {
     const after: SqlValue[] = [...before];
     for (let i = 0; i < positions.length; i++) after[positions[i] as number] = values[i] ?? null; // in bounds
     if (byDefault.length === 0) return writer.beforeUpdate(key, before, after, execution, mayMove);
-    return setDefaults(after, execution).then(() => writer.beforeUpdate(key, before, after, execution, mayMove));
+    return andThen(setDefaults(after, execution), () => writer.beforeUpdate(key, before, after, execution, mayMove));
   };
 }

@@ -1,6 +1,6 @@
 /** The result of planning INSERT, UPDATE or DELETE. Types only. */
 import type { Table } from "../catalog/relation.ts";
-import type { ChangePlan } from "../query/query-plan.ts";
+import type { ChangePlan, PointProgram } from "../query/query-plan.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 
 export type ChangeRun = ChangePlan["run"];
@@ -12,6 +12,8 @@ export interface PlannedChange {
   readonly run: ChangeRun;
   readonly description: ChangeDescription;
   readonly byKey?: RowsByKey | undefined;
+  /** Adds the rows of RETURNING, and returns the number of changed rows. Its writes stay in the statement. */
+  readonly point?: PointProgram | undefined;
 }
 
 /** The statement begins by reading rows by their keys, and locks each one that it finds. */

@@ -13,7 +13,8 @@ import { indexEntry, rowKey, rowOfEntry } from "../catalog/table-entries.ts";
 import { findCast } from "../functions/casts.ts";
 import { quotedName } from "../functions/quote.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
-import { PREFIX_BYTES, storagePrefix } from "../storage/row-keys.ts";
+import { type PointReads, stopProgram } from "../storage/point-reads.ts";
+import { PREFIX_BYTES, storageOfKey, storagePrefix } from "../storage/row-keys.ts";
 import type { StatementReads, StatementWrites, StoredValues } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -195,6 +196,34 @@ async function lockParents(
   });
   await writes.lock(rowKeys, "key-share", "wait");
   return await writes.getLocked(keys, "key-share");
+}
+
+/** As `checkChildren`, for a point program. It stops unless the parent exists. */
+export function lockParentAtOnce(old: ChildCheck, context: ReferenceContext, reads: PointReads): void {
+  const check = resolveCheck(old, context.catalog);
+  const parent = check && context.catalog.tableOf(check.reference.parent);
+  if (check?.type !== "child" || parent === undefined || check.values.includes(null)) stopProgram();
+  const { rows, key } = parentEntry(check, parent, context) ?? stopProgram();
+  if (storageOfKey(key) !== rows.storage) {
+    const row = rowOfEntry(rows, reads.get([key])[0] ?? stopProgram());
+    if (reads.lock(row, "key-share", "wait") === undefined) stopProgram();
+  }
+  if (reads.lock(key, "key-share", "wait") === undefined) stopProgram();
+}
+
+/**
+ * A query with the parameters `check.from` that finds a child. If there is none, the check has nothing to do.
+ * undefined: even then its action would fire the child's statement triggers.
+ */
+export function childQueryOf(
+  check: ParentCheck,
+  context: ReferenceContext,
+): { readonly sql: string; readonly types: readonly number[] } | undefined {
+  const { table, child, reference } = check;
+  if (child.triggers?.some(({ level }) => level === "STATEMENT") === true) return undefined;
+  const types = columnTypes(context, table, reference.parentColumns);
+  const sql = `SELECT 1 FROM ${qualifiedName(child, context.catalog)} WHERE ${whereChild(check, types, context)} LIMIT 1`;
+  return { sql, types: oidsOf(types) };
 }
 
 /** The key of the parent row, or of its entry in the referenced index. undefined: no parent can have this value. */

@@ -44,6 +44,8 @@ export class RelationTriggers {
   readonly mayRunSql: boolean;
   /** There are statement-level triggers or transition tables. */
   readonly hasStatementWork: boolean;
+  /** All triggers are BEFORE ROW triggers that run no SQL. */
+  readonly onlyChangeRows: boolean;
   readonly #relation: Table | View;
   readonly #beforeRow: Lists;
   readonly #afterRow: Lists;
@@ -104,6 +106,8 @@ export class RelationTriggers {
     this.mayRunSql = planned.some(
       ({ trigger }) => trigger.timing === "BEFORE" && trigger.level === "ROW" && mayRunSql(context, trigger),
     );
+    this.onlyChangeRows =
+      !this.mayRunSql && !this.hasStatementWork && planned.every(({ trigger }) => trigger.timing === "BEFORE");
   }
 
   /** Whether the statement has to pass each row of this operation to `afterRow`. */

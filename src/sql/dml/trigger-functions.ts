@@ -58,7 +58,7 @@ export function triggerFunction(
  * effects, nor `currval`. `nextval` is allowed, because a sequence may have gaps.
  */
 export function mayRunSql(
-  { catalog, sessionFunctions }: PlanContext,
+  { catalog, sessionFunctions }: Pick<PlanContext, "catalog" | "sessionFunctions">,
   { routine: oid, condition }: Pick<Trigger, "routine" | "condition">,
 ): boolean {
   const routine = catalog.objectOf(oid);

@@ -54,13 +54,8 @@ export class ConstraintChecks {
 
   /** Runs or defers a statement's pending checks and triggers, after its rows are written. */
   async afterStatement(pending: readonly ConstraintCheck[], block: TransactionBlock, work?: AfterWork): Promise<void> {
-    const { isReplica } = block.state.settings;
-    const checks = pending.filter(
-      (check) => !("reference" in check && (isReplica || check.table.skipsReferences === true)),
-    );
-    const shouldDefer = (check: ConstraintCheck): boolean =>
-      (check.type === "key" ? check.isNew !== true : isDeferrableCheck(check)) &&
-      isDeferred(constraintOf(check), block);
+    const checks = pending.filter((check) => isEnforced(check, block));
+    const shouldDefer = (check: ConstraintCheck): boolean => isPostponed(check, block);
     let deferred = checks.filter(shouldDefer);
     const keys = deferred.filter((check) => check.type === "key");
     if (keys.length > 0) {
@@ -291,6 +286,13 @@ export class ConstraintChecks {
 
 const constraintOf = (check: ConstraintCheck): Constraint =>
   check.type === "key" ? check.constraint : check.reference;
+
+export const isEnforced = (check: ConstraintCheck, { state }: TransactionBlock): boolean =>
+  !("reference" in check && (state.settings.isReplica || check.table.skipsReferences === true));
+
+/** Whether a check of a statement waits for the commit. */
+export const isPostponed = (check: ConstraintCheck, block: TransactionBlock): boolean =>
+  (check.type === "key" ? check.isNew !== true : isDeferrableCheck(check)) && isDeferred(constraintOf(check), block);
 
 /** Adds the copies on partitions, which may have other names. */
 function withInherited(found: readonly TriggerConstraint[], catalog: CatalogVersion): readonly TriggerConstraint[] {

@@ -29,7 +29,11 @@ const SAFE_INTEGER_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 type Rows = Extract<StatementRun, { readonly type: "rows" }>;
 
 /** Does nothing unless the rows go to the client. Fails with 22003, 53200, 54000, 54001 and as output functions do. */
-export function* checkResult(session: SessionContext, run: Rows, { formats, limits }: RunOptions): Coroutine<void> {
+export function* checkResult(
+  session: SessionContext,
+  run: Rows,
+  { formats, limits }: Pick<RunOptions, "formats" | "limits">,
+): Coroutine<void> {
   if (formats === undefined || run.all?.length === 0) return;
   const release = (): void => {
     if (limits?.reserved === undefined) return;

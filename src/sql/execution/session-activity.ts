@@ -5,7 +5,7 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import { findExtension } from "../catalog/extensions.ts";
 import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
-import type { DirectResult } from "../contract/sql-session.ts";
+import type { SqlResult } from "../contract/sql-session.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { QueryRows } from "../query/query-plan.ts";
 import type { StatementRun } from "../state/portal.ts";
@@ -73,29 +73,25 @@ export class SessionActivity implements ActivityState {
     return record === undefined ? run : andThen(run, (started) => measured(started, record));
   }
 
-  /** Runs `read`, a statement without a transaction. If that returns undefined, the statement has not run. */
-  runDirect(
-    statement: ParsedStatement | undefined,
-    read: () => MaybePromise<DirectResult | undefined>,
-  ): MaybePromise<DirectResult | undefined> {
-    const record = statement && this.#recorder(statement, false);
-    const timer = statement && this.#timer(statement, false);
-    const result =
-      timer === undefined
-        ? read()
-        : timer.time(read, (it) => {
-            if (it !== undefined) timer.end(it.rows.length);
-            return it;
-          });
-    return result instanceof Promise ? result.then((it) => this.#ended(it, record)) : this.#ended(result, record);
+  get isMeasured(): boolean {
+    return this.#hasExtension() !== false || this.#session.settings.slowStatementMs >= 0;
   }
 
-  #ended(result: DirectResult | undefined, record: Recorder | undefined): DirectResult | undefined {
-    if (result === undefined) return undefined;
-    this.counts.commits++;
-    this.end();
-    record?.(result.rows.length);
-    return result;
+  measure(
+    statement: ParsedStatement,
+    run: () => MaybePromise<SqlResult | undefined>,
+  ): MaybePromise<SqlResult | undefined> {
+    const record = this.#recorder(statement, false);
+    const timer = this.#timer(statement, false);
+    const ended = (result: SqlResult | undefined): SqlResult | undefined => {
+      if (result === undefined) return undefined;
+      const rows =
+        result.type === "done" ? rowsOfTag(result.tag) : result.type === "rows" ? (result.all?.length ?? 0) : 0;
+      timer?.end(rows);
+      record?.(rows);
+      return result;
+    };
+    return timer === undefined ? andThen(run(), ended) : timer.time(run, ended);
   }
 
   /** Undefined while the slow-query log is off. */

@@ -20,6 +20,7 @@ import type {
   ResultLimits,
   SqlListener,
   SqlPermissions,
+  SqlResult,
   StatementDescription,
 } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
@@ -40,6 +41,7 @@ import type { CurrentSettings } from "../state/current-settings.ts";
 import type { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { CursorRows } from "../state/cursor-rows.ts";
+import type { DrawnValues } from "../state/drawn-values.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
@@ -122,6 +124,7 @@ export interface SessionContext {
   readonly portals: Map<string, Portal>;
   readonly prepared: Map<string, Prepared>;
   readonly sequenceValues: CurrentValues;
+  readonly drawnValues: DrawnValues;
   /** feed/consumed-once: the number of calls that have advanced, created or dropped a replication slot. */
   slotConsumptions: number;
 
@@ -179,6 +182,13 @@ export interface ActivityState {
   begin(text: string): void;
   /** Runs a statement of the client. `isInScript`: its text has other statements too. */
   run(statement: ParsedStatement, options: RunOptions, isInScript?: boolean): MaybePromise<StatementRun>;
+  /** The duration of statements is recorded, for `pg_stat_statements` or the slow-query log. */
+  readonly isMeasured: boolean;
+  /** Runs and records a statement with a complete result. If `run` returns undefined, the statement has not run. */
+  measure(
+    statement: ParsedStatement,
+    run: () => MaybePromise<SqlResult | undefined>,
+  ): MaybePromise<SqlResult | undefined>;
 }
 
 export interface RunOptions {
@@ -199,6 +209,8 @@ export interface RunOptions {
   /** The result formats, as in Bind. Set only if the rows go to the client unchanged. */
   readonly formats?: readonly number[] | undefined;
   readonly limits?: ResultLimits | undefined;
+  /** Its point program has already left it to the general executor. */
+  readonly skipsPoint?: boolean;
 }
 
 /** The parameters that a statement passes to its nested query. */
@@ -230,11 +242,7 @@ export interface StatementServices {
   /** Large texts are parsed off the main thread. */
   parse(text: string): Promise<readonly ParsedStatement[]>;
   run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun>;
-  describe(
-    statement: ParsedStatement,
-    parameterTypes: readonly number[],
-    usesCachedCatalog?: boolean,
-  ): Promise<StatementDescription>;
+  describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription>;
   /** A binding with the current catalog, for types and expressions outside a query. Positions refer to `text`. */
   binding(text: string): Promise<Binding>;
   /** Runs DDL in the session's transaction. `work` may be called again. Error positions refer to `statement`. */

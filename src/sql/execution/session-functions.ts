@@ -68,20 +68,12 @@ const sequencesOf = ({ sequences, owner }: SessionExecution): Sequences => seque
 function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promise<SqlValue> {
   const sequence = sequenceOf(execution, oid);
   if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "nextval()");
-  const { owner } = execution;
-  const note = (value: bigint): bigint => {
-    owner.sequenceValues.setNext(sequence.oid, value);
-    return value;
-  };
   // Another node may have given the sequence a new storage with RESTART. Values from the old storage would eventually
   // repeat (sequence/unique-values).
-  const next = andThen(execution.checked.check(), () => {
+  return andThen(execution.checked.check(), () => {
     checkSequence(execution, sequence, "U", "w");
-    return andThen(execution.session.lockSequence(sequence), () =>
-      sequencesOf(execution).next(sequence, execution.session),
-    );
+    return execution.session.drawValue(sequence, execution.sequences);
   });
-  return andThen(next, note);
 }
 
 async function setValue(

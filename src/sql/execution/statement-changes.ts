@@ -6,7 +6,7 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { descendantsOf, partitionOfStorage } from "../catalog/partitions.ts";
 import { isTemporary, type Sequence, type Table, type View } from "../catalog/relation.ts";
-import type { ChangeExecution, ChangeSession } from "../dml/change-execution.ts";
+import type { ChangeExecution, ChangeSession, SequenceSource } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -45,11 +45,18 @@ export interface OuterStatement {
   readonly hasRunDdl: boolean;
 }
 
+export interface PointSequences {
+  /** Stops the program if the value is not available at once. */
+  draw(sequence: Sequence, caller: { readonly rowsLeft: number }): bigint;
+}
+
 export interface StatementScope {
-  readonly session: Pick<SessionContext, "sequenceValues" | "roles" | "database">;
+  readonly session: Pick<SessionContext, "sequenceValues" | "drawnValues" | "roles" | "database">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
+  /** Set for a point program. */
+  readonly point?: PointSequences;
 }
 
 export class StatementChanges implements ChangeSession {
@@ -104,10 +111,20 @@ export class StatementChanges implements ChangeSession {
   nextValue(oid: number): bigint | Promise<bigint> {
     const sequence = this.#scope.catalog.relationOf(oid);
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });
-    const { session } = this.#scope;
-    const next = andThen(this.lockSequence(sequence), () => this.#services.sequences.next(sequence, this));
+    return this.drawValue(sequence);
+  }
+
+  drawValue(sequence: Sequence, source: SequenceSource = this.#services.sequences): MaybePromise<bigint> {
+    const { session, point } = this.#scope;
+    const next =
+      point?.draw(sequence, this) ??
+      // point/values-once
+      andThen(
+        this.lockSequence(sequence),
+        () => session.drawnValues.take(sequence.storage) ?? source.next(sequence, this),
+      );
     return andThen(next, (value) => {
-      session.sequenceValues.setNext(oid, value);
+      session.sequenceValues.setNext(sequence.oid, value);
       return value;
     });
   }
@@ -200,8 +217,7 @@ export class StatementChanges implements ChangeSession {
   }
 
   #locked({ rows }: Lockable): void {
-    const { block } = this.#scope;
-    block.state = { ...block.state, lockedTables: new Set(block.state.lockedTables).add(rows.storage) };
+    this.#scope.block.addLockedTable(rows.storage);
   }
 
   async run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]> {

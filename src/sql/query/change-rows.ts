@@ -17,8 +17,10 @@ import type {
 import type { Authority } from "../catalog/authority.ts";
 import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import { partOfRow, partToDefault, withPart } from "./bind/assignments.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
@@ -60,10 +62,11 @@ import {
   type InsertRows,
   type PlanContext,
   type ReturningRows,
+  type RowExpression,
   type TargetRows,
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
-import { mapInOrder, type Operator, start } from "./run/operator.ts";
+import { mapInOrder, type Operator, pointSourceOf, start } from "./run/operator.ts";
 import {
   type BoundTarget,
   basePositions,
@@ -338,6 +341,7 @@ export class ChangeBinding {
       planRecheck: this.#planRecheck,
       operator,
       run: (execution) => start(operator, execution),
+      point: pointSourceOf(operator),
     };
   }
 
@@ -460,7 +464,7 @@ export class ChangeBinding {
   /** Plans the rows that the statement works on, within its WITH clause. */
   planRows(node: QueryNode, variables: readonly Variable[]): InsertRows {
     const operator = planNode(this.binding, this.#finish(node), variables);
-    return { operator, run: (execution) => start(operator, execution) };
+    return { operator, run: (execution) => start(operator, execution), point: pointSourceOf(operator) };
   }
 
   #checkWidth(count: number, columns: readonly Column[], isListed: boolean, location: number | undefined): void {
@@ -536,10 +540,9 @@ export class ChangeBinding {
     this.#use.isRead = true; // the arbiter index reads it
     const check = this.policyCheck(table, "update", "conflict");
     if (check === undefined) return update;
-    const evaluate: ConflictUpdate["evaluate"] = async (stored, execution) => {
-      await check(stored, execution); // before WHERE, which could otherwise reveal a hidden row
-      return await update.evaluate(stored, execution);
-    };
+    // Before WHERE, which could otherwise reveal a hidden row.
+    const evaluate: ConflictUpdate["evaluate"] = (stored, execution) =>
+      andThen(check(stored, execution), () => update.evaluate(stored, execution));
     return { ...update, evaluate };
   }
 
@@ -556,11 +559,13 @@ export class ChangeBinding {
     const values = assignments.map(({ expression }) => rowExpression(binding, expression, variables));
     return {
       assigned: assignments.map(({ assigned }) => assigned),
-      evaluate: async (stored, execution) => {
-        if (where !== undefined && (await where.evaluate(stored, execution)) !== true) return undefined;
-        const full = [...stored, ...(await mapInOrder(queries, ({ evaluate }) => evaluate(stored, execution)))];
-        return mapInOrder(values, ({ evaluate }) => evaluate(full, execution));
-      },
+      evaluate: (stored, execution) =>
+        andThen(where === undefined || where.evaluate(stored, execution), (isMatch) => {
+          if (isMatch !== true) return undefined;
+          const over = (all: readonly RowExpression[], input: SqlRow): MaybePromise<SqlRow> =>
+            mapInOrder(all, ({ evaluate }) => evaluate(input, execution));
+          return andThen(over(queries, stored), (more) => over(values, [...stored, ...more]));
+        }),
     };
   }
 

@@ -24,8 +24,9 @@ import { Planner } from "./plan/planner.ts";
 import { pushDown } from "./plan/push-down.ts";
 import { drivingScan, withRange } from "./plan/split-query.ts";
 import type { PlanContext, QueryPlan } from "./query-plan.ts";
-import { type Operator, start } from "./run/operator.ts";
+import { collectRows, type Operator, start } from "./run/operator.ts";
 import type { RowLayout } from "./run/row-layout.ts";
+import { runtimeOf } from "./run/runtime.ts";
 
 /** As in PostgreSQL. The protocol counts columns with 16 bits. */
 const columnsMax = 1664;
@@ -82,6 +83,7 @@ export function checkTargetCount(count: number): void {
 function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" | "columns">): OperatorPlan {
   checkTargetCount(columns.length);
   const operator = planNode(binding, node, columns);
+  const { point } = operator;
   const usesCatalog = binding.reads.size > 0 || binding.resolvesNames || binding.usesCatalogType;
   return {
     operator,
@@ -99,6 +101,11 @@ function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" 
     isDirect: operator.isDirect === true && !binding.isWriting,
     locksByKey: operator.locksByKey === true,
     run: (execution) => start(operator, execution),
+    // A query without tables needs no transaction, and often calls a function for its effect.
+    point:
+      point === undefined || binding.reads.size === 0 || binding.resolvesNames || binding.hasSideEffects
+        ? undefined
+        : (execution, rows) => collectRows(point, runtimeOf(execution), rows).length,
   };
 }
 

@@ -1,6 +1,6 @@
 /** The policies that each new or updated row must satisfy (row-security/default-deny). */
 import type { Table } from "../catalog/relation.ts";
-import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { andThen, eachInOrder, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { Binding } from "./bind/binding.ts";
@@ -33,15 +33,15 @@ export function planPolicyCheck(
       expression: rowExpression(binding, condition, columns),
     }));
   });
-  function* run(row: SqlRow, execution: Execution): Coroutine<void> {
-    for (const { name, expression } of checks) {
-      if ((yield* awaited(expression.evaluate(row, execution))) === true) continue;
-      const policy = `policy${name === undefined ? "" : ` "${name}"`}${checked === "new" ? "" : " (USING expression)"}`;
-      const message = `${checked === "merge" ? "target" : "new"} row violates row-level security ${policy}`;
-      throw new SqlError("42501", `${message} for table "${table.name}"`);
-    }
-  }
-  return (row, execution) => runCoroutine(run(row, execution));
+  return (row, execution) =>
+    eachInOrder(checks, ({ name, expression }) =>
+      andThen(expression.evaluate(row, execution), (holds) => {
+        if (holds === true) return;
+        const policy = `policy${name === undefined ? "" : ` "${name}"`}${checked === "new" ? "" : " (USING expression)"}`;
+        const message = `${checked === "merge" ? "target" : "new"} row violates row-level security ${policy}`;
+        throw new SqlError("42501", `${message} for table "${table.name}"`);
+      }),
+    );
 }
 
 /** Passes on the row that `make` returns, after checking it. */

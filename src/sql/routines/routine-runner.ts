@@ -229,6 +229,7 @@ function invoke(
     throw new SqlError("54001", "stack depth limit exceeded", {
       hint: `Routines can be nested ${DEPTH_MAX} levels deep.`,
     });
+  if (routine !== undefined) options.caller?.admit?.(routine);
   session.budget.spend(CALL_WORK);
   const isPlain = routine === undefined || (routine.settings.length === 0 && !routine.isSecurityDefiner);
   const isDeep = depth % LEVELS_PER_STACK === LEVELS_PER_STACK - 1;

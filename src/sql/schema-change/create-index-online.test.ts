@@ -28,7 +28,7 @@ async function checkIndex(session: TestSession, where: string): Promise<void> {
 
 /**
  * With 52 two rows want one entry, and one of them is changed before the other is read (index/entry-owner of
- * `change/table-writer.ts`).
+ * `dml/table-indexes.ts`).
  */
 const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 200 }, (_, i) => i) : [1, 6, 12, 34, 52];
 

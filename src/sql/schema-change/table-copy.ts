@@ -11,7 +11,8 @@
 import type { IndexPart, StoredExpression, Table } from "../catalog/relation.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { type ChunkSink, chunkKeysOf } from "../dml/large-rows.ts";
-import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
+import type { TableEntry } from "../dml/table-indexes.ts";
+import { TableWriter } from "../dml/table-writer.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";

@@ -34,7 +34,7 @@ import {
   storedValueOf,
   valueAfter,
 } from "./sequence-row.ts";
-import { type RowChange, type SequenceCaller, SharedBlocks } from "./shared-blocks.ts";
+import { type LocalTickets, type RowChange, type SequenceCaller, SharedBlocks } from "./shared-blocks.ts";
 
 /** Retries keep nextval from failing on contention or on a leader change. */
 const ATTEMPTS_MAX = 10;
@@ -156,9 +156,9 @@ export class SequenceValues {
   }
 
   /** Synchronous if it needs no message. Fails with 2200H at the end of a sequence that does not cycle. */
-  next(sequence: Sequence, caller: SequenceCaller): bigint | Promise<bigint> {
+  next(sequence: Sequence, caller: SequenceCaller, local?: LocalTickets): bigint | Promise<bigint> {
     const hasTickets = this.#service.drawTickets !== undefined && this.#features?.isActive("safe-defaults") !== false;
-    if (hasTickets && sequence.cache === "1") return this.#shared.next(sequence, caller);
+    if (hasTickets && sequence.cache === "1") return this.#shared.next(sequence, caller, local);
     return this.#next(sequence, this.#clock.monotonicMs());
   }
 

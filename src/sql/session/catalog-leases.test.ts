@@ -267,14 +267,10 @@ describe("with a suspended node", () => {
 
   test("nor does a prepared query by key", async () => {
     const { memory, ddl, a } = await setUp({ isSuspended: true });
-    const { session } = a;
-    await memory.until(session.prepare("q", "select n from tä where id = 1", []));
-    await memory.until(session.bind("", "q", []));
-    await a.textOf(await memory.until(session.execute("", 0, true)));
-    await memory.until(session.sync());
-    expect((await session.executeDirect("q", () => []))?.rows).toEqual([[10]]);
+    await a.prepare("q", "select n from tä where id = 1");
+    expect(await memory.until(a.call("q"))).toBe("10");
     await ddl.run("truncate tä");
-    expect((await session.executeDirect("q", () => []))?.rows ?? []).toEqual([]);
+    expect(await memory.until(a.call("q"))).toBe("");
   });
 });
 

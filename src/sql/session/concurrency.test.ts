@@ -541,21 +541,12 @@ test("cleaning after DROP TABLE ends with the node", async () => {
   await server.until(running);
 });
 
-test("a prepared read by key does not use a plan that another node has outdated (direct-read/one-snapshot)", async () => {
+test("a prepared read by key does not use a plan that another node has outdated (point/verified-catalog)", async () => {
   const { server, a, b } = await setUp("create table t (id int primary key, n int)", "insert into t values (1, 5)");
-  const { session } = a;
-  const read = () =>
-    session.executeDirect("row", ({ parameterTypes }, environment) =>
-      parameterTypes.map((type) => type.parse("1", -1, environment)),
-    );
-  await server.until(session.prepare("row", "select n from t where id = $1", []));
-  expect(read()).toBeUndefined(); // it has not been planned yet
-  await server.until(session.bind("", "row", [1]));
-  await server.until(session.execute("", 0, true));
-  await server.until(session.sync());
-  expect(read()).toMatchObject({ rows: [[5]] });
+  await a.prepare("row", "select n from t where id = $1", [1]);
+  expect(await server.until(a.call("row", [1]))).toBe("5");
   await b.run("alter table t rename column n to m");
-  expect(read()).toBeUndefined();
+  expect(await server.until(a.call("row", [1]))).toMatch(/^42703/);
 });
 
 describe("an index that is built after the transaction's snapshot (catalog/index-after-snapshot)", () => {

@@ -34,7 +34,6 @@ export interface BindMessage {
 export async function prepareStatement(
   session: SessionContext,
   { name, text, parameterTypes }: ParseMessage,
-  usesCachedCatalog: boolean,
 ): Promise<StatementDescription> {
   if (name === "") session.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
   const statements = await parseText(session, text, name === "");
@@ -42,7 +41,7 @@ export async function prepareStatement(
   if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
   const statement = count === 0 ? undefined : statements.at(0);
   session.checkNotFailed(statement);
-  const description = await describe(session, statement, parameterTypes, usesCachedCatalog);
+  const description = await describe(session, statement, parameterTypes);
   storePrepared(session, { name, text, statement, parameterTypes, description });
   return description;
 }

@@ -16,14 +16,13 @@ import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import { SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import type {
-  DirectResult,
   ExecuteOptions,
-  ParameterReader,
   SqlListener,
   SqlPermissions,
   SqlResult,
   SqlSession,
   SqlSessionOptions,
+  StatementCall,
   StatementDescription,
 } from "../contract/sql-session.ts";
 import { withoutHiddenRows } from "../execution/hidden-rows.ts";
@@ -40,6 +39,7 @@ import { afterCommit, cancelledByUser, hasState, notSupported, SqlError, transac
 import { CurrentSettings } from "../state/current-settings.ts";
 import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
+import { DrawnValues } from "../state/drawn-values.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings } from "../state/setting-definitions.ts";
 import { SessionSettings } from "../state/settings.ts";
@@ -47,7 +47,7 @@ import { endsFailure, type PastSnapshot, type TransactionBlock } from "../state/
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError, withoutTimeout } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { PreparedStatements, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
+import { PreparedStatements, refreshParameters } from "../utility/prepared-statements.ts";
 import { runUtility } from "../utility/utility.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -55,7 +55,8 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { bindPortal, isChargedPortal, portalColumns, prepareStatement, resumePortal } from "./extended-query.ts";
 import { replicationOf, subscriptionsOf } from "./session-replication.ts";
 import { SimpleQueries } from "./simple-queries.ts";
-import { type DirectStatement, StatementRunner } from "./statement-runner.ts";
+import { StatementCalls } from "./statement-calls.ts";
+import { StatementRunner } from "./statement-runner.ts";
 
 /** The state of a guarded call: its timeout, and the planning step count at its start. */
 interface Watch {
@@ -87,6 +88,7 @@ export class Session implements SqlSession, SessionContext {
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
   readonly sequenceValues: CurrentValues = new CurrentValues();
+  readonly drawnValues: DrawnValues = new DrawnValues();
   readonly valueSettings: CurrentSettings = new CurrentSettings(() => this.settings.values);
   slotConsumptions = 0;
   readonly prepared: Map<string, Prepared>;
@@ -111,6 +113,9 @@ export class Session implements SqlSession, SessionContext {
   /** True from the start of a call until the client has the whole result. Only then can it be cancelled. */
   #isRunning = false;
   readonly #queries: SimpleQueries;
+  readonly #calls: StatementCalls;
+  /** Set after a call of `#calls` that has left nothing for Sync. */
+  #settled: SqlEnvironment | undefined;
   #idleTimer: Timer | undefined;
   #isClosed = false;
   /** The reason for closing, if the client did not request it. */
@@ -137,12 +142,27 @@ export class Session implements SqlSession, SessionContext {
     const call = () => ({ isRunning: this.#isRunning, other: this.#otherTransaction });
     this.activity = new SessionActivity(this, options.connection, call);
     this.runner = new StatementRunner(this);
+    const hasIdleTimeout = (): boolean => this.idleLimitMs > 0;
+    this.#calls = new StatementCalls(this, this.runner, {
+      start: () => {
+        this.#start();
+        if (this.portals.size > 0) this.#dropUnnamedPortal();
+      },
+      end: (environment) => {
+        this.#ended();
+        this.#settled = environment;
+      },
+      errorOf: (thrown) => this.#errorOf(thrown),
+      hasIdleTimeout,
+      execute: ({ name, formats }, parameters, options) =>
+        andThen(this.bind("", name, parameters, formats), () => this.execute("", 0, true, options)),
+    });
     this.#queries = new SimpleQueries(this, {
       start: () => this.#start(),
       nextStatement: () => this.#beginBudget(),
       end: () => this.#endQuery(),
-      executeDirect: (statement, read) => this.#executeDirect(statement, read),
-      hasIdleTimeout: () => this.idleLimitMs > 0,
+      short: this.#calls,
+      hasIdleTimeout,
       dropUnnamedPortal: () => this.#dropUnnamedPortal(),
       commitImplicit: () => this.#endImplicit(),
       guardRows: this.#guardRows,
@@ -161,6 +181,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get environment(): SqlEnvironment {
+    if (this.#settled !== undefined) return this.#settled;
     // Bind opens no transaction, and a parameter may be 'now'.
     if (this.#block === undefined && !this.#isRunning) this.runner.setup.beginStatement();
     return this.runner.setup.environment(this.#block);
@@ -269,10 +290,6 @@ export class Session implements SqlSession, SessionContext {
   }
 
   commit(gid?: string): MaybePromise<"committed" | "rolled-back"> {
-    return runCoroutine(this.#commit(gid));
-  }
-
-  *#commit(gid: string | undefined): Coroutine<"committed" | "rolled-back"> {
     this.roles.checkOwnUser();
     this.#checkOpen();
     const block = this.#block;
@@ -284,14 +301,24 @@ export class Session implements SqlSession, SessionContext {
       this.rollBack();
       return "rolled-back";
     }
+    let committed: MaybePromise<void>;
     try {
-      yield* this.runner.commit(block, gid);
+      committed = this.runner.commit(block, gid);
     } catch (thrown) {
-      const error = withoutHiddenRows(thrown, this); // before the rollback undoes SET LOCAL ROLE
-      this.rollBack();
-      this.services.notifications.settle(this);
-      throw error;
+      return this.#commitFailed(thrown);
     }
+    if (!(committed instanceof Promise)) return this.#committed(block);
+    return committed.then(() => this.#committed(block), this.#commitFailed);
+  }
+
+  readonly #commitFailed = (thrown: unknown): never => {
+    const error = withoutHiddenRows(thrown, this); // before the rollback undoes SET LOCAL ROLE
+    this.rollBack();
+    this.services.notifications.settle(this);
+    throw error;
+  };
+
+  #committed(block: TransactionBlock): MaybePromise<"committed"> {
     this.activity.counts.commits++;
     if (this.#queries.isInScript || this.runner.routines.isRunning) this.#hasCommitted ||= block.hasEffects;
     this.#end(block.state.settings);
@@ -301,8 +328,8 @@ export class Session implements SqlSession, SessionContext {
       for (const channel of channels) this.channels.add(channel);
       this.services.notifications.settle(this);
     }
-    if (block.state.notifications.length > 0) yield* awaited(this.services.notifications.deliver(this));
-    return "committed";
+    if (block.state.notifications.length === 0) return "committed";
+    return andThen(this.services.notifications.deliver(this), () => "committed");
   }
 
   rollBack(): void {
@@ -319,7 +346,7 @@ export class Session implements SqlSession, SessionContext {
     this.#block = undefined;
     this.advisoryLocks.unpin(0);
     this.#settings = settings.withoutLocal();
-    this.#closeUnheld();
+    if (this.portals.size > 0) this.#closeUnheld();
     this.report();
   }
 
@@ -345,41 +372,8 @@ export class Session implements SqlSession, SessionContext {
 
   // Calls
 
-  executeDirect(name: string, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
-    const prepared = this.prepared.get(name);
-    if (prepared !== undefined) this.activity.begin(prepared.text);
-    return prepared && this.#executeDirect(prepared, parametersOf);
-  }
-
-  /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
-  #executeDirect(statement: DirectStatement, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
-    this.roles.checkLogin();
-    if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
-    this.#beginBudget();
-    const result = this.activity.runDirect(statement.statement, () =>
-      this.runner.executeDirect(statement, parametersOf),
-    );
-    return result instanceof Promise ? this.#awaitDirect(result) : result;
-  }
-
-  /** A direct read has no transaction to cancel, so a cancel request, the timeout and `close` abandon it. */
-  async #awaitDirect(result: Promise<DirectResult | undefined>): Promise<DirectResult | undefined> {
-    this.#isRunning = true;
-    this.#isCancelled = false;
-    const { timer } = this.#enter();
-    try {
-      const direct = await new Promise<DirectResult | undefined>((resolve, reject) => {
-        this.#waiting = { abort: () => resolve(undefined) };
-        result.then(resolve, reject);
-      });
-      this.check();
-      return direct;
-    } finally {
-      timer?.cancel();
-      this.#waiting = undefined;
-      this.#isTimedOut = false;
-      this.#isRunning = false;
-    }
+  call(call: StatementCall): MaybePromise<SqlResult> | undefined {
+    return this.#calls.call(call);
   }
 
   query(text: string): AsyncIterable<SqlResult> {
@@ -407,24 +401,8 @@ export class Session implements SqlSession, SessionContext {
     }
   }
 
-  async prepare(
-    name: string,
-    text: string,
-    parameterTypes: readonly number[],
-    usesCachedCatalog = false,
-  ): Promise<StatementDescription> {
-    return await this.#call(() => prepareStatement(this, { name, text, parameterTypes }, usesCachedCatalog));
-  }
-
-  prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined {
-    const statement = this.#block === undefined ? this.services.statements.get(text) : undefined;
-    const description = statement && this.runner.describeCached(statement, parameterTypes);
-    if (description === undefined) return undefined;
-    this.#callSync(() => {
-      this.prepared.delete("");
-      storePrepared(this, { name: "", text, statement, parameterTypes, description });
-    });
-    return description;
+  async prepare(name: string, text: string, parameterTypes: readonly number[]): Promise<StatementDescription> {
+    return await this.#call(() => prepareStatement(this, { name, text, parameterTypes }));
   }
 
   describeStatement(name: string): StatementDescription {
@@ -498,6 +476,7 @@ export class Session implements SqlSession, SessionContext {
           limits: options?.limits,
           rowsRequested: rowsMax === 0 ? undefined : rowsMax,
           formats: portal.formats,
+          skipsPoint: this.#calls.takeMiss(),
         });
         portal.start(run instanceof Promise ? yield* awaited(run) : run);
         if (this.#isClosed) {
@@ -535,6 +514,7 @@ export class Session implements SqlSession, SessionContext {
 
   sync(): MaybePromise<void> {
     this.budget.strings.clear();
+    if (this.#settled !== undefined) return void (this.#settled = undefined);
     if (this.#block !== undefined && !this.#block.isExplicit) return this.#call(() => this.#endImplicit());
     if (this.#block === undefined && this.portals.size > 0) this.#closeUnheld();
     return this.#callSync(() => undefined);
@@ -564,6 +544,7 @@ export class Session implements SqlSession, SessionContext {
     this.#idleTimer?.cancel();
     this.#isRunning = true;
     this.#isCancelled = false;
+    this.#settled = undefined;
     this.#otherTransaction = undefined;
     this.#hasCommitted &&= this.#block?.isExplicit === false; // Sync commits the last transaction of a routine
     if (this.#block !== undefined) this.#block.rowsSincePause = 0; // the protocol yields between calls
@@ -669,11 +650,13 @@ export class Session implements SqlSession, SessionContext {
 
   #endWaiting(): void {
     this.#waiting?.abort();
+    this.runner.points.interrupt();
     this.#block?.transaction.cancel();
     this.#otherTransaction?.cancel();
   }
 
   fail(): void {
+    this.drawnValues.clear();
     const block = this.#block;
     if (block === undefined) this.#closeUnheld();
     else if (block.isExplicit) this.advisoryLocks.unpin(block.fail().advisoryPins ?? 0);
@@ -726,6 +709,7 @@ export class Session implements SqlSession, SessionContext {
     this.#idleTimer?.cancel();
     this.#isCancelled = true;
     this.#waiting?.abort();
+    this.runner.points.interrupt();
     this.rollBack(); // first, because a portal may wait for a lock
     this.#otherTransaction?.rollBack(); // otherwise it would acquire its advisory lock later and never release it
     this.advisoryLocks.close();

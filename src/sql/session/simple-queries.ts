@@ -3,18 +3,15 @@
  * Leaves  timeouts, cancellation and the transaction block to `session.ts`.
  * Source  section 55.2.2 of PostgreSQL's documentation; exec_simple_query() in src/backend/tcop/postgres.c.
  */
-import { isCoreError } from "../../base/errors.ts";
 import { holdTree } from "../budget/session-memory.ts";
-import type { DirectResult, ParameterReader, SqlResult } from "../contract/sql-session.ts";
+import type { SqlResult } from "../contract/sql-session.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import type { TemplateMatch } from "../execution/statement-cache.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
-import { SqlError } from "../sql-error.ts";
-import { CompleteRows, completeResult, endingWith, Portal, type RowGuard, type StatementRun } from "../state/portal.ts";
+import { completeResult, endingWith, Portal, type RowGuard, type StatementRun } from "../state/portal.ts";
 import { LARGE_TEXT, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { parseText } from "./parse-text.ts";
-import type { DirectStatement } from "./statement-runner.ts";
-import { parametersOf } from "./template-plans.ts";
+import type { StatementCalls } from "./statement-calls.ts";
 
 /** A simple query yields after this many statements, because reads and rolled-back changes may never wait. */
 const PAUSE_STATEMENTS = 32;
@@ -29,8 +26,7 @@ export interface SessionCalls {
   nextStatement(): void;
   /** Ends the call, and rolls back an implicit transaction that is still open. */
   end(): void;
-  /** As `SqlSession.executeDirect`. */
-  executeDirect(statement: DirectStatement, read: ParameterReader): MaybePromise<DirectResult | undefined>;
+  readonly short: StatementCalls;
   hasIdleTimeout(): boolean;
   dropUnnamedPortal(): void;
   commitImplicit(): MaybePromise<void>;
@@ -89,20 +85,26 @@ export class SimpleQueries {
     const found = services.statements.find(text);
     if (found === undefined) return undefined;
     this.#session.activity.begin(text);
-    return runCoroutine(
-      "template" in found ? this.#runCached(found.template.statement, found) : this.#runCached(found),
-    );
+    const [statement, match] = "template" in found ? [found.template.statement, found] : [found, undefined];
+    const short = this.#calls.short.query(statement, match);
+    if (short instanceof Promise) return short.then((result) => this.#afterShort(result, statement, match));
+    return this.#afterShort(short, statement, match);
+  }
+
+  #afterShort(
+    result: SqlResult | undefined,
+    statement: ParsedStatement,
+    match: TemplateMatch | undefined,
+  ): MaybePromise<SqlResult | AsyncIterable<SqlResult>> {
+    if (result === undefined) return runCoroutine(this.#runCached(statement, match));
+    const { prepared, services, budget } = this.#session;
+    prepared.delete("");
+    budget.strings.clear();
+    if (match !== undefined && services.counts !== undefined) services.counts.fromTemplate++;
+    return result;
   }
 
   *#runCached(statement: ParsedStatement, match?: TemplateMatch): Coroutine<SqlResult | AsyncIterable<SqlResult>> {
-    const read = this.#readDirect(statement, match);
-    const direct = read instanceof Promise ? yield* awaited(read) : read;
-    if (direct !== undefined) {
-      const { prepared, services } = this.#session;
-      prepared.delete("");
-      if (match !== undefined && services.counts !== undefined) services.counts.fromTemplate++;
-      return new CompleteRows(direct.columns, direct.rows, "SELECT");
-    }
     this.#start();
     let isStreaming = false;
     try {
@@ -116,21 +118,6 @@ export class SimpleQueries {
       return result;
     } finally {
       if (!isStreaming) this.#end();
-    }
-  }
-
-  /** undefined: it is not a read by key outside a transaction, or the regular path has to report an error. */
-  #readDirect(statement: ParsedStatement, match: TemplateMatch | undefined): MaybePromise<DirectResult | undefined> {
-    const { block, portals } = this.#session;
-    if (block !== undefined || portals.size > 0) return undefined;
-    try {
-      return this.#calls.executeDirect(
-        { statement, parameterTypes: match?.template.parameterTypes ?? NONE },
-        ({ parameterTypes }, environment) => (match && parametersOf(match, parameterTypes, environment)) ?? NONE,
-      );
-    } catch (error) {
-      if (error instanceof SqlError || error instanceof RangeError || isCoreError(error)) return undefined;
-      throw error;
     }
   }
 
@@ -151,6 +138,7 @@ export class SimpleQueries {
       mayCommit: !this.isInScript,
       match,
       formats: NONE,
+      skipsPoint: this.#calls.short.takeMiss(),
     };
     return this.#session.activity.run(statement, options, this.isInScript);
   }

@@ -52,16 +52,17 @@ test("the retry does not take an advisory lock twice", async () => {
   expect(await reader.run("select pg_advisory_unlock(1); select pg_advisory_unlock(1)")).toEqual(["t", "f"]);
 });
 
-test("the fast path leaves a prepared query to the regular path if it reads nothing", async () => {
-  const { memory, reader } = await setUp();
-  const { session } = reader;
-  await memory.until(session.prepare("q", "select k from p1 where k = $1", []));
-  await session.bind("", "q", [1]);
-  await memory.until(session.execute("", 0, true));
-  await memory.until(session.sync());
-  expect(await memory.until(session.executeDirect("q", () => [1]))).toMatchObject({ rows: [] });
-  expect(await memory.until(session.executeDirect("q", () => [null]))).toBeUndefined();
-});
+test.each([true, false])(
+  "a point query that reads nothing verifies the catalog (at the leader: %s)",
+  async (isLocal) => {
+    const { memory, reader, ddl } = await setUp();
+    await reader.prepare("q", "select k from p1 where k = $1", [1]);
+    memory.cluster.link.readsNow = isLocal;
+    expect(await memory.until(reader.call("q", [null]))).toBe("");
+    await ddl.run("drop table p1 cascade");
+    expect(await memory.until(reader.call("q", [null]))).toMatch(/^42P01/);
+  },
+);
 
 test("the right to a function's SET clause is checked at each call", async () => {
   const session = await new MemoryServer().connect();

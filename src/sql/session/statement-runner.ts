@@ -18,10 +18,11 @@
 
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import { writeVersion } from "../catalog/catalog-draft.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isTemporary } from "../catalog/relation.ts";
-import type { DirectResult, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
+import type { StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { finishWrites } from "../dml/large-writes.ts";
@@ -63,7 +64,7 @@ import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
 import { reindexOnline } from "../schema-change/reindex-online.ts";
 import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
-import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
+import { runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import { checkAloneInPast } from "../utility/as-of.ts";
@@ -71,18 +72,16 @@ import { prepareTransaction } from "../utility/prepared-transactions.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
-import { DirectReads } from "./direct-reads.ts";
 import { alteredRelation, executeDdl, standaloneName } from "./execute-ddl.ts";
 import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
 import { parseText } from "./parse-text.ts";
+import { PointRunner } from "./point-runner.ts";
+import { pointStatementOf } from "./point-statement.ts";
 import { checkSameNames } from "./same-names.ts";
 import { TemplatePlans } from "./template-plans.ts";
 import { discardTemporary, runCommitActions } from "./temporary-tables.ts";
-
-/** A simple query has no description. */
-export type DirectStatement = Pick<Prepared, "statement" | "parameterTypes"> & Partial<Prepared>;
 
 const NESTED: RunOptions = { index: 0, parameters: [], parameterTypes: [], mayCommit: false };
 
@@ -97,9 +96,9 @@ export class StatementRunner implements StatementServices {
   readonly session: SessionContext;
   readonly routines: RoutineRunner;
   readonly notices: HeldNotices;
+  readonly points: PointRunner;
   readonly #plans: StatementPlans;
   readonly #templates: TemplatePlans;
-  readonly #direct: DirectReads;
   readonly #followerReads: FollowerReads;
   readonly #described = new DescribedPlan();
 
@@ -112,39 +111,28 @@ export class StatementRunner implements StatementServices {
     this.constraints = new ConstraintChecks(this.setup, session.roles);
     this.#templates = new TemplatePlans(session, this.setup);
     this.#followerReads = new FollowerReads(session.services.transactions);
-    this.#direct = new DirectReads(session.services.transactions, this.setup.header);
+    this.points = new PointRunner(session, this.setup);
   }
 
-  async describe(
-    statement: ParsedStatement,
-    given: readonly number[],
-    usesCachedCatalog = false,
-  ): Promise<StatementDescription> {
+  async describe(statement: ParsedStatement, given: readonly number[]): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     this.session.roles.requireClass("read", this.session.database.name);
     checkNames(statement, this.session.database.name);
     const defined = mayReadFiles(statement) ? withFileColumns(this.session, statement) : undefined;
-    if (defined !== undefined) return await this.describe(await defined, given, usesCachedCatalog);
+    if (defined !== undefined) return await this.describe(await defined, given);
     const block = this.session.begin();
     const { plans, pause } = this.session.services;
     // Yield to the event loop between decoding a large parse tree, planning it and running it.
     const isLarge = !plans.mayCache(statement.text);
     // The client caches the described types, so they must reflect changes that other nodes have committed.
-    const catalog = await (usesCachedCatalog ? this.setup.catalog(block) : this.setup.current(block));
+    const catalog = await this.setup.current(block);
     const cached = this.#plans.get(statement, catalog, given);
-    if (cached !== undefined) return descriptionOf(cached, usesCachedCatalog);
+    if (cached !== undefined) return descriptionOf(cached);
     if (isLarge) await pause?.();
     const context = this.setup.context(block, catalog, given);
     const planned = planStatement(statement, 0, context, isLarge ? this.#described.forParse : plans);
     if (isLarge) await pause?.();
-    return descriptionOf(planned, usesCachedCatalog);
-  }
-
-  /** `describe` with this node's cached catalog, outside a transaction. undefined: the statement has no plan yet. */
-  describeCached(statement: ParsedStatement, given: readonly number[]): StatementDescription | undefined {
-    const catalog = this.setup.newestCatalog();
-    const planned = catalog && this.#plans.get(statement, catalog, given);
-    return planned && descriptionOf(planned, true);
+    return descriptionOf(planned);
   }
 
   /** Synchronous unless the statement has to wait. May also throw synchronously. */
@@ -246,6 +234,7 @@ export class StatementRunner implements StatementServices {
       }
     } finally {
       attempts.end();
+      session.drawnValues.clear();
     }
   }
 
@@ -279,7 +268,7 @@ export class StatementRunner implements StatementServices {
         session.alsoCancel(block.transaction);
         try {
           const result = await work(block);
-          await runCoroutine(this.commit(block));
+          await this.commit(block);
           return result;
         } catch (error) {
           block.transaction.rollBack();
@@ -352,13 +341,34 @@ export class StatementRunner implements StatementServices {
       }
     }
     if (planned.type === "query") attempts.willRun(planned.plan);
+    const staleAt = this.staleSnapshot(block, planned.type === "query" && !planned.plan.isWriting, isSingleStatement);
+    const point = this.#pointOf(planned, options);
+    if (point !== undefined) {
+      const environment = this.setup.environment(block, catalog);
+      const call = { statement: point, block, catalog, environment, parameters, staleAt };
+      const run = this.points.run({ ...call, isSingle: isSingleStatement, delivery: undefined });
+      const ended = run instanceof Promise ? yield* awaited(run) : run;
+      if (ended !== undefined) return ended;
+    }
     const execution = this.setup.execution(block, catalog, parameters);
-    const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
-    const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;
-    const staleAt = this.#followerReads.snapshot(this.session.settings, mayBeStale);
     if (staleAt !== undefined && planned.type === "query" && !planned.plan.callsVolatile)
       execution.statement.readAt(staleAt);
     return yield* this.runPlanned(planned, statement, execution, isSingleStatement, options);
+  }
+
+  /** The snapshot of a follower read, if the statement may be one. Call it for every statement. */
+  staleSnapshot(block: TransactionBlock, onlyReads: boolean, isSingleStatement: boolean): Timestamp | undefined {
+    const isPlainQuery = onlyReads && block.level === "read-committed";
+    const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;
+    return this.#followerReads.snapshot(this.session.settings, mayBeStale);
+  }
+
+  /** A cursor, and a statement of a routine, need the state of the general executor. */
+  #pointOf(planned: PlannedStatement, options: RunOptions): ReturnType<typeof pointStatementOf> {
+    if (options.skipsPoint === true || options.rowsRequested === 0 || this.routines.isRunning) return undefined;
+    const point = pointStatementOf(planned);
+    const { roles, database } = this.session;
+    return point?.isWriting === true && !roles.allowsClass("write", database.name) ? undefined : point;
   }
 
   *runPlanned(
@@ -394,30 +404,6 @@ export class StatementRunner implements StatementServices {
     return columns === undefined ? { type: "done", tag: `${verb} ${count}` } : rows.toRun(columns, verb);
   }
 
-  /** Implements `SqlSession.executeDirect`, outside a transaction. */
-  executeDirect(
-    { statement, parameterTypes, description: described }: DirectStatement,
-    read: ParameterReader,
-  ): MaybePromise<DirectResult | undefined> {
-    const { services, database, settings, roles } = this.session;
-    const catalog = this.setup.newestCatalog();
-    if (statement === undefined || catalog === undefined) return undefined;
-    if (!roles.allowsClass("read", database.name)) return undefined;
-    const planned = this.#plans.get(statement, catalog, parameterTypes, described);
-    if (planned?.type !== "query" || !planned.plan.isDirect) return undefined;
-    const { plan } = planned;
-    const description = described ?? plan;
-    if (!hasSameColumns(description.columns, plan.columns) || !settings.allowsDirectReads) return undefined;
-    const environment = this.setup.environment(undefined, catalog);
-    const parameters = currentParameters(read(description, environment), described?.parameterTypes, environment);
-    if (parameters.length !== description.parameterTypes.length) return undefined;
-    const staleAt = this.#followerReads.snapshot(settings, true);
-    const rows = this.#direct.rows(plan, catalog, environment, parameters, staleAt);
-    if (services.counts !== undefined && rows !== undefined)
-      services.counts[rows instanceof Promise ? "suspended" : "synchronous"]++;
-    return andThen(rows, (all) => (all === undefined ? undefined : { columns: plan.columns, rows: all, environment }));
-  }
-
   *#plan(
     statement: ParsedStatement,
     {
@@ -436,7 +422,6 @@ export class StatementRunner implements StatementServices {
       const isInferred =
         described === undefined || hasSameTypes(shapeOf(planned).parameterTypes, described.parameterTypes);
       if (!isInferred) {
-        if (described.usesCachedCatalog === true) throw resultTypeChanged();
         const describedTypes = described.parameterTypes.map(({ oid }) => oid);
         planned = planStatement(statement, index, this.setup.context(block, catalog, describedTypes), cache);
       }
@@ -572,8 +557,28 @@ export class StatementRunner implements StatementServices {
     });
   }
 
-  *commit(block: TransactionBlock, gid?: string): Coroutine<void> {
+  commit(block: TransactionBlock, gid?: string): MaybePromise<void> {
+    const hasOnlyRows = gid === undefined && block.hasOnlyRows && !this.session.advisoryLocks.holdsAny;
+    if (!hasOnlyRows || block.state.temporary !== this.setup.temporary.committed)
+      return runCoroutine(this.#commit(block, gid));
+    return block.transaction.commit()?.then(
+      () => this.#rowsEnded(block, true),
+      (error: unknown) => {
+        this.#rowsEnded(block, false);
+        throw error;
+      },
+    );
+  }
+
+  #rowsEnded({ changedRows, transaction }: TransactionBlock, isCommitted: boolean): void {
     const { services, database } = this.session;
+    if (isCommitted && changedRows !== undefined) services.analyzer.committed(database.oid, changedRows);
+    if (transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
+  }
+
+  *#commit(block: TransactionBlock, gid: string | undefined): Coroutine<void> {
+    const { services, database } = this.session;
+    if (block.hasDeferredWork && !this.routines.isRunning) yield* awaited(this.points.checkDeferred(block));
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     const hasDdl = block.state.draft !== undefined || block.state.changesDatabases === true;
     // A separate transaction also commits after a cancellation, to undo the earlier phases of its statement.
@@ -606,14 +611,13 @@ export class StatementRunner implements StatementServices {
           : this.session.roles.commitWith(roles, () => block.transaction.commit()),
       );
       notifyWorkers?.();
-      if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
+      this.#rowsEnded(block, true);
     } catch (error) {
+      this.#rowsEnded(block, false);
       // The session cannot know which of its temporary tables exist, and the rows of dropped ones will be collected.
       const hasChanged = block === this.session.block && block.state.temporary !== this.setup.temporary.committed;
       if (hasChanged && error instanceof SqlError && hasState(error, "40003")) this.session.terminate(error);
       throw error;
-    } finally {
-      if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
     }
     if (block === this.session.block) this.setup.temporary.committed = block.state.temporary;
     if (version !== undefined) services.store.cacheVersion(database.oid, version);
@@ -709,9 +713,9 @@ export class StatementRunner implements StatementServices {
   }
 }
 
-function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): StatementDescription {
+function descriptionOf(planned: PlannedStatement): StatementDescription {
   const { columns, parameterTypes } = shapeOf(planned);
-  return usesCachedCatalog ? { parameterTypes, columns, usesCachedCatalog } : { parameterTypes, columns };
+  return { parameterTypes, columns };
 }
 
 /** sql-session/verified-plan */

@@ -1,5 +1,6 @@
 /** How many requests small transactions send: each one costs CPU time, and between nodes a round trip. */
 import { expect, test } from "vitest";
+import { transactionsOf } from "./testing/execution-paths.ts";
 import { eagerLeases, eightTablets, MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
 /** The requests of one run of `text`, by type, and the calls of the timestamp oracle. */
@@ -103,13 +104,19 @@ test.each([
 test("a small transaction takes no turn of the node for itself, and one with many small statements leaves some to others", async () => {
   const server = new MemoryServer();
   let pauses = 0;
-  const session = await server.connect(server.newServer(2, { pause: () => Promise.resolve(void pauses++) }));
+  const pause = (): Promise<void> => Promise.resolve(void pauses++);
+  const session = await server.connect(server.newServer(2, { pause }));
+  const transactions = transactionsOf("threads", server.cluster.newGateway());
+  const withoutPrograms = await server.connect(server.newServer(3, { pause, transactions }));
   await session.run("CREATE TABLE t (id int PRIMARY KEY, n int)");
   const changes = "INSERT INTO t VALUES (1, 0); UPDATE t SET n = 1 WHERE id = 1; DELETE FROM t WHERE id = 1;";
   pauses = 0;
   expect(await session.run(changes)).toEqual(["INSERT 0 1", "UPDATE 1", "DELETE 1"]);
   expect(pauses).toBe(0);
   await session.run(changes.repeat(20));
+  expect(pauses).toBe(1);
+  pauses = 0;
+  await withoutPrograms.run(changes.repeat(20));
   expect(pauses).toBe(5); // four for the rows, one for the number of statements
   pauses = 0;
   await session.run("BEGIN; INSERT INTO t VALUES (1, 0); ROLLBACK;".repeat(32));

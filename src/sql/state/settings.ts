@@ -89,7 +89,6 @@ export class SessionSettings {
   #paths: Map<string, readonly string[]> | undefined;
   #user: string | undefined;
   #appliesPolicies: boolean | undefined;
-  #allowsDirectReads: boolean | undefined;
   #timeouts: Timeouts | undefined;
   /** Null: it follows the cluster setting. */
   #slowStatementMs: number | null | undefined;
@@ -406,11 +405,6 @@ export class SessionSettings {
     if (this.#slowStatementMs === undefined)
       this.#slowStatementMs = this.#find(SLOW_LOG) === FROM_CLUSTER ? null : Number(this.#find(SLOW_LOG));
     return this.#slowStatementMs ?? this.#state.rules.slowStatementMs?.() ?? -1;
-  }
-
-  /** True if a statement without BEGIN has its own snapshot and never needs to read at it again. */
-  get allowsDirectReads(): boolean {
-    return (this.#allowsDirectReads ??= this.level("default_transaction_isolation") === "read-committed");
   }
 
   /** READ UNCOMMITTED behaves as READ COMMITTED, as in PostgreSQL. */

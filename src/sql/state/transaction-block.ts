@@ -173,6 +173,13 @@ export class TransactionBlock {
     return this.state.deferredChecks.length > 0 || this.state.deferredEvents !== undefined;
   }
 
+  /** The commit of `transaction` is all that the block needs at its end, unless it has changed temporary objects. */
+  get hasOnlyRows(): boolean {
+    const { draft, roles, changesDatabases, files, sagaWrites, channels, notifications, temporary } = this.state;
+    const hasOthers = (draft ?? roles ?? changesDatabases ?? files ?? sagaWrites ?? channels) !== undefined;
+    return !hasOthers && notifications.length === 0 && !temporary.hasCommitActions && !this.hasDeferredWork;
+  }
+
   /** True if there is state other than rows that a rollback would undo: settings, notifications, the catalog. */
   get hasChanged(): boolean {
     return this.state !== this.#first;
@@ -194,7 +201,14 @@ export class TransactionBlock {
   countChanges(storage: number, changed: number, grown: number): void {
     if (changed === 0) return;
     const known = (this.changedRows ??= new Map<number, ChangedRows>()).get(storage);
-    this.changedRows.set(storage, { changed: changed + (known?.changed ?? 0), grown: grown + (known?.grown ?? 0) });
+    if (known === undefined) this.changedRows.set(storage, { changed, grown });
+    else [known.changed, known.grown] = [known.changed + changed, known.grown + grown];
+  }
+
+  /** catalog/table-lock. Records a lock that the transaction has. */
+  addLockedTable(storage: number): void {
+    const { lockedTables } = this.state;
+    if (!lockedTables.has(storage)) this.state = { ...this.state, lockedTables: new Set(lockedTables).add(storage) };
   }
 
   get hasSavepoints(): boolean {

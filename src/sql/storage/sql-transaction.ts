@@ -21,10 +21,12 @@ import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import type { LocalCalls, Resumption } from "../../txn/local/local-calls.ts";
 import type {
   IsolationLevel,
   PlainRead,
   PlainTransaction,
+  PlainTransactionOptions,
   PlainWrite,
   Preparation,
   ReadResponse,
@@ -35,9 +37,10 @@ import type {
 } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, notSupported, SqlError } from "../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
+import { stopProgram } from "./point-reads.ts";
 import { PrefetchReaders, ScanPrefetcher } from "./scan-prefetcher.ts";
 import { callWithDependents, lockWaitOf, type SessionWaits } from "./session-waits.ts";
 import { SpillFiles, type TemporaryDirectory } from "./spill-files.ts";
@@ -83,10 +86,26 @@ const PLAIN_ROWS = 5 * defaultBatchSizes.firstPageRows;
 /** The gateway moves the writes of a larger transaction to the tablets, so they need no more memory than this. */
 const WRITES_HELD_MAX = 16 * 1024 * 1024;
 
+const optionsOf = (level: IsolationLevel): PlainTransactionOptions => ({
+  level,
+  lockMs: NO_LIMIT_MS,
+  commitMs: COMMIT_MS,
+});
+/** The service caches what it derives from each of these objects. */
+const PLAIN_OPTIONS: Readonly<Record<IsolationLevel, PlainTransactionOptions>> = {
+  "read-committed": optionsOf("read-committed"),
+  "repeatable-read": optionsOf("repeatable-read"),
+  serializable: optionsOf("serializable"),
+};
+
 export class SqlTransaction {
+  /** A point program is running. Its functions must not reach the transaction by a statement of their own. */
+  isInProgram = false;
   readonly #service: TransactionService;
   /** Started lazily, because many transactions do all their reads outside it (sql-txn/local-read). */
   #begun: PlainTransaction | undefined;
+  /** It may have locks, or reads that the commit validates. */
+  #needsCommit = false;
   #isDone = false;
   /** Its commit was sent, and the outcome is not known. */
   #isInDoubt = false;
@@ -146,7 +165,7 @@ export class SqlTransaction {
   get #plain(): PlainTransaction {
     if (this.#begun === undefined) {
       try {
-        this.#begun = this.#service.begin({ level: this.#level, lockMs: NO_LIMIT_MS, commitMs: COMMIT_MS });
+        this.#begun = this.#service.begin(PLAIN_OPTIONS[this.#level]);
       } catch (error) {
         throwAsSql(error);
       }
@@ -187,16 +206,52 @@ export class SqlTransaction {
    * sees the newest rows even if the transaction has a fixed snapshot, and writes only keys that it has locked.
    */
   statement(isLatest = false): SqlStatement {
+    return this.#statement(isLatest, this.lockMs);
+  }
+
+  /** A statement for the writes of point programs, in a transaction that is not used otherwise. It stops all reads. */
+  pointStatement(): SqlStatement {
+    this.isInProgram = true;
+    return this.#statement(false, NO_LIMIT_MS);
+  }
+
+  /** `lock_timeout`, or a very long time. */
+  get lockMs(): number {
     const limitMs = typeof this.#lockTimeoutMs === "number" ? this.#lockTimeoutMs : this.#lockTimeoutMs();
+    return limitMs === 0 ? NO_LIMIT_MS : limitMs;
+  }
+
+  /** Begins the statement of a point program. undefined: the transaction does not live at a leader in this process. */
+  beginLocal(): LocalCalls | undefined {
+    if (this.#isDone || this.#writes.length > 0 || this.#lost !== undefined) return undefined;
+    const { local } = this.#plain;
+    if (local?.begin() !== true) return undefined;
+    this.#needsCommit ||= this.#level !== "read-committed";
+    return local;
+  }
+
+  /** Called after a point program that locks or changes rows. */
+  hasLockedLocally(hasWritten: boolean): void {
+    this.#needsCommit = true;
+    this.#readsNow = false; // the next snapshot has to validate what it has read
+    this.#hasWritten ||= hasWritten;
+  }
+
+  /** Charges the memory of writes that the gateway buffers. Fails with 53200. */
+  holdWrites(bytes: number): void {
+    this.hold(Math.max(0, Math.min(bytes, WRITES_HELD_MAX - this.#heldBytes)));
+  }
+
+  #statement(isLatest: boolean, lockMs: number): SqlStatement {
     return new SqlStatement({
-      lockMs: limitMs === 0 ? NO_LIMIT_MS : limitMs,
-      hasLockTimeout: limitMs !== 0,
+      lockMs,
+      hasLockTimeout: lockMs !== NO_LIMIT_MS,
       run: (step) => this.#run(step),
       readNow: (read, written) => this.#readNow(read, written),
       prefetcher: (range, program, snapshot) => this.#prefetcher(range, program, snapshot),
       rollbackCount: () => this.#rollbackCount,
       apply: (writes) => this.#apply(writes),
-      holdWrites: (bytes) => this.hold(Math.max(0, Math.min(bytes, WRITES_HELD_MAX - this.#heldBytes))),
+      holdWrites: (bytes) => this.holdWrites(bytes),
       large: () => this.large,
       locks: this,
       leases: this,
@@ -212,6 +267,7 @@ export class SqlTransaction {
 
   /** The memory and the temporary files of large statements. */
   get large(): StreamContext {
+    if (this.isInProgram) stopProgram();
     const [budget, hold] = [this.#budget, (bytes: number): void => this.hold(bytes)];
     this.#large ??= {
       limits: this.#service.limits,
@@ -303,9 +359,31 @@ export class SqlTransaction {
 
   /** Fails with 40001, 40P01, 40003, … */
   commit(): Promise<void> | undefined {
-    if (this.#begun !== undefined || this.#hasWritten) return this.#commit();
-    this.#end(); // sql-txn/local-read: it has made no call
+    if (this.#needsCommit || this.#hasWritten) {
+      const isPlain = this.#writes.length === 0 && (this.#carrier ?? this.#lost ?? this.#onEnded) === undefined;
+      const local = isPlain && !this.#isDone ? this.#begun?.local : undefined;
+      return local === undefined ? this.#commit() : this.#commitLocal(local);
+    }
+    this.#end(); // sql-txn/local-read: it has only read
+    this.#begun?.abort();
+    this.#leaseHold?.end();
     return this.#notify("committed");
+  }
+
+  #commitLocal(local: LocalCalls): Promise<void> {
+    this.#end();
+    this.#isInDoubt = true;
+    return new Promise((resolve, reject) =>
+      local.commit((outcome: Resumption) => {
+        this.#leaseHold?.end();
+        if (outcome instanceof Error) return reject(storageError(outcome));
+        this.#isInDoubt = typeof outcome !== "string" && outcome.type === "unknown";
+        if (typeof outcome === "string")
+          reject(concurrentUpdate()); // it has undone its only statement
+        else if (outcome.type === "committed") resolve();
+        else reject(outcomeError(outcome, this.#level === "serializable"));
+      }),
+    );
   }
 
   /** SERIALIZABLE: the ranges that were read, ascending. */
@@ -364,6 +442,7 @@ export class SqlTransaction {
 
   /** Sets the memory that is charged for this transaction. */
   #setHeldBytes(bytes: number): void {
+    if (bytes === 0 && this.#heldBytes === 0) return;
     if (bytes > this.#heldBytes) this.#budget?.hold(bytes - this.#heldBytes);
     else this.#budget?.release(this.#heldBytes - bytes);
     this.#heldBytes = bytes;
@@ -381,6 +460,7 @@ export class SqlTransaction {
 
   /** sql-txn/local-read */
   #readNow(read: PlainRead, written: number | undefined): ReadResponse | undefined {
+    if (this.isInProgram) stopProgram();
     if (!this.#readsNow || this.#isDone || (written ?? (this.#hasWritten ? 1 : 0)) > 0) return undefined;
     this.#check?.();
     try {
@@ -391,9 +471,11 @@ export class SqlTransaction {
   }
 
   #run(step: TransactionStep): MaybePromise<StepSuccess> {
+    if (this.isInProgram) stopProgram();
     this.#check?.();
     if (this.#lost !== undefined) throw this.#lost;
     if (step.type === "write" || step.type === "ingest") this.#hasWritten = true;
+    this.#needsCommit = true;
     if (step.type === "locked-read") this.#readsNow = false; // the next snapshot has to validate this read
     const writes = this.#takeWrites();
     const call = this.#call(writes, step);

@@ -54,7 +54,7 @@ export interface PendingWrites {
   write(): void;
 }
 
-interface Change {
+export interface Change {
   readonly key: Uint8Array;
   /** The new value; undefined: there is none. */
   value: Uint8Array | undefined;
@@ -245,6 +245,15 @@ export class WriteSet {
     this.sendCount++;
     this.#changes.clear();
     this.#bytes = 0;
+  }
+
+  /** In place of `finish`, for a point program. Returns the memory of the writes, which `send` receives. */
+  drain(send: (changes: Iterable<Change>) => void): number {
+    this.#addPending();
+    const bytes = this.#bytes + this.#changes.size * WRITE_BYTES;
+    send(this.#changes.values());
+    this.#clear();
+    return bytes;
   }
 
   /** Sends all writes. Waits for transactions that are inserting or removing the same entries. */

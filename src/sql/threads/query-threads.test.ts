@@ -65,8 +65,8 @@ describe("query-thread/same-snapshot", () => {
       "select m, count(*), avg(n), array_agg(t order by id) from t where id > 30 group by m order by m",
       "select name, sum(n) from t where n % 3 > 0 group by name order by 1",
       "select id, (select max(id) from t i where i.n > t.id and i.n < t.id + 3) from t order by id desc limit 9",
-      "select 't'::regclass, 'althing'::regrole, '\\x00ff'::bytea, null::int, '' from t where id = 3",
-      "select from t where id < 3",
+      "select 't'::regclass, 'althing'::regrole, '\\x00ff'::bytea, null::int, '' from t where id + 0 = 3",
+      "select from t where id + 0 < 3",
       "select nothing from t",
     ];
     for (const query of queries) expect(await client.rows(query), query).toEqual(await plain.rows(query));

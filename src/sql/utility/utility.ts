@@ -43,10 +43,8 @@ export async function describe(
   session: SessionContext,
   statement: ParsedStatement | undefined,
   bound: readonly number[],
-  usesCachedCatalog: boolean,
 ): Promise<StatementDescription> {
-  if (statement !== undefined && isPlannable(statement.node))
-    return await session.runner.describe(statement, bound, usesCachedCatalog);
+  if (statement !== undefined && isPlannable(statement.node)) return await session.runner.describe(statement, bound);
   const asOf = statement && asOfIn(statement.node);
   if (statement !== undefined && asOf !== undefined && isPlannable(asOf.statement))
     return await describeAsOf(session, asOf, statement, bound);

@@ -416,7 +416,7 @@ function sortedKeys<T>(
   if (items.length < 2) return items.map(keyFor);
   if (items.length < workUnitsMax) return withoutDuplicates(items.map(keyFor).sort(compareBytes));
   runtime.budget.checkCapacity(items.length * KEY_BYTES);
-  const pause = runtime.spend(items.length); // a direct read ends here, before there is a promise
+  const pause = runtime.spend(items.length); // a point program ends here, before there is a promise
   return (async () => {
     await pause;
     const keys: Sortable<Uint8Array>[] = [];

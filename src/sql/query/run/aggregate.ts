@@ -12,7 +12,15 @@ import { mergeStates } from "../programs/partial-states.ts";
 import { BufferedArguments } from "./buffered-arguments.ts";
 import type { Compute } from "./compute.ts";
 import { nulls } from "./join.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type OperatorInfo } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  fromGenerator,
+  type Operator,
+  type OperatorInfo,
+  type PointRows,
+} from "./operator.ts";
 import { canPartition, Partitions, rowFormat } from "./row-file.ts";
 import { keyEncoder, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
@@ -69,6 +77,7 @@ export function aggregate(spec: AggregateSpec): Operator {
   return {
     variables,
     info,
+    point: aggregator.pointForm(),
     open: (runtime) => fromGenerator(aggregator.group(batchesOf(input, runtime), [...sets.keys()], 0, runtime)),
   };
 }
@@ -90,6 +99,26 @@ class HashAggregate {
     this.#hasLongKeys = keyTypes.some(isVariableSize);
     this.#keyEncoders = sets.map((set) => keyEncoder(set.map((number) => keyTypes[number] as SqlType)));
     this.#hasAllKeys = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
+  }
+
+  /** Only for one group, whose aggregates need no buffer. */
+  pointForm(): PointRows | undefined {
+    const spec = this.#spec;
+    const { input, keys, sets, aggregates, hasSetNumber } = spec;
+    const isPlain = aggregates.every(
+      ({ call, order, directArgs }) => order.length + directArgs.length === 0 && !call.isDistinct,
+    );
+    const { point } = input;
+    if (point === undefined || !isPlain || keys.length > 0 || sets.length > 1 || hasSetNumber) return undefined;
+    const table = { buffers: [] };
+    return (runtime, take) => {
+      const group = this.#newGroup(0, [], []);
+      point(runtime, (row) => {
+        runtime.budget.created(Math.max(0, addRow(spec, this.#functions, table, group, row, runtime)));
+        return true;
+      });
+      take(this.#functions.map((one, i) => one.finish(group.states[i], runtime.environment)));
+    };
   }
 
   /** Called for the groups of a table in the order of their numbers. */
@@ -233,7 +262,7 @@ class HashAggregate {
 function addRow(
   { aggregates, statesAt }: AggregateSpec,
   functions: readonly AggregateCall["aggregate"][],
-  { buffers: allBuffers }: GroupTable,
+  { buffers: allBuffers }: Pick<GroupTable, "buffers">,
   group: Group,
   row: SqlRow,
   runtime: Runtime,

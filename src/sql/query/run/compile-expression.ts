@@ -6,6 +6,7 @@ import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import { checked, sizeOf } from "../../values/value-size.ts";
@@ -409,6 +410,7 @@ export function compileAsync(e: Expression, layout: RowLayout): AsyncCompute {
     case "session-call": {
       const { call } = e;
       return withArguments(e, layout, (values, runtime) => {
+        if (call.routine === undefined) runtime.execution.admit?.(call.name);
         if (call.hasSideEffects === true) runtime.isRowByRow = true;
         return call.isStrict && values.includes(null) ? null : call.evaluate(runtime.execution, ...values);
       });
@@ -417,50 +419,65 @@ export function compileAsync(e: Expression, layout: RowLayout): AsyncCompute {
     case "or": {
       const args = e.args.map((arg) => compileAsync(arg, layout));
       const decisive = e.type === "or";
-      return async (row, runtime) => {
+      const decides = (value: SqlValue): boolean => value === decisive || (value === null && e.isFilter === true);
+      return (row, runtime) => {
         let result: SqlValue = !decisive;
-        for (const arg of args) {
-          const next = arg(row, runtime);
-          const value = next instanceof Promise ? await next : next;
-          if (value === decisive || (value === null && e.isFilter === true)) return decisive;
+        const at = findInOrder(args, row, runtime, (value) => {
           if (value === null) result = null;
-        }
-        return result;
+          return decides(value);
+        });
+        return andThen(at, (found) => (found < 0 ? result : decisive));
       };
     }
     case "case": {
-      const branches = e.branches.map(({ when, result }) => ({
-        when: compileAsync(when, layout),
-        result: compileAsync(result, layout),
-      }));
+      const conditions = e.branches.map(({ when }) => compileAsync(when, layout));
+      const results = e.branches.map(({ result }) => compileAsync(result, layout));
       const otherwise = compileAsync(e.otherwise, layout);
-      return async (row, runtime) => {
-        for (const { when, result } of branches) if ((await when(row, runtime)) === true) return result(row, runtime);
-        return otherwise(row, runtime);
-      };
+      return (row, runtime) =>
+        andThen(findInOrder(conditions, row, runtime, isTrue), (at) => (results[at] ?? otherwise)(row, runtime));
     }
     case "coalesce": {
       const args = e.args.map((arg) => compileAsync(arg, layout));
-      return async (row, runtime) => {
-        for (const arg of args) {
-          const value = await arg(row, runtime);
-          if (value !== null) return value;
-        }
-        return null;
+      return (row, runtime) => {
+        let last: SqlValue = null;
+        return andThen(
+          findInOrder(args, row, runtime, (value) => (last = value) !== null),
+          () => last,
+        );
       };
     }
     case "let": {
-      const value = compileAsync(e.value, layout);
+      const compute = compileAsync(e.value, layout);
       const slot = layout.slots.allocate();
       const body = compileAsync(e.body, layout.with([[e.variable, slot]]));
-      return async (row, runtime) => {
-        runtime.slots[slot] = await value(row, runtime);
-        return body(row, runtime);
-      };
+      return (row, runtime) =>
+        andThen(compute(row, runtime), (value) => {
+          runtime.slots[slot] = value;
+          return body(row, runtime);
+        });
     }
     default:
       return compileAbove(e, layout);
   }
+}
+
+const isTrue = (value: SqlValue): boolean => value === true;
+
+/** Evaluates the expressions until a value passes the test. Returns its position, or −1. */
+function findInOrder(
+  computes: readonly AsyncCompute[],
+  row: SqlRow,
+  runtime: Runtime,
+  test: (value: SqlValue) => boolean,
+  from = 0,
+): MaybePromise<number> {
+  for (let i = from; i < computes.length; i++) {
+    const value = (computes[i] as AsyncCompute)(row, runtime); // in bounds
+    if (value instanceof Promise)
+      return value.then((known) => (test(known) ? i : findInOrder(computes, row, runtime, test, i + 1)));
+    if (test(value)) return i;
+  }
+  return -1;
 }
 
 /**

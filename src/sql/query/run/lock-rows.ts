@@ -17,7 +17,15 @@ import type { ReadsForLock } from "../../storage/statement-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
 import { rowChanged } from "../query-plan.ts";
-import { type Batch, fromProducer, type Operator, type OperatorInfo, open } from "./operator.ts";
+import {
+  type Batch,
+  fromProducer,
+  type Operator,
+  type OperatorInfo,
+  open,
+  type PointRows,
+  pointReadsOf,
+} from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** The number of rows locked in one batch if the query has no limit. */
@@ -92,9 +100,25 @@ export function lockRows(
       yield* awaited(cursor.close());
     }
   }
+  // The rows of a partitioned table also need the locks of their partitions.
+  const source = locks.every(({ table }) => table.partitioning === undefined) ? input.point : undefined;
+  const point: PointRows | undefined =
+    source &&
+    ((runtime, take) => {
+      const reads = pointReadsOf(runtime);
+      if (byKey?.wait === "wait") reads.lockOnRead = byKey.strength;
+      source(runtime, (row) => {
+        for (const [i, { strength, wait }] of locks.entries()) {
+          const key = row[positions[i] as number] as Uint8Array; // one for each lock
+          if (reads.lock(key, strength, wait) === undefined) return true;
+        }
+        return take(row);
+      });
+    });
   return {
     variables: input.variables,
     info,
+    point,
     locksByKey: byKey !== undefined,
     open: (runtime) => fromProducer(run(runtime)),
   };

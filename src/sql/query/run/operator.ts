@@ -9,16 +9,20 @@
  *     the next call, if any.
  * operator/effects-row-by-row. An operator whose expressions have side effects returns one row per batch, and from then
  *     on no streaming operator buffers rows.
+ *
+ * An operator may also have a point form, which pushes single rows to its consumer and never waits. A plan whose
+ * operators all have one is also a point program (design/sql.md#point-programs).
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
+import { type PointReads, stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
 import type { KeyFilter, TypedBatch } from "../loops/typed-batch.ts";
-import type { Execution, Measure, QueryRows } from "../query-plan.ts";
-import { bytesOf, Runtime } from "./runtime.ts";
+import type { Execution, Measure, PointSource, QueryRows } from "../query-plan.ts";
+import { bytesOf, Runtime, runtimeOf } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
 
@@ -67,7 +71,22 @@ export interface Operator {
   readonly locksByKey?: boolean;
   /** Set if the operator can return the same rows as typed batches (`loops/`). */
   readonly typed?: TypedSource | undefined;
+  readonly point?: PointRows | undefined;
 }
+
+/** Passes each row to `take`, until that returns false. */
+export type PointRows = (runtime: Runtime, take: (row: SqlRow) => boolean) => void;
+
+export const pointReadsOf = ({ execution }: Runtime): PointReads => execution.point ?? stopProgram();
+
+/** Appends all rows of a point form. */
+export function collectRows(point: PointRows, runtime: Runtime, rows: SqlRow[] = []): SqlRow[] {
+  point(runtime, (row) => rows.push(row) > 0);
+  return rows;
+}
+
+export const pointSourceOf = ({ point }: Operator): PointSource | undefined =>
+  point && ((execution) => collectRows(point, runtimeOf(execution)));
 
 /** No batch is empty. */
 export type TypedBatches = AsyncGenerator<TypedBatch, void>;
@@ -163,6 +182,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
 
 /** Opens an operator. Under EXPLAIN ANALYZE, also measures its output. */
 export function open(operator: Operator, runtime: Runtime): BatchCursor {
+  if (runtime.execution.point !== undefined) stopProgram(); // a subquery without a point form
   const counted = measureOf(operator.info, runtime);
   if (counted === undefined) return operator.open(runtime);
   // a projection shares the line of its input and is opened first, so only it is measured

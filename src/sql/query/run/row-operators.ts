@@ -4,6 +4,7 @@ import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
 import type { Producer } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
+import { atOnce, POINT_ROWS_MAX, stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
@@ -23,6 +24,7 @@ import {
   type Operator,
   type OperatorInfo,
   open,
+  type PointRows,
 } from "./operator.ts";
 import { type BatchPosition, bytesOf, type Runtime } from "./runtime.ts";
 
@@ -30,7 +32,7 @@ import { type BatchPosition, bytesOf, type Runtime } from "./runtime.ts";
 const COLUMN_WORK = 500;
 
 export function oneRow(info: OperatorInfo): Operator {
-  return { variables: [], info, open: () => fromRows([[]]) };
+  return { variables: [], info, open: () => fromRows([[]]), point: (_, take) => void take([]) };
 }
 
 /**
@@ -95,6 +97,24 @@ async function withPosition(
   }
 }
 
+function computeRow(computes: readonly AsyncCompute[], row: SqlRow, runtime: Runtime): SqlRow {
+  if (runtime.budget.isDue) stopProgram();
+  const out = new Array<SqlValue>(computes.length);
+  for (let i = 0; i < computes.length; i++) out[i] = atOnce((computes[i] as AsyncCompute)(row, runtime));
+  return out;
+}
+
+const pointProjection = ({ point }: Operator, computes: readonly AsyncCompute[]): PointRows | undefined =>
+  point && ((runtime, take) => point(runtime, (row) => take(computeRow(computes, row, runtime))));
+
+function pointValues(rows: readonly (readonly AsyncCompute[])[]): PointRows | undefined {
+  if (rows.length > POINT_ROWS_MAX) return undefined;
+  const none: SqlRow = [];
+  return (runtime, take) => {
+    for (const computes of rows) if (!take(computeRow(computes, none, runtime))) return;
+  };
+}
+
 export function project(
   input: Operator,
   variables: readonly Variable[],
@@ -117,6 +137,7 @@ export function project(
     isDirect: input.isDirect === true,
     isByKey: input.isByKey === true,
     locksByKey: input.locksByKey === true,
+    point: pointProjection(input, computes),
     open: (runtime) =>
       mapped(input, runtime, (batch, rows) => {
         for (const row of batch) {
@@ -139,6 +160,7 @@ export function projectAsync(
   return {
     variables,
     info,
+    point: pointProjection(input, computes),
     open: (runtime) =>
       mapped(input, runtime, (batch, rows) =>
         withPosition(batch, runtime, async (position) => {
@@ -211,9 +233,11 @@ export function filter(
       countFiltered(info, position.at + 1 - rows.length, runtime);
       return position.at + 1;
     });
+  const { point } = input;
   return {
     variables: input.variables,
     info,
+    point: point && ((runtime, take) => point(runtime, (row) => atOnce(condition(row, runtime)) !== true || take(row))),
     isDirect: input.isDirect === true && !isAsync,
     open: (runtime) => mapped(input, runtime, (batch, rows) => (isAsync ? keepAsync : keep)(batch, rows, runtime)),
   };
@@ -254,7 +278,12 @@ export function gathered(input: Operator): Operator {
     }
   }
   // A copy of `info`, so that EXPLAIN ANALYZE counts no row twice.
-  return { variables: input.variables, info: { ...input.info }, open: (runtime) => fromProducer(run(runtime)) };
+  return {
+    variables: input.variables,
+    info: { ...input.info },
+    point: input.point,
+    open: (runtime) => fromProducer(run(runtime)),
+  };
 }
 
 /** At most one batch of rows with synchronous values, as in most INSERT statements. */
@@ -275,7 +304,7 @@ export function syncValues(
     };
     return { next, close: () => undefined };
   };
-  return { variables, info, open: begin };
+  return { variables, info, open: begin, point: pointValues(rows) };
 }
 
 export function values(
@@ -303,7 +332,7 @@ export function values(
       yield batch;
     }
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  return { variables, info, open: (runtime) => fromGenerator(run(runtime)), point: pointValues(rows) };
 }
 
 /** The rows of the first input if `test` is true, else those of the second. Both have the same variables. */
@@ -348,7 +377,20 @@ export function firstGroups(input: Operator, { isTie, count, counts }: FirstGrou
       yield batch;
     }
   }
-  return { variables: input.variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const source = input.point;
+  const point: PointRows | undefined =
+    source &&
+    ((runtime, take) => {
+      let remaining = count(runtime);
+      let last: SqlRow | undefined;
+      source(runtime, (row) => {
+        const isNew = last === undefined || !isTie(last, row, runtime);
+        if (isNew && remaining <= 0) return false;
+        if (isNew || counts === "rows") remaining--;
+        return take((last = row));
+      });
+    });
+  return { variables: input.variables, info, point, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 export interface LimitSpec {
@@ -405,6 +447,14 @@ export function limit(input: Operator, { count, offset, isTie }: LimitSpec, info
     const end = rows.findIndex((row) => last === undefined || isTie?.(row, last, runtime) !== true);
     return end < 0 ? rows : rows.slice(0, end);
   };
+  const source = isTie === undefined ? input.point : undefined;
+  const point: PointRows | undefined =
+    source &&
+    ((runtime, take) => {
+      let skip = atOnce(numberOf(offset, "OFFSET", runtime)) ?? 0;
+      let remaining = atOnce(numberOf(count, "LIMIT", runtime)) ?? Number.POSITIVE_INFINITY;
+      if (remaining > 0) source(runtime, (row) => skip-- > 0 || (take(row) && --remaining > 0));
+    });
   const locksByKey = input.locksByKey === true;
-  return { variables: input.variables, info, locksByKey, open: (runtime) => fromProducer(run(runtime)) };
+  return { variables: input.variables, info, locksByKey, point, open: (runtime) => fromProducer(run(runtime)) };
 }

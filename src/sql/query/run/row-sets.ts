@@ -131,9 +131,23 @@ export function distinct(
     valuesOf: (row, runtime) => on.map((compute) => compute(row, runtime)),
     keyOf: keyEncoder(types),
   };
+  const { point } = input;
   return {
     variables: input.variables,
     info,
+    point:
+      point &&
+      ((runtime, take) => {
+        const seen = new RowMap<true>();
+        point(runtime, (row) => {
+          const values = keyed.valuesOf(row, runtime);
+          runtime.chargeKey(values);
+          const key = keyed.keyOf(values);
+          if (seen.has(key)) return true;
+          seen.set(key, true);
+          return take(row);
+        });
+      }),
     open: (runtime) =>
       fromGenerator(firstRows(batchesOf(input, runtime), keyed, { level: 0, keepsOrder: true }, runtime)),
   };

@@ -1,12 +1,13 @@
 /** Reads stored rows: table scans, index scans and point lookups. */
 
-import type { KeyRange } from "../../../keyspace/key-range.ts";
+import { type KeyRange, successor } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
 import { cursorOf, type Producer } from "../../producer.ts";
 import { RowLoader } from "../../storage/large-values.ts";
+import { atOnce, POINT_ROWS_MAX, stopProgram } from "../../storage/point-reads.ts";
 import type { StatementReads, StoredRow, StoredValues } from "../../storage/statement-reads.ts";
 import { inlineRow, isLargeRow } from "../../values/large-row.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
@@ -26,6 +27,8 @@ import {
   fromGenerator,
   fromProducer,
   type Operator,
+  type PointRows,
+  pointReadsOf,
   type TypedSource,
 } from "./operator.ts";
 import type { Frame } from "./row-layout.ts";
@@ -98,6 +101,23 @@ class LargeRows {
   }
 }
 
+/** For a point form: passes on a stored row if it satisfies the condition. False: the consumer has enough. */
+function pointDecoder(
+  parts: RowSpec,
+  decode: ReturnType<typeof rowDecoder>,
+  condition: Compute | undefined,
+  counters: CountedScan["counters"],
+): (key: Uint8Array, value: Uint8Array, runtime: Runtime, take: (row: SqlRow) => boolean) => boolean {
+  const needsValue = parts.columns.length > 0 || parts.hasStored;
+  return (key, value, runtime, take) => {
+    if ((needsValue && isLargeRow(value)) || runtime.budget.isDue) stopProgram();
+    counters.rows++;
+    const row = decode(key, value);
+    if (value.length > LONG_ROW_BYTES) runtime.budget.created(value.length);
+    return (condition !== undefined && condition(row, runtime) !== true) || take(row);
+  };
+}
+
 export interface ScanSpec extends CountedScan {
   readonly table: Table;
   readonly parts: RowSpec;
@@ -119,6 +139,8 @@ export interface ScanSpec extends CountedScan {
   /** Decodes the program's output, if that is packed. */
   readonly unpacker: { rowsOf(page: readonly StoredRow[], runtime: Runtime): AsyncIterable<Batch> } | undefined;
   readonly typed: TypedSource | undefined;
+  /** False if it is known to read more rows than a point program may. */
+  readonly mayBeShort: boolean;
 }
 
 export function scan({
@@ -136,6 +158,7 @@ export function scan({
   unpacker,
   typed,
   counters,
+  mayBeShort,
   info,
 }: ScanSpec): Operator {
   const counted = { counters, info };
@@ -249,7 +272,35 @@ export function scan({
     }
     if (batch.length > 0) yield batch;
   }
-  return { variables, info, typed, open: (runtime) => fromProducer(run(runtime)) };
+  const pass = pointDecoder(parts, decode, condition, counters);
+  const point: PointRows = (runtime, take) => {
+    const reads = pointReadsOf(runtime);
+    const ordered = atOnce(ranges(runtime));
+    reads.willCount(counters);
+    const maxRows = condition === undefined ? limit?.(runtime) : undefined;
+    let size = Math.max(1, maxRows ?? expectedRows?.(runtime) ?? POINT_ROWS_MAX);
+    for (let range of isReversed ? ordered.toReversed() : ordered) {
+      counters.scans++;
+      for (; ; size *= 4) {
+        const { rows, isComplete } = reads.scan(range, isReversed, size);
+        for (const [entry, pointer] of rows) {
+          const key = isIndex ? rowOfEntry(table.rows, pointer) : entry;
+          const value = !isIndex ? pointer : needsRow ? reads.get([key])[0] : key;
+          if (value !== undefined && !pass(key, value, runtime, take)) return;
+        }
+        const last = rows.at(-1)?.[0];
+        if (isComplete || last === undefined) break;
+        range = isReversed ? { from: range.from, to: last } : { from: successor(last), to: range.to };
+      }
+    }
+  };
+  return {
+    variables,
+    info,
+    typed,
+    point: mayBeShort ? point : undefined,
+    open: (runtime) => fromProducer(run(runtime)),
+  };
 }
 
 export interface LookupSpec extends CountedScan {
@@ -334,9 +385,21 @@ export function lookup(spec: LookupSpec): Operator {
       else yield (await decodeInSteps(some, values, runtime)) ?? [];
     }
   }
+  const pass = pointDecoder(parts, decode, condition, counters);
   return {
     variables,
     info,
+    point: (runtime, take) => {
+      const requested = atOnce(keys(runtime));
+      const reads = pointReadsOf(runtime);
+      const values = reads.get(requested);
+      reads.willCount(counters);
+      counters.scans += requested.length;
+      for (let i = 0; i < requested.length; i++) {
+        const value = values[i];
+        if (value !== undefined && !pass(requested[i] as Uint8Array, value, runtime, take)) return; // in bounds
+      }
+    },
     keyed: { keys, decodeRows },
     isDirect,
     isByKey: isDirect && condition === undefined,
@@ -352,7 +415,6 @@ export function lookup(spec: LookupSpec): Operator {
           if (requested.length === 0) return undefined;
           return andThen(readerOf(runtime).get(requested), (values) => {
             if (!hasLarge(values)) return decodeInSteps(requested, values, runtime);
-            runtime.execution.check?.(); // direct-read/one-snapshot: the fast path gives up here
             return (rest = fromGenerator(oneByOne(requested, values, runtime))).next();
           });
         },

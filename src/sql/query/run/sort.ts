@@ -5,11 +5,20 @@
  */
 import { Heap } from "../../../base/heap.ts";
 import { BATCH_BYTES } from "../../budget/budget.ts";
+import { stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type OperatorInfo } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  fromGenerator,
+  type Operator,
+  type OperatorInfo,
+  type PointRows,
+} from "./operator.ts";
 import { RowFile, type RowFormat, rowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime, workOf } from "./runtime.ts";
 
@@ -214,7 +223,21 @@ export function sort(
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     yield* sortedRows(batchesOf(input, runtime), () => rowFormat(input, runtime), keys, runtime, limit?.(runtime));
   }
-  return { variables: input.variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const [source, compare] = [input.point, compareKeys(keys)];
+  const point: PointRows | undefined =
+    source &&
+    ((runtime, take) => {
+      const items: Sortable<SqlRow>[] = [];
+      let work = 0;
+      source(runtime, (item) => {
+        const values = keys.map(({ compute }) => compute(item, runtime));
+        for (const value of values) work += workOf(value);
+        return items.push({ item, values }) > 0;
+      });
+      if (work > runWork / 8) stopProgram();
+      for (const { item } of items.sort((a, b) => compare(a.values, b.values))) if (!take(item)) return;
+    });
+  return { variables: input.variables, info, point, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 /** The type of a sequence number column. */

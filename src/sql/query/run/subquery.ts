@@ -6,6 +6,7 @@
 import { checkItemCount, checkLength, ITEM_BYTES } from "../../budget/size-limits.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
+import { stopProgram } from "../../storage/point-reads.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
@@ -18,7 +19,7 @@ import { arrayOfItems } from "./array-values.ts";
 import { outerRowsOf } from "./batched-reads.ts";
 import type { AsyncCompute, Compute } from "./compute.ts";
 import { KeySet } from "./key-set.ts";
-import { type Batch, batchesOf, batchRows, type Operator, open, positionsOf } from "./operator.ts";
+import { type Batch, batchesOf, batchRows, type Operator, open, type PointRows, positionsOf } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import { Frame, type RowLayout } from "./row-layout.ts";
 import { keyEncoder, type RowKey } from "./row-map.ts";
@@ -191,6 +192,12 @@ function firstBatch<T>(
   runtime: Runtime,
   map: (rows: readonly SqlRow[] | undefined) => T,
 ): MaybePromise<T> {
+  const point = pointFormIn(operator, runtime);
+  if (point !== undefined) {
+    let first: SqlRow[] | undefined;
+    point(runtime, (row) => (first = [row]).length === 0);
+    return map(first);
+  }
   const cursor = open(operator, runtime);
   const end = (rows: readonly SqlRow[] | undefined): MaybePromise<T> => {
     const closed = cursor.close();
@@ -200,7 +207,25 @@ function firstBatch<T>(
   return rows instanceof Promise ? rows.then(end) : end(rows);
 }
 
-async function onlyRow<T>(operator: Operator, runtime: Runtime, map: (row: SqlRow | undefined) => T): Promise<T> {
+const pointFormIn = ({ point }: Operator, { execution }: Runtime): PointRows | undefined => execution.point && point;
+
+function onlyRow<T>(operator: Operator, runtime: Runtime, map: (row: SqlRow | undefined) => T): MaybePromise<T> {
+  const point = pointFormIn(operator, runtime);
+  if (point === undefined) return streamedOnlyRow(operator, runtime, map);
+  let only: SqlRow | undefined;
+  point(runtime, (row) => {
+    if (only !== undefined) stopProgram();
+    only = row;
+    return true;
+  });
+  return map(only);
+}
+
+async function streamedOnlyRow<T>(
+  operator: Operator,
+  runtime: Runtime,
+  map: (row: SqlRow | undefined) => T,
+): Promise<T> {
   let only: SqlRow | undefined;
   for await (const batch of batchesOf(operator, runtime)) {
     if (only !== undefined || batch.length > 1) {

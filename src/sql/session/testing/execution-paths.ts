@@ -5,9 +5,10 @@ import { SqlError } from "../../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
 
 /**
- * `general`: every statement is parsed, and every call to the transaction layer suspends it.
- * `short`: every statement is found in the cache, as a template if it has one.
- * `threads`: as `short`, and every query that can run in a query thread does (design/sql.md#budgets).
+ * `general`: every statement is parsed, none is a point program, and every call to the transaction layer suspends it.
+ * `short`: every statement is found in the cache, as a template if it has one, and runs as a point program if it can.
+ * `threads`: as `short` without point programs, and every query that can run in a query thread does
+ * (design/sql.md#budgets).
  */
 export type ExecutionPath = "general" | "short" | "threads";
 
@@ -37,12 +38,13 @@ function parsedIfValid(text: string): readonly ParsedStatement[] {
   }
 }
 
-/** On the general path, hides the synchronous methods of the service and of its transactions. */
+/** Hides the methods of the service and of its transactions that the path must not use. */
 export function transactionsOf(path: ExecutionPath | undefined, service: TransactionService): TransactionService {
-  if (path !== "general") return service;
+  if (path === undefined || path === "short") return service;
+  const isGeneral = path === "general";
   const begin: TransactionService["begin"] = (options) =>
-    overriding(service.begin(options), { runMaybeSync: undefined });
-  return overriding(service, { readNow: undefined, begin });
+    overriding(service.begin(options), { local: undefined, ...(isGeneral && { runMaybeSync: undefined }) });
+  return overriding(service, { begin, ...(isGeneral && { readNow: undefined, readOnce: undefined }) });
 }
 
 export function overriding<T extends object>(object: T, members: Partial<Record<keyof T, unknown>>): T {

@@ -12,6 +12,7 @@ import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { type LocalThreadOptions, localThreads } from "../../threads/testing/local-threads.ts";
 import type { SqlNotice } from "../../values/sql-row.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
 import { type ExecutionPath, statementCacheOf, transactionsOf } from "./execution-paths.ts";
@@ -177,6 +178,31 @@ export class TestSession {
       results.push(`${error.sqlState} ${error.message}`);
     }
     return results;
+  }
+
+  /** Runs a prepared statement as a connection does, with one call if it can. Returns what `start` would. */
+  async call(name: string, parameters: readonly SqlValue[] = []): Promise<string> {
+    const { session } = this;
+    const separately = async (): Promise<SqlResult> => {
+      await session.bind("", name, parameters);
+      return await session.execute("", 0, true);
+    };
+    try {
+      const call = { name, parse: undefined, read: () => parameters, formats: [], limits: undefined };
+      return await this.textOf(await (session.call(call) ?? separately()));
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      return `${error.sqlState} ${error.message}`;
+    } finally {
+      await session.sync();
+    }
+  }
+
+  /** Prepares a statement and runs it once, so that it has a plan. */
+  async prepare(name: string, text: string, parameters: readonly SqlValue[] = []): Promise<string> {
+    await this.#server.until(this.session.prepare(name, text, []));
+    await this.#server.until(this.session.sync());
+    return await this.#server.until(this.call(name, parameters));
   }
 
   /** Prefers the cached statement, as a connection does. */

@@ -9,49 +9,47 @@ import { MemoryServer } from "./testing/memory-server.ts";
 
 const TABLE = "create table t (id int primary key, n int); insert into t values (1, 5)";
 
-describe("executeDirect() on a node that does not lead", () => {
+describe("a point query on a node that does not lead", () => {
   async function setUp(setting = "select") {
     const server = new MemoryServer();
     const client = await server.connect();
-    const { session } = client;
     await client.run(TABLE);
     await client.run(setting);
-    await server.until(session.prepare("p", "select n / $1 from t where id = 1", []));
-    await session.bind("", "p", [1]);
-    await server.until(session.execute("", 0, true));
-    await server.until(session.sync());
+    await client.prepare("p", "select n / $1 from t where id = 1", [1]);
     const { link } = server.cluster;
     link.readsNow = false;
-    const read = async (divisor = 1) => await session.executeDirect("p", () => [divisor]);
-    return { server, session, link, read };
+    return { server, session: client.session, link, read: (divisor = 1) => client.call("p", [divisor]) };
   }
 
-  test("returns the rows, and leaves the query's errors and a tablet's failure to the regular path", async () => {
+  test("needs one request, and leaves its errors and a tablet's failure to the general executor", async () => {
     const { server, link, read } = await setUp();
-    expect(await server.until(read())).toMatchObject({ rows: [[5]] });
-    expect(await server.until(read(0))).toBeUndefined();
-    link.onSend = () => "lost";
-    expect(await server.until(read())).toBeUndefined();
+    let requests = 0;
+    link.onSend = () => void requests++;
+    expect([await server.until(read()), requests]).toEqual(["5", 1]);
+    expect(await server.until(read(0))).toBe("22012 division by zero");
+    requests = 0;
+    link.onSend = () => (requests++ === 0 ? "lost" : undefined);
+    expect(await server.until(read())).toBe("5");
   });
 
   test("fails with the oracle's error", async () => {
     const { server, link, read } = await setUp();
     link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader responded in time");
-    await expect(server.until(read())).rejects.toBe(link.oracleError);
+    expect(await server.until(read())).toMatch(/^57P03/);
   });
 
   test("ends at a cancel request, and the next read is not affected", async () => {
     const { server, session, read } = await setUp();
     const cancelled = read();
     server.server.cancel(session.processId, session.cancelKey);
-    await expect(cancelled).rejects.toMatchObject({ sqlState: "57014" });
-    expect(await server.until(read())).toMatchObject({ rows: [[5]] });
+    expect(await cancelled).toMatch(/^57014/);
+    expect(await server.until(read())).toBe("5");
   });
 
   test("ends at statement_timeout", async () => {
     const { server, link, read } = await setUp("set statement_timeout = 100");
     link.onSend = () => "lost";
-    await expect(server.until(read())).rejects.toMatchObject({ sqlState: "57014" });
+    expect(await server.until(read())).toMatch(/^57014/);
   });
 });
 
@@ -114,7 +112,7 @@ describe("althing.max_staleness", () => {
   });
 });
 
-test("a direct read that outlasts its time slice and then fails leaves no unhandled rejection", async () => {
+test("a point query that outlasts its time slice and then fails leaves no unhandled rejection", async () => {
   const steps = { watchdog: new NodeWatchdog({}), stepMsMax: () => 60_000 };
   const client = await new MemoryServer([], { steps, pause: () => setImmediate() }).connect();
   await client.run("create table t (id int primary key, v text); insert into t values (1, 'a'), (2, 'b')");
