@@ -13,6 +13,7 @@ import { HELD_OVERHEAD_BYTES } from "../sql/budget/size-limits.ts";
 import type {
   CopyInResult,
   CopyOutResult,
+  ParameterReader,
   RowsResult,
   SqlListener,
   SqlResult,
@@ -22,6 +23,7 @@ import type {
 import { SqlError } from "../sql/sql-error.ts";
 
 const ignore = (): undefined => undefined;
+const NONE: readonly never[] = [];
 
 export function localSqlSessions(server: SqlServer): SqlSessions {
   return new SqlSessions(async () => {
@@ -61,10 +63,18 @@ class LocalConnection implements SqlConnection {
     const session = this.#session;
     try {
       if (parameters === undefined) return await runScript(session, text, copy, signal);
-      await bind(session, text, parameters);
       throwIfCancelled(signal);
       const reserved = { bytes: 0 };
-      const result = await session.execute("", 0, true, { limits: { needsSafeIntegers, reserved } });
+      const limits = { needsSafeIntegers, reserved };
+      const read = readerOf(parameters);
+      const called =
+        session.call({ name: "", parse: { text, parameterTypes: NONE }, read, formats: NONE, limits }) ??
+        bind(session, text, read).then(() => {
+          throwIfCancelled(signal);
+          return session.execute("", 0, true, { limits });
+        });
+      const result = called instanceof Promise ? await called : called;
+      if (result.type === "done") return { columns: NONE, rows: NONE, tag: result.tag };
       return await responseOf(session, result, reserved.bytes);
     } catch (error) {
       session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
@@ -140,17 +150,23 @@ async function copyOut(
   return result.tag;
 }
 
-async function bind(session: SqlSession, text: string, parameters: readonly (string | null)[]): Promise<void> {
-  const { parameterTypes } = await session.prepare("", text, []);
-  if (parameters.length !== parameterTypes.length) {
-    const counts = `the statement has ${parameterTypes.length} parameters, and ${parameters.length} were given`;
-    throw new SqlError("08P01", counts);
-  }
-  const values = parameters.map((value, i) => {
-    if (value?.includes("\0") === true) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-    return value === null ? null : (parameterTypes[i]?.parse(value, -1, session.environment) ?? null);
-  });
-  await session.bind("", "", values);
+const readerOf =
+  (parameters: readonly (string | null)[]): ParameterReader =>
+  ({ parameterTypes }, environment) => {
+    if (parameters.length !== parameterTypes.length) {
+      const counts = `the statement has ${parameterTypes.length} parameters, and ${parameters.length} were given`;
+      throw new SqlError("08P01", counts);
+    }
+    return parameters.map((value, i) => {
+      if (value?.includes("\0") === true)
+        throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
+      return value === null ? null : (parameterTypes[i]?.parse(value, -1, environment) ?? null);
+    });
+  };
+
+async function bind(session: SqlSession, text: string, read: ParameterReader): Promise<void> {
+  const description = await session.prepare("", text, []);
+  await session.bind("", "", read(description, session.environment));
 }
 
 async function responseOf(session: SqlSession, result: SqlResult, reservedBytes = 0): Promise<SqlResponse> {

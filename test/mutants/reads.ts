@@ -192,7 +192,7 @@ export const readMutants: readonly Mutant[] = [
     name: "stale-read-below-own-snapshot",
     engine: "unit",
     invariant: "follower-reads/session-order",
-    test: "src/sql/session/direct-reads.test.ts",
+    test: "src/sql/session/remote-rows.test.ts",
     edits: [
       {
         file: "src/sql/session/follower-reads.ts",

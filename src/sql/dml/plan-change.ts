@@ -51,7 +51,8 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
   );
   const written = hasChanges === true || change.binding.locksRows ? reads : [];
   const targets = [...change.binding.targets];
-  return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads, targets, written };
+  const point = more === undefined && statementOf(node).withClause === undefined ? planned.point : undefined;
+  return { ...planned, run, point, verb, parameterTypes: parameterTypesOf(change.binding), reads, targets, written };
 }
 
 /** Runs the statement with the first rows and then with the rest, planning each batch just before it runs. */
@@ -95,6 +96,7 @@ function planNode(node: Node, change: ChangeBinding, context: PlanContext): Plan
   return {
     ...planned,
     byKey: undefined,
+    point: undefined,
     run: async (execution, emit) => {
       for (const view of views) await changing(execution).session.lockView(view);
       return await run(execution, emit);

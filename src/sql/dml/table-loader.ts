@@ -18,7 +18,8 @@ import { spillWrites } from "./large-writes.ts";
 import { isPackable, PackedRows } from "./packed-rows.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
-import { planChecks, TableWriter } from "./table-writer.ts";
+import { planChecks } from "./row-rules.ts";
+import { TableWriter } from "./table-writer.ts";
 
 /** A few milliseconds of work, after which the loader yields. */
 const BATCH_ROWS = 512;

@@ -25,9 +25,10 @@ import { concurrentUpdate, hasState, isRaised, SqlError } from "../sql-error.ts"
 import { CursorRows } from "../state/cursor-rows.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionSettings } from "../state/settings.ts";
-import { type PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
+import { type BlockState, type PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
+import { type PointReads, stopProgram } from "../storage/point-reads.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { SqlTransaction, type SqlTransactionOptions } from "../storage/sql-transaction.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
@@ -37,7 +38,7 @@ import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { relationCounters } from "./cluster-activity.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
-import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
+import { type InnerStatements, type PointSequences, StatementChanges } from "./statement-changes.ts";
 import { formatSetting, knownSetting, pastIsReadOnly } from "./transaction-settings.ts";
 import { microsOfTimestamp } from "./wall-micros.ts";
 
@@ -46,6 +47,13 @@ interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "nam
   /** Its identity changes with the settings and the current user. */
   readonly path: readonly string[];
   readonly catalog: CatalogVersion | undefined;
+}
+
+/** The parts of an execution that the runs of a session's point programs share. */
+export interface PointFrame extends PointSequences {
+  readonly reads: PointReads;
+  readonly statement: SqlStatement;
+  readonly admit: NonNullable<SessionExecution["admit"]>;
 }
 
 /** The maximum number of attempts of a statement, not counting those that `Attempts` exempts. */
@@ -78,6 +86,11 @@ export class StatementSetup {
   readonly header: CatalogHeaderRow;
   readonly temporary: TemporarySchema;
   #fixed: FixedEnvironment | undefined;
+  /** Most transactions of a session begin with the same state and options. */
+  #firstState: BlockState | undefined;
+  #options: SqlTransactionOptions | undefined;
+  /** A point program has verified the catalog before it runs. */
+  #pointChecked: CheckedStatement | undefined;
   /** As in PostgreSQL, all statements of a simple query have the same. */
   #statementTimestamp = 0n;
   readonly #setting = (name: string, isOptional: boolean): string | undefined =>
@@ -125,23 +138,35 @@ export class StatementSetup {
       startedAt: this.#inner.routines.isRunning ? this.now() : this.#statementTimestamp, // COMMIT in a procedure
       isExplicit,
       isReadOnly: settings.isOn("default_transaction_read_only"),
-      state: {
-        settings,
-        draft: undefined,
-        temporary: this.temporary.committed,
-        notifications: PendingNotifications.none,
-        channels: undefined,
-        deferredChecks: [],
-        lockedTables: new Set(),
-        constraintModes: new Map(),
-      },
+      state: this.#stateWith(settings),
+    });
+  }
+
+  #stateWith(settings: SessionSettings): BlockState {
+    const temporary = this.temporary.committed;
+    if (this.#firstState?.settings === settings && this.#firstState.temporary === temporary) return this.#firstState;
+    return (this.#firstState = {
+      settings,
+      draft: undefined,
+      temporary,
+      notifications: PendingNotifications.none,
+      channels: undefined,
+      deferredChecks: [],
+      lockedTables: new Set(),
+      constraintModes: new Map(),
     });
   }
 
   transaction(level: IsolationLevel, at?: Timestamp): SqlTransaction {
+    const { transactions } = this.#session.services;
+    if (this.#options?.level !== level) this.#options = this.#optionsOf(level);
+    const service = at === undefined ? transactions : transactionsAt(transactions, at, pastIsReadOnly);
+    return new SqlTransaction(service, this.#options);
+  }
+
+  #optionsOf(level: IsolationLevel): SqlTransactionOptions {
     const session = this.#session;
-    const { transactions } = session.services;
-    return new SqlTransaction(at === undefined ? transactions : transactionsAt(transactions, at, pastIsReadOnly), {
+    return {
       level,
       lockTimeoutMs: () => session.settings.number("lock_timeout"),
       check: () => session.check(),
@@ -154,7 +179,13 @@ export class StatementSetup {
       budget: session.budget,
       temporaryFiles: session.services.temporaryFiles(session.budget.account),
       kernels: session.services.kernels,
-    });
+    };
+  }
+
+  /** An earlier result of `environment`, for the running statement. The transaction does not read the past. */
+  withTimestamps(environment: SqlEnvironment, block: TransactionBlock | undefined): SqlEnvironment {
+    const statementTimestamp = this.#statementTimestamp;
+    return { ...environment, transactionTimestamp: block?.startedAt ?? statementTimestamp, statementTimestamp };
   }
 
   environment(block: TransactionBlock | undefined, catalog?: CatalogVersion): SqlEnvironment {
@@ -361,6 +392,41 @@ export class StatementSetup {
       catalog,
       statement,
       checked,
+    };
+  }
+
+  /** The execution of one run of a point program. Whatever would wait or pause stops the program. */
+  pointExecution(
+    call: Pick<SessionExecution, "block" | "environment" | "parameters"> & { readonly catalog: CatalogVersion },
+    frame: PointFrame,
+  ): SessionExecution {
+    const session = this.#session;
+    const { block, catalog, environment, parameters } = call;
+    const { statement } = frame;
+    const checked = (this.#pointChecked ??= new CheckedStatement(statement, {
+      header: this.header,
+      version: undefined,
+    }));
+    const fixed = this.#fixed;
+    return {
+      environment,
+      parameters,
+      reads: statement,
+      writes: statement,
+      routines: this.#inner.routines,
+      currentKey: stopProgram,
+      memoryBytesMax: 0,
+      check: stopProgram,
+      session: new StatementChanges(this.#inner, session.services, { session, block, catalog, checked, point: frame }),
+      work: new ChangeWork(environment, (table) => referencesTo(catalog, table), catalog),
+      owner: session,
+      path: fixed?.names === environment.names ? fixed.path : session.roles.path,
+      block,
+      catalog,
+      statement,
+      checked,
+      point: frame.reads,
+      admit: frame.admit,
     };
   }
 

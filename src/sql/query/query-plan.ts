@@ -12,9 +12,11 @@ import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table, View } from "../catalog/relation.ts";
 import type { DatabaseCounters } from "../catalog/relation-counters.ts";
+import type { Routine } from "../catalog/routine.ts";
 import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
+import type { PointReads } from "../storage/point-reads.ts";
 import type { LockWait, ReadsForLock, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
 import type { CompositeField } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -194,7 +196,14 @@ export interface Execution {
   readonly measures?: Map<object, Measure>;
   /** Throws when the statement was cancelled or has run for too long. Called between batches. */
   readonly check?: () => void;
+  /** Set while a point program runs, which reads and locks only through it. */
+  readonly point?: PointReads | undefined;
+  /** Stops a point program before a session function, given by its name, or a routine that it must not call. */
+  readonly admit?: ((callee: string | Routine) => void) | undefined;
 }
+
+/** A statement as synchronous closures (design/sql.md#point-programs). Any error ends the run without an effect. */
+export type PointProgram = (execution: Execution, rows: SqlRow[]) => number;
 
 export interface TableLocks {
   /** Called before the first write to a table. */
@@ -239,6 +248,8 @@ export interface QueryPlan {
   readonly isDirect: boolean;
   /** The plan locks the rows of a single read by key, and reads nothing after that. */
   readonly locksByKey: boolean;
+  /** Adds the result to `rows`, and returns their number. */
+  readonly point?: PointProgram | undefined;
   run(execution: Execution): QueryRows;
 }
 
@@ -339,6 +350,7 @@ export interface TargetRows {
   /** The operator, for EXPLAIN. */
   readonly operator: unknown;
   run(execution: Execution): QueryRows;
+  readonly point: PointSource | undefined;
   /** Plans `run` for given rows in place of the target table. Requires `mayStream`. */
   planRecheck(environment: SqlEnvironment): (rows: readonly StoredRow[], execution: Execution) => QueryRows;
 }
@@ -350,7 +362,11 @@ export interface InsertRows {
   /** If set, the only row has nulls in place of these values, which the caller evaluates between the defaults. */
   readonly cells?: readonly (RowExpression | undefined)[];
   run(execution: Execution): QueryRows;
+  readonly point: PointSource | undefined;
 }
+
+/** All rows of `run`, for a point program. */
+export type PointSource = (execution: Execution) => readonly SqlRow[];
 
 /** Compared with `===`. */
 export const DEFAULT_VALUE: SqlValue = new Uint8Array(0);

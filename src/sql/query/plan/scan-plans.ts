@@ -7,6 +7,7 @@ import { intersectRanges } from "../../../keyspace/key-range.ts";
 import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../../catalog/relation.ts";
 import { newCounters } from "../../catalog/relation-counters.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { POINT_ROWS_MAX } from "../../storage/point-reads.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
@@ -265,6 +266,10 @@ function planPath(
       unpacker: typedScan,
       typed: isOneRange && program?.mayStopEarly === false ? typedScan?.source(guardedRanges, best.rows) : undefined,
       counters,
+      mayBeShort:
+        isConstrained(best.span) ||
+        best.entriesRead < best.rows ||
+        (planner.statisticsOf(table)?.rowCount ?? 0) < POINT_ROWS_MAX,
       info,
     });
   }

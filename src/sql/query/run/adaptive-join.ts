@@ -95,7 +95,7 @@ export function adaptiveJoin(
   const { variables, info } = left;
   const rest = { title: "Remaining Outer Rows", details: [], inputs: [], rows: info.rows, cost: info.cost };
   const [lookups, hashed] = joins(
-    { variables, info: { ...info, delegates: [left] }, open: openLeft },
+    { variables, info: { ...info, delegates: [left] }, open: openLeft, point: left.point },
     { variables, info: rest, open: openLeft },
   );
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
@@ -112,6 +112,7 @@ export function adaptiveJoin(
   return {
     variables: lookups.variables,
     info: { ...lookups.info, delegates: [lookups, hashed] },
+    point: lookups.point,
     open: (runtime) => fromGenerator(run(runtime)),
   };
 }

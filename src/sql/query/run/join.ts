@@ -1,5 +1,6 @@
 /** Nested loop joins, which compare all pairs or re-execute a correlated right side for each left row. */
 import { BATCH_BYTES } from "../../budget/budget.ts";
+import { atOnce } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
@@ -18,6 +19,7 @@ import {
   measureOf,
   type Operator,
   type OperatorInfo,
+  type PointRows,
 } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import type { Frame } from "./row-layout.ts";
@@ -227,6 +229,7 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
   return {
     variables,
     info,
+    point: lateral && pointJoin(spec, lateral),
     open: (runtime) => {
       const output = new Output(runtime, false, fill === undefined ? batchRows : FIRST_LATERAL_ROWS);
       return fromGenerator(output.flushedOnError(run(output, runtime)));
@@ -251,6 +254,25 @@ async function* counted(
     measure.rows += batch.length;
     yield batch;
   }
+}
+
+function pointJoin({ kind, left, right, condition }: JoinSpec, { fill }: Lateral): PointRows | undefined {
+  const [outer, inner] = [left.point, right.point];
+  if (outer === undefined || inner === undefined || kind === "right" || kind === "full") return undefined;
+  const padding = nulls(right.variables.length);
+  return (runtime, take) =>
+    outer(runtime, (row) => {
+      const matches: SqlRow[] = [];
+      fill(row, runtime);
+      inner(runtime, (other) => {
+        const joined = [...row, ...other];
+        if (condition !== undefined && atOnce(condition(joined, runtime)) !== true) return true;
+        return matches.push(joined) > 0 && kind !== "semi" && kind !== "anti";
+      });
+      if (kind === "semi" || kind === "anti") return matches.length > 0 === (kind === "anti") || take(row);
+      if (kind === "left" && matches.length === 0) return take([...row, ...padding]);
+      return matches.every((joined) => take(joined));
+    });
 }
 
 /** Fetches the matches of all rows in one request. Each step of the iterator leaves the slots filled for its row. */
