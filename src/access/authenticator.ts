@@ -236,6 +236,11 @@ export class Authenticator {
     return this.#ofToken(text) !== undefined;
   }
 
+  /** The principal in a token with an audience, which the caller checks. It may have expired or been revoked. */
+  signedPrincipal(token: string): Principal | undefined {
+    return this.#options.signer.verify(token);
+  }
+
   /** Also true for a token that only `identify` can verify, because this node lacks its key. */
   mayBeToken(text: string): boolean {
     if (this.isToken(text)) return true;

@@ -82,6 +82,8 @@ const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> 
   "remove-snapshot": "once",
   erasure: "idempotent",
   "trash-days": "idempotent",
+  cors: "idempotent",
+  presign: "read",
   "object-lock": "idempotent",
   trash: "read",
   restore: "once",
@@ -128,8 +130,11 @@ export class HttpFiles implements FileService {
     const readOnly = kind === "read";
     const sent = { method: "POST", path, headers, body, readOnly, signal };
     const idempotent = kind !== "once" && !(name === "remove" && "ifMatch" in request);
-    // The files that a repeated removal misses may be those that its first attempt has removed.
-    return this.#sendForJson(sent, idempotent, name === "remove" ? { missing: 0 } : {});
+    return this.#sendForJson(sent, idempotent, (endpoint, isRepeated) => {
+      if (name === "presign") return { endpoint };
+      // The files that a repeated removal misses may be those that its first attempt has removed.
+      return name === "remove" && isRepeated ? { missing: 0 } : undefined;
+    });
   }
 
   write(target: WriteTarget, body: Uint8Array, md5: Uint8Array, { signal }: FileCallOptions = {}): Promise<Written> {
@@ -217,17 +222,23 @@ export class HttpFiles implements FileService {
     });
   }
 
-  /** `ifRepeated` replaces fields of the response to a retry. */
-  async #sendForJson<T>(request: HttpRequest, idempotent: boolean, ifRepeated: object = {}): Promise<T> {
+  /** `amend` returns fields that replace those of the response. It gets the URL of the node that has responded. */
+  async #sendForJson<T>(
+    request: HttpRequest,
+    idempotent: boolean,
+    amend?: (url: string, isRepeated: boolean) => object | undefined,
+  ): Promise<T> {
     const { readOnly = false, signal } = request;
     const options = { idempotent, readOnly, retryForMs: this.#retryForMs, signal };
-    let attempts = 0;
+    let [attempts, last] = [0, ""];
     const body = await this.#failover.run(options, (url) => {
       attempts++;
+      last = url;
       return this.#transport.send(url, request);
     });
     const response = jsonOf(body) as T; // written by a node of this version
-    return attempts > 1 ? { ...response, ...ifRepeated } : response;
+    const amended = amend?.(last, attempts > 1);
+    return amended === undefined ? response : { ...response, ...amended };
   }
 }
 

@@ -46,7 +46,7 @@ const exceptions: Partial<Readonly<Record<Name, readonly string[]>>> = {
     // It has all data, but no identity and no jobs.
     ...["KV/Compact", "Maintenance/Hash", "Maintenance/HashKV"].map((rpc) => `RPC /etcdserverpb.${rpc}`),
     ...[`GET ${API_PREFIX}console/leases`, `MOUNT ${API_PREFIX}runs/`],
-    ...posts("files/create-bucket files/remove-bucket files/make-snapshot files/remove-snapshot"),
+    ...posts("files/create-bucket files/cors files/remove-bucket files/make-snapshot files/remove-snapshot"),
     ...posts("tokens/narrow console/token files/link jobs jobs/{}/cancel snapshots/heartbeat snapshots/release"),
   ],
 };

@@ -3,6 +3,28 @@ import type { Mutant } from "./mutant.ts";
 
 export const s3Mutants: readonly Mutant[] = [
   {
+    name: "presigned-url-for-longer-names",
+    engine: "unit",
+    invariant: "presigned-url/one-request",
+    test: "src/client/presigned-urls.test.ts",
+    edits: [{ file: "src/protocols/s3/presigned-urls.ts", find: "` !== grant.path)", replace: '` === "")' }],
+    why: "a URL also works for every file whose name begins with the signed one",
+  },
+  {
+    name: "presigned-url-outlives-signer",
+    engine: "unit",
+    invariant: "presigned-url/within-signer",
+    test: "src/client/presigned-urls.test.ts",
+    edits: [
+      {
+        file: "src/protocols/s3/presigned-urls.ts",
+        find: "access.issueToken(signer, {",
+        replace: 'access.issueToken({ ...signer, credential: { type: "node" } }, {',
+      },
+    ],
+    why: "a URL keeps working after its signer has lost the permission",
+  },
+  {
     name: "older-locked-version-removed",
     engine: "unit",
     invariant: "object-lock/write-once",

@@ -9,6 +9,7 @@
 import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { DefaultRetention } from "../objects/retention.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
+import type { CorsRule, UrlGrant } from "./browser-access.ts";
 
 export interface FileInfo {
   readonly path: string;
@@ -160,6 +161,13 @@ export interface FileCalls {
     { readonly bucket: string; readonly days?: number | null },
     { readonly days: number | null }
   >;
+  /** With `rules` it also replaces them. */
+  readonly cors: Call<
+    { readonly bucket: string; readonly rules?: readonly CorsRule[] },
+    { readonly rules: readonly CorsRule[] }
+  >;
+  /** `target`: the path and the query of the URL. `endpoint`: the URL of a node. Absent if it has no port. */
+  readonly presign: Call<UrlGrant, { readonly target: string; readonly endpoint?: string }>;
   /** With `defaultRetention`, even null, it enables versioning and object lock, and sets that. */
   readonly "object-lock": Call<
     { readonly bucket: string; readonly defaultRetention?: DefaultRetention | null },

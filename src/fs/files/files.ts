@@ -16,6 +16,7 @@ import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 import { checkGivenAttributes } from "./attribute-checks.ts";
+import { type CorsRule, type CorsRules, checkGrant, corsRulesOf, URL_MS_DEFAULT } from "./browser-access.ts";
 import { type FileData, partsOf } from "./file-data.ts";
 import type { FileHandle } from "./file-handle.ts";
 import { FileOpener, type HandlePorts, type OpenFlags } from "./file-opener.ts";
@@ -74,6 +75,25 @@ export interface TransactionOption {
 
 export interface WriteOptions extends Omit<UploadOptions, "signal">, WaitOptions, TransactionOption {}
 
+export interface BucketOptions extends WaitOptions {
+  readonly ifNotExists?: boolean;
+  /** As in `setCors`. With `ifNotExists`, they also replace the rules of an existing bucket. */
+  readonly cors?: CorsRules;
+}
+
+export interface PresignOptions extends WaitOptions {
+  /** Default GET, which includes HEAD. */
+  readonly method?: "GET" | "PUT";
+  /** Default: one hour. At most seven days. */
+  readonly expiresInMs?: number;
+  /** For PUT: the header Content-Type that the upload must have. */
+  readonly contentType?: string;
+  /** For PUT: a larger upload is rejected. */
+  readonly maxBytes?: number;
+  /** Where browsers reach the cluster, such as `https://files.example.com`. Default: the URL of the signing node. */
+  readonly endpoint?: string;
+}
+
 /** The part of `Files` that applications see. The node or the client that owns it closes it. */
 export type FileApi = Omit<Files, "close" | "rejectNewCalls" | typeof Symbol.asyncDispose>;
 
@@ -117,14 +137,50 @@ export class Files {
   }
 
   /** Fails with ALREADY_EXISTS, unless `ifNotExists` is set. */
-  async createBucket(bucket: string, options: WaitOptions & { readonly ifNotExists?: boolean } = {}): Promise<void> {
-    checkKnownOptions(`create the bucket ${bucket}`, options, [...waitOptionNames, "ifNotExists"]);
-    const { ifNotExists, ...waiting } = options;
+  async createBucket(bucket: string, options: BucketOptions = {}): Promise<void> {
+    checkKnownOptions(`create the bucket ${bucket}`, options, [...waitOptionNames, "ifNotExists", "cors"]);
+    const { ifNotExists, cors, ...waiting } = options;
+    const rules = cors === undefined ? undefined : copyOfArgument(corsRulesOf(bucket, cors));
     try {
       await this.#call("create-bucket", { bucket }, waiting);
     } catch (error) {
       if (ifNotExists !== true || !hasCode(error, "ALREADY_EXISTS")) throw error;
     }
+    if (rules !== undefined) await this.#call("cors", { bucket, rules }, waiting);
+  }
+
+  async cors(bucket: string, options?: WaitOptions): Promise<readonly CorsRule[]> {
+    return (await this.#call("cors", { bucket }, options)).rules;
+  }
+
+  /** Replaces the rules by which pages of other origins may send requests to the bucket. They grant no permission. */
+  async setCors(bucket: string, rules: CorsRules, options?: WaitOptions): Promise<void> {
+    await this.#call("cors", { bucket, rules: corsRulesOf(bucket, rules) }, options);
+  }
+
+  /**
+   * Returns a URL with which anyone can download or upload this one file until it expires. It works only while the
+   * caller's credentials are valid and allow that. A web page also needs a CORS rule.
+   */
+  async presign(path: string, options: PresignOptions = {}): Promise<string> {
+    const limitNames = ["method", "expiresInMs", "contentType", "maxBytes"] as const;
+    checkKnownOptions(`presign ${path}`, options, [...waitOptionNames, ...limitNames, "endpoint"]);
+    const { method = "GET", expiresInMs = URL_MS_DEFAULT, contentType, maxBytes, endpoint: given } = options;
+    const grant = {
+      ...{ path, method, expiresInMs },
+      ...(contentType !== undefined && { contentType }),
+      ...(maxBytes !== undefined && { maxBytes }),
+    };
+    checkGrant(grant);
+    const invalid = (why: string): AlthingError =>
+      new AlthingError("REQUEST_INVALID", `Cannot presign ${path}: ${why}`);
+    if (given !== undefined && !/^https?:\/\/[^\s?#]+$/.test(given))
+      throw invalid("endpoint must be a URL such as https://files.example.com");
+    const signed = await this.#send("presign", grant, options);
+    const endpoint = given ?? signed.endpoint;
+    if (endpoint === undefined)
+      throw invalid("this node has no port; start it with one, or pass another node's endpoint");
+    return endpoint.replace(/\/$/, "") + signed.target;
   }
 
   /** Fails with CONFLICT unless the bucket is empty. */

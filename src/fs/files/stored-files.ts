@@ -59,6 +59,20 @@ type Handlers = {
   ) => Promise<FileCalls[Name]["response"]>;
 };
 
+/** The calls that need the caller's identity or S3's documents (`protocols/s3/browser-calls.ts`). */
+export type BrowserCalls = {
+  readonly [Name in "cors" | "presign"]: (
+    store: ObjectStore,
+    request: FileCalls[Name]["request"],
+  ) => ReturnType<Handlers[Name]>;
+};
+
+type LoadBrowserCalls = () => BrowserCalls | Promise<BrowserCalls>;
+
+function withoutBrowserCalls(): never {
+  throw new AlthingError("REQUEST_INVALID", "Cannot presign URLs or use CORS rules here: use the files of a client");
+}
+
 export interface VersionRequest extends ReadRequest {
   /** An older version, in a versioned bucket. Null: the one from before versioning. Default: the newest. */
   readonly version?: string | null;
@@ -84,11 +98,21 @@ export class StoredFiles implements FileService {
   readonly #handlers: Handlers;
 
   /** `pageFiles`: for tests. */
-  constructor(store: ObjectStore, kernels: Kernels, pageFiles: number = PAGE_FILES) {
+  constructor(
+    store: ObjectStore,
+    kernels: Kernels,
+    pageFiles: number = PAGE_FILES,
+    browserCalls: LoadBrowserCalls = withoutBrowserCalls,
+  ) {
     this.#store = store;
     this.#kernels = kernels;
     this.#pageFiles = pageFiles;
-    this.#handlers = handlersOf(store, kernels, pageFiles);
+    this.#handlers = handlersOf(store, kernels, pageFiles, browserCalls);
+  }
+
+  /** The service with these calls, which act for one caller. */
+  withBrowserCalls(load: LoadBrowserCalls): StoredFiles {
+    return new StoredFiles(this.#store, this.#kernels, this.#pageFiles, load);
   }
 
   /** The service for one request (`pinned-bucket.ts`). */
@@ -209,8 +233,10 @@ export class StoredFiles implements FileService {
   }
 }
 
-function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Handlers {
+function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number, browserCalls: LoadBrowserCalls): Handlers {
   return {
+    cors: async (request) => await (await browserCalls()).cors(store, request),
+    presign: async (request) => await (await browserCalls()).presign(store, request),
     buckets: async () => {
       const buckets = await store.listBuckets();
       return {

@@ -20,12 +20,14 @@ import { AlthingError } from "../../base/errors.ts";
 import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
+import type { BrowserCalls } from "../../fs/files/stored-files.ts";
 import { type ObjectCheck, type ObjectStore, ObjectStoreError } from "../../fs/objects/object-store.ts";
 import type { PinnedBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { DefaultRetention } from "../../fs/objects/retention.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
+import { browserCalls } from "../s3/browser-calls.ts";
 import { confirmsEtag } from "../s3/conditions.ts";
 import { withCustomerKey } from "../s3/encryption.ts";
 import {
@@ -109,6 +111,8 @@ export const accessesOf: Accesses = {
   "remove-snapshot": ({ path }) => [["s3:ManageBucket", path]],
   erasure: ({ bucket, layout }) => [[layout === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
   "trash-days": ({ bucket, days }) => [[days === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
+  cors: ({ bucket, rules }) => [[rules === undefined ? "s3:GetBucketCORS" : "s3:PutBucketCORS", bucket]],
+  presign: ({ path, method }) => [[method === "PUT" ? "s3:PutObject" : "s3:GetObject", path]],
   "object-lock": ({ bucket, defaultRetention }) =>
     defaultRetention === undefined
       ? [["s3:GetBucketObjectLockConfiguration", bucket]]
@@ -159,6 +163,10 @@ export class FileGuard {
   /** As `Authorizer.ownerOf`. */
   ownerOf(principal: Principal): string {
     return this.#http.access.ownerOf(principal);
+  }
+
+  browserCalls(principal: Principal): BrowserCalls {
+    return browserCalls(this.#http.access, principal);
   }
 
   /** Records the change in the audit log, as S3 does. */

@@ -21,6 +21,15 @@ const traced = { origin: v.exactOptional(v.pipe(text, v.check(isOrigin, "must be
 const limit = v.exactOptional(
   v.union([integer(0), v.null()], "must be an integer of at least 0, or null for no limit"),
 );
+const texts = v.array(text, "must be a list of strings");
+const corsRule = fields({
+  id: v.exactOptional(text),
+  origins: texts,
+  methods: texts,
+  headers: v.exactOptional(texts),
+  exposed: v.exactOptional(texts),
+  maxAgeSeconds: v.exactOptional(integer(0)),
+});
 
 /** Complete for every call: a new one does not compile without its fields. */
 const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["request"]> } = {
@@ -52,6 +61,14 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
     layout: v.exactOptional(v.nullable(fields({ dataShards: integer(0), parityShards: integer(0) }))),
   }),
   "trash-days": fields({ ...bucket, days: limit }),
+  cors: fields({ ...bucket, rules: v.exactOptional(v.array(corsRule, "must be a list of rules")) }),
+  presign: fields({
+    ...path,
+    method: oneOf(["GET", "PUT"]),
+    expiresInMs: integer(1),
+    contentType: v.exactOptional(text),
+    maxBytes: v.exactOptional(integer(0)),
+  }),
   "object-lock": fields({
     ...bucket,
     defaultRetention: v.exactOptional(
@@ -95,7 +112,10 @@ export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRo
     handle: async ({ input, request, principal, signal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
       const admitting = await guard.check(request, principal, accessesOf[name](parsed));
-      const call = () => files.pinnedTo(admitting).call(name, parsed, { signal });
+      const pinned = files.pinnedTo(admitting);
+      const isForBrowser = name === "cors" || name === "presign";
+      const service = isForBrowser ? pinned.withBrowserCalls(() => guard.browserCalls(principal)) : pinned;
+      const call = () => service.call(name, parsed, { signal });
       const result = await (changesObjectLock(parsed) ? guard.auditObjectLock(principal, parsed, call) : call());
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },

@@ -4,21 +4,13 @@
  */
 
 import { isLike, withinMatchLimit } from "../../access/policy/wildcards.ts";
+import type { CorsRule } from "../../fs/files/browser-access.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
 
 const RULES_MAX = 100;
 const methods: ReadonlySet<string> = new Set(["GET", "PUT", "POST", "DELETE", "HEAD"]);
-
-export interface CorsRule {
-  readonly id: string | undefined;
-  readonly origins: readonly string[];
-  readonly methods: readonly string[];
-  readonly headers: readonly string[];
-  readonly exposed: readonly string[];
-  readonly maxAgeSeconds: number | undefined;
-}
 
 const ruleElements = ["ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds"];
 
@@ -66,8 +58,8 @@ export function corsDocument(rules: readonly CorsRule[]): string {
         field("ID", rule.id),
         rule.origins.map((one) => field("AllowedOrigin", one)),
         rule.methods.map((one) => field("AllowedMethod", one)),
-        rule.headers.map((one) => field("AllowedHeader", one)),
-        rule.exposed.map((one) => field("ExposeHeader", one)),
+        (rule.headers ?? []).map((one) => field("AllowedHeader", one)),
+        (rule.exposed ?? []).map((one) => field("ExposeHeader", one)),
         field("MaxAgeSeconds", rule.maxAgeSeconds),
       ),
     ),
@@ -84,16 +76,17 @@ export function corsHeaders(
   const matches = (one: CorsRule): boolean =>
     one.origins.some((pattern) => isLike(pattern, origin)) &&
     one.methods.includes(method) &&
-    names.every((name) => one.headers.some((pattern) => isLike(pattern.toLowerCase(), name)));
+    names.every((name) => (one.headers ?? []).some((pattern) => isLike(pattern.toLowerCase(), name)));
   const rule = withinMatchLimit(() => rules.find(matches), undefined);
   if (rule === undefined) return undefined;
+  const { exposed = [] } = rule;
   const isWildcard = rule.origins.includes("*");
   return {
     "access-control-allow-origin": isWildcard ? "*" : origin,
     ...(isWildcard ? {} : { "access-control-allow-credentials": "true" }),
     "access-control-allow-methods": rule.methods.join(", "),
     ...(headers.length === 0 ? {} : { "access-control-allow-headers": headers.join(", ") }),
-    ...(rule.exposed.length === 0 ? {} : { "access-control-expose-headers": rule.exposed.join(", ") }),
+    ...(exposed.length === 0 ? {} : { "access-control-expose-headers": exposed.join(", ") }),
     ...(rule.maxAgeSeconds === undefined ? {} : { "access-control-max-age": String(rule.maxAgeSeconds) }),
     vary: "Origin, Access-Control-Request-Headers, Access-Control-Request-Method",
   };

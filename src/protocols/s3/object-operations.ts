@@ -66,7 +66,8 @@ export async function putObject(
   const { conditions } = writeConditions(headers);
   const lock = lockOfHeaders(request);
   const encryption = requestedKey(request, settings);
-  const { content, received } = await storeBody(context, request, { bytesMax: PUT_BYTES_MAX, encryption });
+  const bytesMax = Math.min(PUT_BYTES_MAX, request.caller.grant?.maxBytes ?? PUT_BYTES_MAX);
+  const { content, received } = await storeBody(context, request, { bytesMax, encryption });
   const { checksum, byteCount } = received;
   const object: Mutable<NewObject> = { bucket, key, content, etag: received.md5, headers: stored, metadata, tags };
   if (acl !== undefined) object.acl = acl;

@@ -202,6 +202,10 @@ const fileCases: readonly Case[] = [
   api("erasure", manage, (_, { bucket }) => ({ bucket, layout: null })),
   api("trash-days", list, (_, { bucket }) => ({ bucket })),
   { ...api("trash-days", manage, (_, { bucket }) => ({ bucket, days: 1 })), status: 400 },
+  api("cors", { GetBucketCORS: "manage" }, (_, { bucket }) => ({ bucket })),
+  api("cors", { PutBucketCORS: "manage" }, (_, { bucket }) => ({ bucket, rules: [] })),
+  api("presign", get, (path) => ({ path, method: "GET", expiresInMs: 1 })),
+  api("presign", put, (path) => ({ path, method: "PUT", expiresInMs: 1 })),
   api("object-lock", { GetBucketObjectLockConfiguration: "list" }, (_, { bucket }) => ({ bucket })),
   api(
     "object-lock",

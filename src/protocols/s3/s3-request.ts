@@ -19,6 +19,8 @@ export interface S3Caller {
   readonly access: Authorizer;
   /** Only for temporary credentials. `policy` is the text of their session policy. */
   readonly session?: { readonly policy: string | undefined };
+  /** Only for a URL of `files.presign`. */
+  readonly grant?: { readonly maxBytes?: number | undefined };
 }
 
 export function s3CallerOf(access: Authorizer, principal: Principal): S3Caller {

@@ -29,6 +29,7 @@
 
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { S3Action } from "../../access/policy/actions.ts";
+import { ANONYMOUS, atAddress } from "../../access/principal.ts";
 import { lazy } from "../../base/lazy.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
@@ -42,7 +43,7 @@ import type { HttpClient } from "../trusted-proxies.ts";
 import { aclOfUpload } from "./access-operations.ts";
 import { checkNewAcl } from "./access-settings.ts";
 import { isPublicAcl, ownerId } from "./acl.ts";
-import { Authentication } from "./authentication.ts";
+import { Authentication, type Sender } from "./authentication.ts";
 import { hasBody } from "./body.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { confirmsEtag } from "./conditions.ts";
@@ -65,6 +66,7 @@ import {
   testsDeclaredValues,
 } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
+import { callerOfUrl, GRANT_PARAMETER } from "./presigned-urls.ts";
 import {
   accessesOf,
   audited,
@@ -78,7 +80,14 @@ import {
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { checkedAtEnd, revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
-import { type ByteSource, type S3Caller, type S3Context, type S3Request, type S3Response } from "./s3-request.ts";
+import {
+  type ByteSource,
+  type S3Caller,
+  type S3Context,
+  type S3Request,
+  type S3Response,
+  s3CallerOf,
+} from "./s3-request.ts";
 import { isStsRequest, serveSts } from "./sts.ts";
 
 export interface S3ServiceOptions extends Omit<S3Context, "labelOf"> {
@@ -146,7 +155,10 @@ export class S3Service {
     const { bucket, key } = addressOf(raw.path, bucketInHost);
     const query = raw.query === "" ? NO_QUERY : new Map(new URLSearchParams(raw.query));
     const now = nowMs();
-    const { caller, signer } = this.#authentication.senderOf(raw, { query, bucketInHost }, { nowMs: now, isLast });
+    const hasGrant = query.has(GRANT_PARAMETER);
+    const { caller, signer } = hasGrant
+      ? this.#holderOf({ ...raw, bucket, key, query, nowMs: now }, isLast)
+      : this.#authentication.senderOf(raw, { query, bucketInHost }, { nowMs: now, isLast });
     const headers = withHoistedHeaders(raw.headers, query);
     const isVirtualHosted = bucketInHost !== undefined;
     return {
@@ -154,7 +166,7 @@ export class S3Service {
       bucket,
       key,
       isVirtualHosted,
-      query,
+      query: hasGrant ? NO_QUERY : query,
       headers,
       caller,
       address,
@@ -163,6 +175,17 @@ export class S3Service {
       body,
       signer,
     };
+  }
+
+  /** The sender of a URL of `files.presign`. Its preflight request has another method, and needs only a CORS rule. */
+  #holderOf(request: Parameters<typeof callerOfUrl>[1] & HttpClient, isLast: boolean): Sender {
+    const { authenticator } = this.#options;
+    const { method, address } = request;
+    const caller =
+      method === "OPTIONS"
+        ? s3CallerOf(authenticator.access, atAddress(ANONYMOUS, address))
+        : callerOfUrl(authenticator, request, { protocol: "s3", address, isLast });
+    return { caller, signer: undefined };
   }
 
   /**
@@ -183,6 +206,7 @@ export class S3Service {
     const cors = origin === undefined || request.bucket === "" ? undefined : await this.#cors(request, origin);
     if (cors !== undefined) return cors;
     if (request.method === "OPTIONS") throw new S3Error("AccessForbidden");
+    if (request.caller.grant !== undefined) return NO_HEADERS;
     if (!isForm(request)) this.#rejectCrossOrigin(request); // a form has its signature in the body
     return request.caller.type === "guest" ? SAME_ORIGIN_ONLY : NO_HEADERS;
   }
