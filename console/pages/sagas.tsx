@@ -170,7 +170,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
   });
   const { isBusy, error: failure, run: runAction } = useAction();
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
-  const { run, state, timeline, isTruncated } = value;
+  const { run, state, timeline, isTruncated, waiting, stack } = value;
   const act = (what: string, body: object = {}): void =>
     runAction(async () => {
       await request(`${path}/${what}`, { body: { ...body, ...scope } });
@@ -205,14 +205,10 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
           {run.key !== undefined && ` · key ${run.key}`}
           {run.priority !== undefined && ` · priority ${run.priority}`}
           {run.startMs !== undefined && ` · delayed until ${formatTime(run.startMs)}`}
+          {waiting !== "" && ` · ${waiting}`}
           {run.wakeMs !== undefined && " · evicted from memory while it waits"}
-          {run.owner === "" &&
-            run.wakeMs === undefined &&
-            run.status !== "queued" &&
-            run.status !== "parked" &&
-            !hasEnded(run.status) &&
-            ` · waiting for a worker that has registered ${run.saga}`}
         </p>
+        {stack !== undefined && <pre tabIndex={0}>{stack}</pre>}
         {run.attributes !== undefined && <p>Attributes: {attributesOf(run)}</p>}
       </section>
       {state !== undefined && (
@@ -294,7 +290,15 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
                   <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
                 </td>
                 <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.startedMs)}</td>
-                <td class="wrap">{row.user === undefined ? row.reason : `sent by ${row.user}`}</td>
+                <td class="wrap">
+                  {row.user === undefined ? row.reason : `sent by ${row.user}`}
+                  {row.stack !== undefined && (
+                    <details>
+                      <summary>Stack</summary>
+                      <pre tabIndex={0}>{row.stack}</pre>
+                    </details>
+                  )}
+                </td>
                 <td class="actions">
                   {row.type === "signal" && row.state === "open" && row.reason !== undefined && (
                     <>

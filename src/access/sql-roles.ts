@@ -27,6 +27,8 @@ export interface SqlAttributes {
   readonly settings: readonly RoleSettings[];
   /** The OIDs of the databases in which a user of the origin `cluster` has been granted a privilege. */
   readonly grantedIn: readonly number[];
+  /** The sagas that it may start from the database with this OID, named as in a permission. 0.1.0 only keeps them. */
+  readonly sagaGrants?: readonly { readonly database: number; readonly saga: string }[] | undefined;
   readonly comment?: string | undefined;
 }
 

@@ -55,6 +55,8 @@ export type Entry =
       readonly attempt: number;
       readonly dueMs: number;
       readonly reason: string;
+      /** Absent: as in the step's previous such entry (`run/failure-stacks.ts`). */
+      readonly stack?: string;
     }
   /** `message`: the id of the signal that was received. `user`: its sender, as a node has authenticated it. */
   | {
@@ -64,7 +66,7 @@ export type Entry =
       readonly user?: string;
       readonly data?: JsonValue;
     }
-  | { readonly type: "failed"; readonly path: string; readonly failure: Failure }
+  | { readonly type: "failed"; readonly path: string; readonly failure: Failure; readonly stack?: string }
   /** `notStarted`: no attempt has begun, so there is nothing to compensate. */
   | { readonly type: "cancelled"; readonly path: string; readonly notStarted?: true }
   /** The run has set attributes, or has published the update with the id `update`. `call`: see `publisher.ts`. */
@@ -90,7 +92,7 @@ export type Entry =
       readonly data: JsonValue;
     }
   /** The run needs an operator. A replay resumes where it stopped. */
-  | { readonly type: "parked"; readonly reason: string }
+  | { readonly type: "parked"; readonly reason: string; readonly stack?: string }
   | { readonly type: "ended" };
 
 /** An entry with the wall time at which it was recorded. The time is informational only. */
@@ -122,8 +124,9 @@ const isFailure = objectOf({
   message: isString,
 });
 const flag = optional(oneOf(true));
+const stack = optional(isString);
 const isEntryNumber: Check = (number) => isCount(number) && Number(number) < 2 ** 30;
-const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString };
+const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString, stack };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
   step: {
     path: isString,
@@ -140,7 +143,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   choice: { path: isString, branch: isString, undoes: isBoolean },
   retry,
   done: { path: isString, message: optional(isString), user: optional(isString) },
-  failed: { path: isString, failure: isFailure },
+  failed: { path: isString, failure: isFailure, stack },
   cancelled: { path: isString, notStarted: flag },
   published: { call: optional(isString), update: optional(isEntryNumber) },
   unwinding: { failure: isFailure },
@@ -153,7 +156,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
     pivoted: flag,
     updates: optional(isEntryNumber),
   },
-  parked: { reason: isString },
+  parked: { reason: isString, stack },
   ended: {},
 };
 const checks = new Map<unknown, Check>(Object.entries(shapes).map(([type, shape]) => [type, objectOf(shape)]));

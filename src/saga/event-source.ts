@@ -8,6 +8,7 @@
 import { checkKnownOptions } from "../base/known-options.ts";
 import { DEPTH_MAX } from "./chain-depth.ts";
 import { invalid } from "./failure.ts";
+import { checkName } from "./names.ts";
 
 export type TableEventType = "insert" | "update" | "delete" | "truncate";
 export type FileEventType = "created" | "deleted" | "modified" | "version-deleted";
@@ -20,6 +21,13 @@ export interface EventLimits {
   readonly maxDepth?: number;
   /** Further events wait in the subscription's backlog. Default 1,000. */
   readonly maxRunsPerSecond?: number;
+  /** The queue in which the runs wait. A worker must declare it in `openEngine(…, { queues })`. */
+  readonly queue?: string;
+  /**
+   * A run starts when its row or file has had no event for this many milliseconds, or after ten times as long. It gets
+   * only the last event. Default: each event starts a run immediately.
+   */
+  readonly debounceMs?: number;
 }
 
 export interface TableSource extends EventLimits {
@@ -29,6 +37,8 @@ export interface TableSource extends EventLimits {
   readonly database?: string;
   /** Default: `insert`, `update` and `delete`. */
   readonly events?: readonly TableEventType[];
+  /** The key of a run is the value of this column, such as a tenant. Default, and for NULL: the primary key. */
+  readonly key?: { readonly column: string };
 }
 
 export interface BucketSource extends EventLimits {
@@ -39,6 +49,8 @@ export interface BucketSource extends EventLimits {
   readonly suffix?: string;
   /** Default: `created` and `deleted`. */
   readonly events?: readonly FileEventType[];
+  /** The key of a run is this many folders after `prefix`, such as `acme` in `acme/1.pdf`. Default: the file's key. */
+  readonly key?: { readonly folders: number };
 }
 
 export type EventSource = TableSource | BucketSource;
@@ -84,7 +96,14 @@ export interface FileEvent extends CommittedEvent {
 }
 
 /** An `EventSource` with its defaults. */
-export type ResolvedSource = Required<Omit<TableSource, "maxDepth">> | Required<Omit<BucketSource, "maxDepth">>;
+export type ResolvedSource = Resolved<TableSource> | Resolved<BucketSource>;
+
+type FlowOption = "queue" | "key" | "debounceMs";
+type Resolved<Source extends EventSource> = Required<Omit<Source, "maxDepth" | FlowOption>> & Pick<Source, FlowOption>;
+
+/** A dispatcher of cluster version 2 would ignore these options. */
+export const hasFlowControl = ({ queue, key, debounceMs }: ResolvedSource): boolean =>
+  (queue ?? key ?? debounceMs) !== undefined;
 
 /** What an engine asks of a node when it opens. */
 export interface SubscribeRequest {
@@ -101,13 +120,22 @@ export interface Subscribed {
 
 const RUNS_PER_SECOND = 1_000;
 const TEXT_MAX = 1_024;
+const DEBOUNCE_MS_MAX = 7 * 86_400_000;
 
 /** Fails with AlthingError REQUEST_INVALID. */
 export function resolvedSource(doing: string, on: EventSource): ResolvedSource {
   if (typeof on !== "object" || on === null || "table" in on === "bucket" in on)
     throw invalid(doing, "on must have either a table or a bucket");
   const own = "table" in on ? ["table", "database"] : ["bucket", "prefix", "suffix"];
-  checkKnownOptions(`${doing}: on`, on, [...own, "events", "maxDepth", "maxRunsPerSecond"]);
+  checkKnownOptions(`${doing}: on`, on, [
+    ...own,
+    "events",
+    "maxDepth",
+    "maxRunsPerSecond",
+    "queue",
+    "key",
+    "debounceMs",
+  ]);
   const { maxDepth = DEPTH_MAX, maxRunsPerSecond = RUNS_PER_SECOND } = on;
   if (!Number.isSafeInteger(maxDepth) || maxDepth < 1) throw invalid(doing, "on.maxDepth must be an integer from 1");
   if (!Number.isSafeInteger(maxRunsPerSecond) || maxRunsPerSecond < 1)
@@ -121,14 +149,33 @@ export function resolvedSource(doing: string, on: EventSource): ResolvedSource {
     if (given?.length > 0 && given.every?.((type) => all.includes(type))) return all.filter((it) => given.includes(it));
     throw invalid(doing, `on.events must be a list of ${all.join(", ")}`);
   };
+  const flow = flowOf(doing, on);
+  const keyField = "table" in on ? "column" : "folders";
+  if (on.key !== undefined && (typeof on.key !== "object" || on.key === null))
+    throw invalid(
+      doing,
+      `a node computes the key, so on.key must be { ${keyField}: ${"table" in on ? '"tenant"' : 1} } or similar`,
+    );
+  if (on.key !== undefined) checkKnownOptions(`${doing}: on.key`, on.key, [keyField]);
   if ("table" in on) {
     const { table, database = "althing", events = ["insert", "update", "delete"] } = on;
     const names = { table: text("table", table, 1), database: text("database", database, 1) };
-    return { ...names, events: typesOf(events, tableEventTypes), maxRunsPerSecond };
+    const key = on.key && { key: { column: text("key.column", on.key.column, 1) } };
+    return { ...names, events: typesOf(events, tableEventTypes), maxRunsPerSecond, ...flow, ...key };
   }
   const { bucket, prefix = "", suffix = "", events = ["created", "deleted"] } = on;
   if (text("bucket", bucket, 1).includes("/"))
     throw invalid(doing, "on.bucket has no /; put the folder into on.prefix");
   const filter = { prefix: text("prefix", prefix, 0), suffix: text("suffix", suffix, 0) };
-  return { bucket, ...filter, events: typesOf(events, fileEventTypes), maxRunsPerSecond };
+  if (on.key !== undefined && (!Number.isSafeInteger(on.key.folders) || on.key.folders < 1))
+    throw invalid(doing, "on.key.folders must be an integer from 1");
+  const key = on.key && { key: { folders: on.key.folders } };
+  return { bucket, ...filter, events: typesOf(events, fileEventTypes), maxRunsPerSecond, ...flow, ...key };
+}
+
+function flowOf(doing: string, { queue, debounceMs }: EventLimits): Pick<EventLimits, "queue" | "debounceMs"> {
+  if (queue !== undefined) checkName(doing, queue, "on.queue");
+  if (debounceMs !== undefined && (!Number.isSafeInteger(debounceMs) || debounceMs < 1 || debounceMs > DEBOUNCE_MS_MAX))
+    throw invalid(doing, `on.debounceMs must be an integer from 1 to ${DEBOUNCE_MS_MAX}`);
+  return { ...(queue !== undefined && { queue }), ...(debounceMs !== undefined && { debounceMs }) };
 }

@@ -9,8 +9,11 @@ import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
 import type { ErrorClass } from "./error-record.ts";
 import { type CommittedEvent, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import { invalid } from "./failure.ts";
+import { checkName, NAME_MAX } from "./names.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
+
+export { checkName, NAME_MAX };
 
 export interface SagaOptions<I> {
   /**
@@ -43,7 +46,6 @@ export interface SagaOptions<I> {
 // oxlint-disable-next-line typescript/no-explicit-any -- a list of sagas with different inputs has no other type
 export type AnySaga = Saga<any, unknown>;
 
-export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 export const VERSION_MAX: number = 2 ** 31 - 1;
 const options = [
@@ -115,18 +117,6 @@ function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction
   const duplicate = names.find((name, index) => names.indexOf(name) < index);
   if (duplicate !== undefined) throw invalid(doing, `two steps have the name ${duplicate}`);
   return functionOf(steps);
-}
-
-/** Validates a name. Paths such as `all/tax/rate#2` reserve `/` and `#`, and HTTP headers allow no line breaks. */
-export function checkName(
-  doing: string,
-  name: unknown,
-  what = "a name",
-  max: number = NAME_MAX,
-): asserts name is string {
-  if (typeof name !== "string" || name === "") throw invalid(doing, `${what} must be a string that is not empty`);
-  if (name.length > max) throw invalid(doing, `${what} has at most ${max} characters`);
-  if (/[/#]|\p{C}/u.test(name)) throw invalid(doing, `${what} must not contain /, # or control characters`);
 }
 
 /** Fails with AlthingError REQUEST_INVALID. */

@@ -13,6 +13,8 @@ export interface TimelineRow {
   readonly failures: number;
   /** The last error of the step or its compensation, or the question of an approval. */
   readonly reason: string | undefined;
+  /** The stack of that error. */
+  readonly stack?: string;
   /** The time of the next attempt, or at which a timer or a wait for a signal ends. */
   readonly untilMs: number | undefined;
   /** The state of the compensation. `none`: the step has none. `owed`: it will run if the run is compensated. */
@@ -51,6 +53,10 @@ function begun(entry: Extract<RecordedEntry, { readonly type: "step" | "sleep" |
 
 function change(row: Row | undefined, entry: RecordedEntry): void {
   if (row === undefined) return; // a time or a choice
+  const { stack: before } = row;
+  const stack = "attempt" in entry ? (entry.stack ?? before) : entry.type === "failed" ? entry.stack : undefined;
+  if (stack !== undefined && stack !== "") row.stack = stack;
+  else if (before !== undefined && (entry.type !== "undone" || row.undo === "failing")) delete row.stack;
   switch (entry.type) {
     case "retry":
       row.failures = entry.attempt;

@@ -198,7 +198,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
         ...sagaRoutes(sagas, ports),
         ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
         ...sagaPageRoutes(sagas, ports),
-        ...schedulePageRoutes(sagas, ports.clock),
+        ...schedulePageRoutes(sagas, ports),
       ],
       ...twoPhaseCommitRoutes({ db, service, ports, access, hasKeyspace }),
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),

@@ -33,6 +33,21 @@ export const sqlSagaMutants: readonly Mutant[] = [
     "a SECURITY DEFINER function uses the saga permissions of the administrator who calls it",
   ),
   mutant(
+    ["any-grant-starts-any-saga", "sql-sagas/granted-start", "src/server/saga-grants.test.ts"],
+    [bridge, "some((name) => names.includes(name))", "some(() => true)"],
+    "a role that may start one saga starts all others",
+  ),
+  mutant(
+    ["superuser-grants-sagas", "saga-grant/by-administrator", "src/server/saga-grants.test.ts"],
+    ["src/sql/ddl/privileges/saga-grants.ts", " || !(roles.client.managesUsers || roles.client.isGuest)", ""],
+    "a superuser of SQL gives itself a permission of the cluster",
+  ),
+  mutant(
+    ["debounced-event-is-lost", "event-debounce/last-event-runs", "src/server/event-flow.test.ts"],
+    ["src/saga/journals/run-writes.ts", "if ((await rows.get(delayRow(old))) === undefined) return false;", ""],
+    "an event replaces the input of a run that has begun, so no run sees it",
+  ),
+  mutant(
     ["unchecked-input-reaches-the-saga", "saga-input/checked-first", functions],
     ["src/saga/run/unchecked-input.ts", '? "due" : "given"', '? "given" : "given"'],
     "a saga receives an input from SQL that its schema rejects",

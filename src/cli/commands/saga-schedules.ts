@@ -1,4 +1,4 @@
-/** `althing saga schedule`: creates, changes, pauses and deletes the schedules of sagas. */
+/** `althing saga schedule`: creates, changes, triggers, pauses and deletes the schedules of sagas. */
 import type { OverlapPolicy, ScheduleView } from "../../saga/schedules/schedule-rows.ts";
 import { unknownScheduleError } from "../../saga/schedules/schedule-rows.ts";
 import type { ScheduleChanges, Schedules } from "../../saga/schedules/schedules.ts";
@@ -72,6 +72,14 @@ export async function pause(context: CommandContext, id: string, options: Client
 
 export async function resume(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   await change(context, options, "resumed", (all) => all.resume(id));
+}
+
+export async function trigger(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
+  await withSagas(context, options, async ({ schedules }) => {
+    const run = await schedules.trigger(id);
+    context.output.record({ id, run });
+    context.output.line(`started the run ${run}`);
+  });
 }
 
 export async function remove(context: CommandContext, id: string, options: ClientOptions): Promise<void> {

@@ -77,7 +77,7 @@ test("lists runs, sends signals, and shows what became of a run", async () => {
     { run: "t1", status: "running" },
     { run: "t2", saga: "trip", version: 1 },
   ]);
-  await expect.poll(async () => (await run("list")).stdout).toMatch(/^t1 .*it waits for approval$/m);
+  await expect.poll(async () => (await run("list")).stdout).toMatch(/^t1 .*it waits for the signal approval$/m);
   expect(await json("list")).toMatchObject([{ waitsFor: ["approval"] }, {}]);
   expect(await run("signal", "t1", "approval", "yes")).toMatchObject({
     code: 0,

@@ -1,11 +1,12 @@
 /** `althing saga`: inspects and manages saga runs. Applications execute them; see `docs/guide/sagas.md`. */
 import { hasCode } from "../../base/errors.ts";
-import { plainOf } from "../../protocols/api/run-json.ts";
+import { plainOf, waitsText } from "../../protocols/api/run-json.ts";
 import type { ApprovalDecision, Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
-import { nameOfPath, type TimelineRow } from "../../saga/timeline.ts";
+import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
+import { mayWait, parkedStackOf, type RunWait, waitsOf } from "../../saga/waits.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { withSagas } from "../sagas/connection.ts";
@@ -42,12 +43,12 @@ export async function list(context: CommandContext, options: SagaListOptions): P
   await withSagas(context, options, async (engine) => {
     const runs: RunView[] = [];
     for await (const run of matchingRuns(engine, options)) if (runs.push(run) === options.limit) break;
-    const awaited: (readonly string[])[] = [];
+    const awaited: Awaited<ReturnType<typeof awaitedIfRunning>>[] = [];
     for (let at = 0; at < runs.length; at += CONCURRENT_READS) {
       const page = runs.slice(at, at + CONCURRENT_READS);
       awaited.push(...(await Promise.all(page.map((run) => awaitedIfRunning(engine, run)))));
     }
-    for (const [index, run] of runs.entries()) output.record({ ...recordOf(run), waitsFor: awaited[index] ?? [] });
+    for (const [index, run] of runs.entries()) output.record({ ...recordOf(run), ...awaited[index] });
     output.table(
       runColumns,
       runs.map((run, index) => [
@@ -55,22 +56,20 @@ export async function list(context: CommandContext, options: SagaListOptions): P
         run.version === 1 ? run.saga : `${run.saga} v${run.version}`,
         run.status,
         showTime(run.createdMs),
-        [noteOf(run), waitingFor(awaited[index] ?? [])].filter((text) => text !== "").join("; "),
+        noteOf(run, awaited[index]?.waits ?? []),
       ]),
     );
   });
 }
 
-const awaitedIfRunning = async (engine: SagaEngine, { id, status }: RunView): Promise<readonly string[]> =>
-  status === "running" ? await awaitedBy(engine.run(id)) : [];
-
-/** The names of the signals and approvals that the run is waiting for. */
-async function awaitedBy(run: Run): Promise<readonly string[]> {
-  const rows = await run.timeline();
-  return rows.filter(({ type, state }) => type === "signal" && state === "open").map(({ path }) => nameOfPath(path));
+async function awaitedIfRunning(engine: SagaEngine, view: RunView) {
+  const entries = mayWait(view) ? await engine.run(view.id).entries() : [];
+  return { waitsFor: signalsOf(timelineOf(entries)), waits: waitsOf(view, entries) };
 }
 
-const waitingFor = (names: readonly string[]): string => (names.length === 0 ? "" : `it waits for ${names.join(", ")}`);
+/** The names of the signals and approvals that the run is waiting for. */
+const signalsOf = (rows: readonly TimelineRow[]): readonly string[] =>
+  rows.filter(({ type, state }) => type === "signal" && state === "open").map(({ path }) => nameOfPath(path));
 
 /** Prints the run as a timeline of completed, waiting and compensating steps. */
 export async function show(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
@@ -78,10 +77,11 @@ export async function show(context: CommandContext, id: string, options: ClientO
   await withSagas(context, options, async (engine) => {
     const run = engine.run(id);
     const view = await run.status();
-    const rows = await run.timeline();
+    const entries = await run.entries();
+    const [rows, waits, stack] = [timelineOf(entries), waitsOf(view, entries), parkedStackOf(view, entries)];
     const state = plainPayload(encodePayload(await run.state()));
-    output.record({ ...recordOf(view), state, steps: rows });
-    const note = noteOf(view);
+    output.record({ ...recordOf(view), state, waits, stack, steps: rows });
+    const note = noteOf(view, waits);
     output.line(`${view.saga}, version ${view.version}: ${view.status}${note === "" ? "" : `: ${note}`}`);
     if (view.startedBy !== undefined) output.line(`started by: ${view.startedBy}`);
     if (view.attributes !== undefined) output.line(`attributes: ${JSON.stringify(view.attributes)}`);
@@ -90,6 +90,11 @@ export async function show(context: CommandContext, id: string, options: ClientO
       output.line(`result: ${view.data === undefined ? "none" : JSON.stringify(plainOf(view.data))}`);
     output.line();
     output.table(stepColumns, rows.map(cellsOf));
+    for (const failed of [...rows, { path: view.id, stack }]) {
+      if (failed.stack === undefined) continue;
+      output.line();
+      for (const line of `${failed.path}: ${failed.stack}`.split("\n")) output.line(line);
+    }
   });
 }
 
@@ -182,7 +187,7 @@ export async function decide(
   const word = isApproved ? "approved" : "rejected";
   await change(context, id, options, { [word]: name }, `${name} ${word} in ${id}`, async (engine) => {
     const run = engine.run(id);
-    const awaited = await awaitedBy(run);
+    const awaited = signalsOf(await run.timeline());
     await (isApproved ? run.approve(name, response) : run.reject(name, response));
     if (awaited.includes(name)) return;
     const others = awaited.length === 0 ? "" : `; it waits for ${awaited.join(", ")}`;
@@ -292,12 +297,5 @@ function cellsOf({
   ];
 }
 
-/** Describes a run that has no owner and is not parked: a worker knows its saga, but has not claimed it yet. */
-function noteOf({ saga, version, status, note, owner, wakeMs }: RunView): string {
-  const isFree = owner === "" && wakeMs === undefined; // an evicted run waits for its own timers and signals
-  const isWaiting = isFree && (status === "running" || status === "compensating" || status === "stuck");
-  const wait = isWaiting
-    ? [`it waits for a worker that has registered ${saga}, version ${version}, and has free capacity`]
-    : [];
-  return [...(note === undefined ? [] : [note]), ...wait].join("; ");
-}
+const noteOf = ({ note = "" }: RunView, waits: readonly RunWait[]): string =>
+  [note, waitsText(waits)].filter((text) => text !== "").join("; ");

@@ -42,6 +42,9 @@ export function defineSagaSchedule(saga: Command): void {
     .option("--saga <name>", "the name of the saga")
     .option("--saga-input <input>", INPUT)
     .action(oneShot(async () => (await commands()).update));
+  byId("trigger")
+    .description("start a run now, even if the schedule is paused")
+    .action(oneShot(async () => (await commands()).trigger));
   byId("pause")
     .description("start no runs until the schedule is resumed")
     .action(oneShot(async () => (await commands()).pause));

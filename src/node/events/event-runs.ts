@@ -4,7 +4,7 @@
  * event-run/exactly-once. One transaction starts the runs and acknowledges their entries. It does nothing if another
  *     dispatcher has acknowledged them.
  * event-run/key-order. The runs of one row or file have the same key, and are started in commit order. So they execute
- *     one at a time, in that order.
+ *     one at a time, in that order, unless a queue allows several runs of a key.
  */
 import { assert } from "../../base/assert.ts";
 import { hexOf } from "../../base/bytes.ts";
@@ -13,7 +13,7 @@ import type { Database } from "../../database/database.ts";
 import type { RunPorts } from "../../database/transaction-runner.ts";
 import type { ObjectEncryption } from "../../fs/encryption/object-encryption.ts";
 import { decodeObjectEvent } from "../../fs/objects/object-events.ts";
-import type { FileEvent, TableEvent, TableEventType } from "../../saga/event-source.ts";
+import type { FileEvent, ResolvedSource, TableEvent } from "../../saga/event-source.ts";
 import { depthAfter } from "../../saga/chain-depth.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
@@ -27,6 +27,7 @@ import {
   type TableChanges,
   type TextRow,
 } from "../../sql/contract/table-changes.ts";
+import { EventDebouncer } from "./event-debouncer.ts";
 import type { SagaSubscription } from "./subscription-rows.ts";
 
 export interface EventRunsOptions {
@@ -38,9 +39,14 @@ export interface EventRunsOptions {
 
 interface Start {
   readonly input: string | undefined;
+  /** The row or the file. Undefined: the row has no primary key. */
+  readonly item: string | undefined;
+  /** From `on.key`. Default: the item. */
   readonly key: string | undefined;
   readonly depth: number;
 }
+
+type SourceOf<Field extends string> = Extract<ResolvedSource, Readonly<Record<Field, string>>>;
 
 /** A transaction ends with the entry that reaches this number. */
 const BATCH_RUNS = 200;
@@ -50,13 +56,14 @@ const KEY_CHARS_MAX = 1_024;
 export class EventRuns {
   readonly #options: EventRunsOptions;
   readonly #journals = new Map<string, DatabaseJournal>();
+  readonly #debouncer = new EventDebouncer();
 
   constructor(options: EventRunsOptions) {
     this.#options = options;
   }
 
   /**
-   * Processes the first entries of the page, and resolves with the number of runs that it has started. `decoded` has
+   * Processes the first entries of the page, and resolves with the number of their events. `decoded` has
    * the contents of each entry if the source is a table.
    */
   async start(
@@ -70,27 +77,44 @@ export class EventRuns {
     let end = from;
     for (const [i, entry] of entries.entries()) {
       if (starts.length >= Math.min(BATCH_RUNS, source.maxRunsPerSecond)) break;
-      if ("table" in source) starts.push(...tableStarts(entry, decoded[i], source.events));
-      else starts.push(await this.#fileStart(entry, source.bucket));
+      if ("table" in source) starts.push(...tableStarts(entry, decoded[i], source));
+      else starts.push(await this.#fileStart(entry, source));
       end = entry.position;
     }
     const journal = this.#journals.get(namespace) ?? new DatabaseJournal(database, undefined, namespace);
     this.#journals.set(namespace, journal);
-    const headers = starts.map((start, i) => this.#headerOf(subscription, start, i));
-    const byKey = Map.groupBy(headers, ({ key, id }) => key ?? id);
-    return await database.transaction(async (tx) => {
+    const { debounceMs } = source;
+    const runs = (debounceMs === undefined ? starts : lastOfEachItem(starts)).map((start, i) => ({
+      item: start.item === undefined ? undefined : `${log} ${start.item}`,
+      header: this.#headerOf(subscription, start, i),
+    }));
+    const byKey = Map.groupBy(runs, ({ header }) => header.key ?? header.id);
+    const debounced = new Map<string, RunHeader>();
+    const count = await database.transaction(async (tx) => {
+      debounced.clear();
       if (!(await logs.acknowledge(tx, log, { from, end }))) return 0; // event-run/exactly-once
       const rows = journal.within(tx);
-      const startAll = async (ofKey: readonly RunHeader[]): Promise<void> => {
-        for (const header of ofKey) await startIn(rows, header, true); // event-run/key-order
+      const startAll = async (ofKey: typeof runs): Promise<void> => {
+        for (const { item, header } of ofKey) {
+          if (debounceMs === undefined || item === undefined)
+            await startIn(rows, header, true); // event-run/key-order
+          else debounced.set(item, await this.#debouncer.start(rows, item, header, debounceMs));
+        }
       };
       await Promise.all([...byKey.values()].map(startAll));
-      return headers.length;
+      return starts.length;
     });
+    this.#debouncer.committed(debounced, this.#options.ports.clock.wallMs());
+    return count;
   }
 
   /** Ids begin with the time and the position in the batch, so that listings show the runs in order. */
-  #headerOf({ saga, user }: SagaSubscription, { input, key, depth }: Start, index: number): RunHeader {
+  #headerOf(
+    { saga, user, source }: SagaSubscription,
+    { input, item, key = item, depth }: Start,
+    index: number,
+  ): RunHeader {
+    const { queue, debounceMs } = source;
     const { clock, random } = this.#options.ports;
     const createdMs = clock.wallMs();
     const time = Math.floor(createdMs).toString(16).padStart(11, "0") + index.toString(16).padStart(3, "0");
@@ -98,23 +122,32 @@ export class EventRuns {
       id: `event-${time}${hexOf(random.bytes(8))}-${depth}`, // saga-event/bounded-depth
       ...{ saga, version: LATEST_VERSION, isUnchecked: true, input, createdMs, seed: hexOf(random.bytes(12)) },
       ...(key !== undefined && { key: key.slice(0, KEY_CHARS_MAX).toWellFormed() }),
+      ...(queue !== undefined && { queue }),
+      ...(debounceMs !== undefined && { startMs: Math.ceil(createdMs + debounceMs) }),
       ...(user !== "" && { startedBy: user }),
     };
   }
 
-  async #fileStart({ bytes, position }: LogEntry, bucket: string): Promise<Start> {
+  async #fileStart({ bytes, position }: LogEntry, { bucket, prefix, key }: SourceOf<"bucket">): Promise<Start> {
     const { origin, isDeleteMarker: _, ...stored } = await this.#options.encryption.withEtag(decodeObjectEvent(bytes));
     const depth = depthAfter(origin);
     const committedMs = Math.floor(position.at / 1_000);
     const event: FileEvent = { ...stored, bucket, path: `${bucket}/${stored.key}`, committedMs, depth };
-    return { input: encodePayload(event), key: stored.key, depth };
+    const folders =
+      key && stored.key.slice(prefix.length).replace(/^\//, "").split("/").slice(0, -1).slice(0, key.folders).join("/");
+    return { input: encodePayload(event), item: stored.key, key: folders === "" ? undefined : folders, depth };
   }
+}
+
+function lastOfEachItem(starts: readonly Start[]): readonly Start[] {
+  const last = new Map(starts.map((start) => [start.item, start]));
+  return starts.filter((start) => start.item === undefined || last.get(start.item) === start);
 }
 
 function tableStarts(
   { position }: LogEntry,
   decoded: TableChanges | undefined,
-  types: readonly TableEventType[],
+  { events: types, key: keyOption }: SourceOf<"table">,
 ): readonly Start[] {
   assert(decoded !== undefined, "every entry of a table is decoded");
   const { table, changes, origin } = decoded;
@@ -122,6 +155,7 @@ function tableStarts(
   const common = { schema: table.schema, table: table.name, committedMs: Math.floor(position.at / 1_000), depth };
   const { columns, primaryKey } = table;
   const keyColumns: ChangedTable = { ...table, columns: primaryKey.flatMap((at) => columns[at] ?? []) };
+  const keyAt = columns.findIndex(({ name }) => name === keyOption?.column);
   const json = (row: TextRow | undefined) => (row === undefined ? null : rowAsJson(table, row));
   return changes
     .filter(({ type }) => types.includes(type))
@@ -134,7 +168,9 @@ function tableStarts(
       const chars = [...(before ?? []), ...(after ?? [])].reduce((sum, text) => sum + (text?.length ?? 0), 0);
       const whole = chars > PAYLOAD_CHARS_MAX ? undefined : inputOf({ ...bare, new: json(after), old: json(before) });
       const input = whole ?? inputOf({ ...bare, tooLarge: true }) ?? inputOf({ ...bare, key: {}, tooLarge: true });
-      return { input, key: values.length === 0 ? undefined : orderingKey(keyColumns, values), depth };
+      const item = values.length === 0 ? undefined : orderingKey(keyColumns, values);
+      const value = keyAt < 0 ? undefined : (row?.[keyAt] ?? undefined);
+      return { input, item, key: value === "" ? undefined : value, depth };
     });
 }
 

@@ -29,6 +29,7 @@ export function openEvents({ node, ports, sql, ...calls }: NodeEventsOptions): N
   const subscriptions = new Subscriptions({
     ...shared,
     tables: tableLogs(sql),
+    features: node.version,
     tokens: new WebhookTokens(ports, node),
   });
   const { encryption } = files.objects;

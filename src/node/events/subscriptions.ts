@@ -12,6 +12,7 @@
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { isWithinShare } from "../../base/ledger.ts";
 import { shellWord } from "../../base/shell-word.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { ChangeLogs, LogStatus } from "../../database/changes/change-logs.ts";
 import type { Database } from "../../database/database.ts";
@@ -19,7 +20,12 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import { changeSubscribers, subscribersOf } from "../../fs/objects/object-events.ts";
 import type { BucketSubscriber } from "../../fs/objects/subscribers.ts";
-import type { ResolvedSource, Subscribed, SubscribeRequest } from "../../saga/event-source.ts";
+import {
+  hasFlowControl,
+  type ResolvedSource,
+  type Subscribed,
+  type SubscribeRequest,
+} from "../../saga/event-source.ts";
 import {
   bucketOf,
   type Notification,
@@ -40,7 +46,8 @@ import type { WebhookTokens } from "./webhook-tokens.ts";
 
 /** Attaches logs to tables. Fails with AlthingError; `attach` with NOT_FOUND, ACCESS_DENIED or REQUEST_INVALID. */
 export interface TableLogs {
-  attach(database: string, table: string, log: string): Promise<void>;
+  /** `column`: the table must have it. */
+  attach(database: string, table: string, log: string, column?: string): Promise<void>;
   detach(database: string, log: string): Promise<void>;
 }
 
@@ -50,6 +57,8 @@ export interface SubscriptionsOptions {
   readonly directory: Pick<Directory, "update">;
   /** With all permissions. */
   readonly tables: TableLogs;
+  /** Default: all are active. */
+  readonly features?: FeatureGates;
   /** Absent: tokens are stored as they are. */
   readonly tokens?: WebhookTokens;
   /** The size limit of a new subscription's backlog. Default: that of change logs. */
@@ -120,10 +129,14 @@ export class Subscriptions {
     tables: TableLogs = this.#options.tables,
   ): Promise<Subscribed> {
     const { source } = request;
+    if (hasFlowControl(source) && this.#options.features?.isActive("safe-defaults") === false) {
+      const why = "on.queue, on.key and on.debounceMs need cluster version 3; finalize the upgrade first";
+      throw new AlthingError("REQUEST_INVALID", `Cannot subscribe the saga ${request.saga}: ${why}`);
+    }
     let row = await this.#change((tx) => this.#declare(tx, request, owner));
     if ("table" in source) {
       const { name, log } = row;
-      await tables.attach(source.database, source.table, log).catch(async (error: unknown) => {
+      await tables.attach(source.database, source.table, log, source.key?.column).catch(async (error: unknown) => {
         // Another caller may have succeeded meanwhile.
         const isFinal = error instanceof AlthingError && error.retry === "never";
         const isUnused = (now: Subscription): boolean => now.log === log && now.type === "saga" && !now.isAttached;

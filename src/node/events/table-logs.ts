@@ -36,8 +36,8 @@ async function inSession<T>(
 
 export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   return {
-    attach: (database, table, log) =>
-      inSession(sql, client, database, async (it) => void (await it.subscriptions.subscribe(table, log))).catch(
+    attach: (database, table, log, column) =>
+      inSession(sql, client, database, async (it) => void (await it.subscriptions.subscribe(table, log, column))).catch(
         (error: unknown) => {
           throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
         },

@@ -11,6 +11,7 @@ import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 import { isString, objectOf, parseStored } from "../../saga/stored-data.ts";
+import type { RunWait } from "../../saga/waits.ts";
 import { fields, integerText, parseRequest, text } from "./fields.ts";
 import { isDeeper } from "./json-depth.ts";
 
@@ -76,6 +77,32 @@ export function failureJson(data: string): object | undefined {
   });
   const name = failure?.type === "step-failed" ? "StepFailed" : "SagaAbort";
   return failure && { ...errorJson({ name, ...failure }), details: failure.details };
+}
+
+const NAMED_WAITS_MAX = 10;
+
+function waitText({ type, name, untilMs }: RunWait): string {
+  const time = new Date(untilMs ?? Number.NaN).toJSON()?.replace(/\.\d+Z$/, "Z"); // null unless it is a valid time
+  const until = time === undefined ? "" : ` until ${time}`;
+  const texts = {
+    signal: `the signal ${name}${until}`,
+    approval: `the approval ${name}${until}`,
+    timer: `the timer ${name}${until}`,
+    retry: `the next attempt of ${name}${time === undefined ? "" : ` at ${time}`}`,
+    child: `the child run ${name}`,
+    job: `the job of the step ${name}`,
+    lock: `the lock ${name}`,
+    worker: `a worker that has registered ${name} and has free capacity`,
+  };
+  return texts[type];
+}
+
+/** `it waits for the signal paid, and the timer late until …`, or an empty string. */
+export function waitsText(waits: readonly RunWait[]): string {
+  const more = waits.length > NAMED_WAITS_MAX ? [`${waits.length - NAMED_WAITS_MAX} more`] : [];
+  return waits.length === 0
+    ? ""
+    : `it waits for ${[...waits.slice(0, NAMED_WAITS_MAX).map(waitText), ...more].join(", and ")}`;
 }
 
 const ATTRIBUTE = "attributes.";

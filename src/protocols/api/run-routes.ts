@@ -13,12 +13,14 @@ import type { Ports } from "../../ports/ports.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
 import { Run } from "../../saga/engine/run-handle.ts";
 import { isTransient, RUN_POLL_BACKOFF, updatePages } from "../../saga/engine/run-stream.ts";
+import { decodeEntries } from "../../saga/entry.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { increasingClock, newRunId } from "../../saga/run-ids.ts";
 import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
+import { mayWait, waitsOf } from "../../saga/waits.ts";
 import { EventStream, type ServerEvent } from "./event-stream.ts";
 import { fields, integer, integerText, parseRequest, text } from "./fields.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
@@ -141,8 +143,14 @@ export class RunRoutes {
   /** The state is read last, so that an ended run has its final one. */
   async #described(runs: PermittedRuns, id: string): Promise<object> {
     const view = await this.#handle(runs, id).status();
+    const { entries = [] } = mayWait(view) ? await runs.newestEntries(id) : {};
+    const waits = waitsOf(view, entries.flatMap(decodeEntries));
     const [state] = await runs.updates(id, "state");
-    return { ...runJson(view), ...(state && { state: plainOf(state.data), stateId: state.id }) };
+    return {
+      ...runJson(view),
+      ...(waits.length > 0 && { waits }),
+      ...(state && { state: plainOf(state.data), stateId: state.id }),
+    };
   }
 
   async #result(call: ApiCall): Promise<object> {

@@ -8,10 +8,11 @@ import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { answers, decisionConflict, decisionId, requestsOf } from "../../saga/run/approval.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
+import { parkedStackOf, waitsOf } from "../../saga/waits.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
-import { plainJson, runQueryOf } from "../api/run-json.ts";
+import { plainJson, runQueryOf, waitsText } from "../api/run-json.ts";
 import { runHandles } from "../api/run-routes.ts";
 import type { PermittedRuns, RunPage, SagaAccess } from "../api/saga-access.ts";
 
@@ -34,6 +35,10 @@ export interface SagaRun {
   /** What the run has published with `ctx.setState`, as JSON. */
   readonly state?: string;
   readonly timeline: readonly TimelineRow[];
+  /** What it waits for, as a sentence. Empty: nothing. */
+  readonly waiting: string;
+  /** Of the error for which it is parked. */
+  readonly stack?: string | undefined;
   /** True if older steps were omitted. */
   readonly isTruncated: boolean;
 }
@@ -114,11 +119,13 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
         const runs = sagas.runsOf(call.principal, parseRequest(runFields, call.input, "get the run").namespace);
         const id = runIdOf(call);
         const [view, newest] = await Promise.all([runOf(runs, id).status(), runs.newestEntries(id)]);
-        const timeline = timelineOf(newest.entries.flatMap(decodeEntries));
+        const entries = newest.entries.flatMap(decodeEntries);
+        const timeline = timelineOf(entries);
+        const causes = { waiting: waitsText(waitsOf(view, entries)), stack: parkedStackOf(view, entries) };
         const isTruncated = newest.isTruncated || timeline.length > TIMELINE_MAX;
         const [state] = await runs.updates(id, "state");
         const published = state && { state: plainJson(state.data) };
-        return { run: view, ...published, timeline: timeline.slice(-TIMELINE_MAX), isTruncated };
+        return { run: view, ...published, ...causes, timeline: timeline.slice(-TIMELINE_MAX), isTruncated };
       },
     },
     change("retry", runFields, (run) => run.retry()),

@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import type { Calendar } from "../../ports/calendar.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Ports } from "../../ports/ports.ts";
 import { overlapPolicies, type ScheduleView } from "../../saga/schedules/schedule-rows.ts";
 import { Schedules } from "../../saga/schedules/schedules.ts";
 import { fields, oneOf, parseRequest, type Schema, text } from "../api/fields.ts";
@@ -31,7 +31,8 @@ const updateFields = fields({ ...definition, cron: v.exactOptional(text) });
 /** Loaded on first use, because most nodes never need it. */
 const loadCalendar = async (): Promise<Calendar> => (await import("../../host/cron-calendar.ts")).cronCalendar;
 
-export function schedulePageRoutes(sagas: SagaAccess, clock: Clock): readonly ApiRoute[] {
+export function schedulePageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "random">): readonly ApiRoute[] {
+  const { clock, random } = ports;
   const change = <T extends { readonly namespace?: string; readonly id: string }>(
     verb: string,
     schema: Schema<T>,
@@ -43,7 +44,7 @@ export function schedulePageRoutes(sagas: SagaAccess, clock: Clock): readonly Ap
     handle: async ({ principal, input }) => {
       const given = parseRequest(schema, input, `${verb} the schedule`);
       await sagas.runsOf(principal, given.namespace).changeSchedule(verb, given.id, async (journal) => {
-        await work(new Schedules({ journal, clock, calendar: await loadCalendar() }), given);
+        await work(new Schedules({ journal, clock, random, calendar: await loadCalendar() }), given);
       });
       return {};
     },
@@ -56,7 +57,7 @@ export function schedulePageRoutes(sagas: SagaAccess, clock: Clock): readonly Ap
       handle: async ({ principal, input }): Promise<SchedulePage> => {
         const { namespace, from } = parseRequest(listFields, input, "list the schedules");
         const journal = await sagas.runsOf(principal, namespace).forSchedules("read", "list the schedules");
-        const schedules = await new Schedules({ journal, clock }).list({ from, limit: PAGE });
+        const schedules = await new Schedules({ journal, clock, random }).list({ from, limit: PAGE });
         return { schedules, next: schedules.length < PAGE ? null : (schedules.at(-1)?.id ?? null) };
       },
     },

@@ -13,7 +13,14 @@ import type { OverlapPolicy } from "../schedules/schedule-rows.ts";
 
 /** Events for logging and alerting. The worker that owns a parked or stuck run reports it once. */
 export type SagaEvent =
-  | { readonly type: "run-parked" | "run-stuck"; readonly run: string; readonly saga: string; readonly reason: string }
+  | {
+      readonly type: "run-parked" | "run-stuck";
+      readonly run: string;
+      readonly saga: string;
+      readonly reason: string;
+      /** Of the error that a step or the saga's function has thrown. */
+      readonly stack?: string;
+    }
   /** `reason` is set if the run was aborted. Not emitted for a run that is cancelled before a worker claims it. */
   | {
       readonly type: "run-ended";

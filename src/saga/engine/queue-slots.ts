@@ -35,7 +35,7 @@ const sortable = (ms: number): string => Math.min(Math.max(0, ms), storedTime(ms
 const rankOf = ({ priority = 0, startMs, createdMs }: RunHeader): string =>
   `1${String(PRIORITY_MAX - priority).padStart(4, "0")}-${sortable(startMs ?? createdMs)}`;
 
-const delayRow = ({ id, queue = COMMON, startMs = 0, createdMs }: RunHeader): string =>
+export const delayRow = ({ id, queue = COMMON, startMs = 0, createdMs }: RunHeader): string =>
   dueRow(queue, startMs, "start", `${sortable(createdMs)}/${id}`);
 
 /** Whether the run may have to wait before it starts. */

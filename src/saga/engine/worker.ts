@@ -299,8 +299,15 @@ export class Worker implements RunHost {
     const { status, note: reason = "" } = change.status ?? {};
     const { name: saga } = run.saga;
     if (status !== undefined && isSuspended(status)) this.#suspensions.stops(run.run);
-    if (status === "parked") this.#settings.onEvent({ type: "run-parked", run: run.run, saga, reason });
-    if (status === "stuck") this.#settings.onEvent({ type: "run-stuck", run: run.run, saga, reason });
+    if (status !== "parked" && status !== "stuck") return;
+    const { stack } = change;
+    this.#settings.onEvent({
+      type: `run-${status}`,
+      run: run.run,
+      saga,
+      reason,
+      ...(stack !== undefined && { stack }),
+    });
   }
 
   async once(

@@ -10,7 +10,7 @@
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { timerRow } from "../admission/due-list.ts";
-import { enter } from "../engine/queue-slots.ts";
+import { delayRow, enter } from "../engine/queue-slots.ts";
 import type { Admission, InboxMessage, Resumption, RunHeader } from "../journal.ts";
 import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
@@ -89,6 +89,23 @@ export async function startIn(
   else setFree(tx, header, state);
   tx.notify(ALL_WORKERS);
   return undefined;
+}
+
+/**
+ * Gives a run that still waits for its start time the input and the start time of `header`. Resolves with false, and
+ * writes nothing, if it has left its delay, or has another queue or key.
+ */
+export async function replaceDelayedIn(tx: JournalTransaction, header: RunHeader): Promise<boolean> {
+  const old = runOf(header.id, (await tx.getMany([key("run", header.id)]))[0])?.header;
+  if (old?.startMs === undefined || old.queue !== header.queue || old.key !== header.key) return false;
+  const rows = sharedRows(tx);
+  if ((await rows.get(delayRow(old))) === undefined) return false;
+  const next = { ...old, input: header.input, startMs: header.startMs };
+  if (old.input === OUT_OF_LINE) tx.delete(key("history", old.id, "input", 0));
+  putHeader(tx, next);
+  rows.delete(delayRow(old));
+  rows.put(delayRow(next), "");
+  return true;
 }
 
 /** The header of a run with its whole input, or undefined if there is no such run. */

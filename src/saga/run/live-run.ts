@@ -40,6 +40,7 @@ import { type Beginning, beginningOf } from "./beginning.ts";
 import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
+import { FailureStacks } from "./failure-stacks.ts";
 import { type JobHold, type JobStep, JobSteps, jobHoldRow } from "./job-step.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, type ProgramHost, type StepWork } from "./program.ts";
@@ -57,6 +58,8 @@ export interface RunChange {
   /** Ids of messages to remove from the inbox. */
   readonly received: readonly string[];
   readonly status?: StatusChange;
+  /** Of the error that has caused `status`. */
+  readonly stack?: string | undefined;
   readonly update?: StoredUpdate;
   readonly writes?: readonly RowWrite[];
   readonly eviction?: Eviction;
@@ -150,6 +153,8 @@ export class LiveRun implements ProgramHost {
   #releases: Map<string, (key: string) => void> | undefined;
   /** In a fork: the paths of the lock steps that are done, until this process has confirmed their locks. */
   #copiedLocks: readonly string[] | undefined;
+  /** Created by the first failure. */
+  #stacks: FailureStacks | undefined;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -319,6 +324,8 @@ export class LiveRun implements ProgramHost {
     const nowMs = this.#host.clock.wallMs();
     this.activity.note(nowMs);
     if (event.type === "written") this.#durable = event.entries;
+    if (event.type === "threw" || event.type === "failed") this.#stacks ??= new FailureStacks(this.#beginning.entries);
+    this.#stacks?.note(event);
     let effects: readonly RunEffect[];
     try {
       effects = this.#machine.step(event, nowMs);
@@ -524,7 +531,7 @@ export class LiveRun implements ProgramHost {
       const data = this.#json("the result of the saga", output);
       this.dispatch({ type: "returned", data });
     } catch (error) {
-      this.dispatch({ type: "failed", failure: failureOfProgram(error) });
+      this.dispatch({ type: "failed", failure: failureOfProgram(error), stack: this.#host.services.stackOf?.(error) });
     }
     this.#watchReplay();
   }
@@ -539,7 +546,8 @@ export class LiveRun implements ProgramHost {
     let status = published !== undefined && update === undefined ? this.#last : undefined;
     for (const effect of effects) {
       // saga-run/serialize-first
-      if (effect.type === "write") entries.push(encodeEntry(this.#publisher.completed(effect.entry), atMs));
+      if (effect.type === "write")
+        entries.push(encodeEntry(this.#publisher.completed(this.#stacks?.added(effect.entry) ?? effect.entry), atMs));
       if (effect.type === "write" && effect.message !== undefined) received.push(effect.message);
       if (effect.type === "drop") received.push(effect.message);
       if (effect.type === "status") status = { status: effect.status, data: effect.data, note: effect.note };
@@ -548,7 +556,8 @@ export class LiveRun implements ProgramHost {
     if (status !== undefined) this.#last = status;
     if (entries.length > 0 || received.length > 0 || status !== undefined) {
       this.#recorded += entries.length;
-      this.#host.append(this, { entries, received, ...(status && { status }), ...(update && { update }) });
+      const changed = status && { status, stack: this.#stacks?.current };
+      this.#host.append(this, { entries, received, ...changed, ...(update && { update }) });
     }
     for (const effect of effects) this.#act(effect);
   }

@@ -74,7 +74,13 @@ export type RunEvent =
   | { readonly type: "call"; readonly path: string; readonly call: Call }
   /** An attempt of a step, or of its compensation, has ended. `notStarted`: it was stopped before it began. */
   | { readonly type: "succeeded"; readonly path: string; readonly data: JsonValue }
-  | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly notStarted?: boolean }
+  | {
+      readonly type: "threw";
+      readonly path: string;
+      readonly failure: Failure;
+      readonly notStarted?: boolean;
+      readonly stack?: string | undefined;
+    }
   /** A cancelled child has ended. `outcome` is undefined if it never started. */
   | { readonly type: "withdrawn"; readonly path: string; readonly outcome: CallOutcome | undefined }
   /** The timer with this number has fired. */
@@ -96,7 +102,7 @@ export type RunEvent =
   | { readonly type: "superseded"; readonly message: string }
   /** The program has ended. `restart`: with a checkpoint, from which it restarts. */
   | { readonly type: "returned" | "restart"; readonly data: JsonValue }
-  | { readonly type: "failed"; readonly failure: Failure }
+  | { readonly type: "failed"; readonly failure: Failure; readonly stack?: string | undefined }
   /** The program is being replayed and has made no call for a while. */
   | { readonly type: "stalled" }
   /** This many entries of the run are durable, those of the replay included. */

@@ -20,6 +20,8 @@ export interface RunServices {
   readonly locks?: LockService | undefined;
   /** Remembers which run the code of an attempt belongs to, also after an `await`. */
   readonly attempts?: AttemptScope | undefined;
+  /** Absent: no stacks are recorded, so a journal does not depend on where the code is installed. */
+  readonly stackOf?: ((error: unknown) => string | undefined) | undefined;
   /** Keeps the process alive if this error reaches a promise that the saga function derived and does not await. */
   readonly expectRejection?: ((error: Error) => void) | undefined;
 }

@@ -134,7 +134,8 @@ export class StepAttempts {
       const value = await (attempts === undefined ? traced() : attempts.within(this.#owner.run, traced));
       end({ type: "succeeded", path, data: isAction ? this.#owner.stored(value) : undefined });
     } catch (error) {
-      end({ type: "threw", path, failure: failureOfAttempt(error), notStarted: running.timer === undefined });
+      const stack = this.#host.services.stackOf?.(error);
+      end({ type: "threw", path, failure: failureOfAttempt(error), notStarted: running.timer === undefined, stack });
     }
   }
 

@@ -45,6 +45,8 @@ export interface ScheduleView {
 export interface StoredSchedule extends ScheduleView {
   /** The version to start while no worker has registered the saga. */
   readonly version: number;
+  /** The input of a declared schedule, for `trigger`. Absent: it is too long, or no plain data. */
+  readonly declaredInput?: { readonly text?: string | undefined } | undefined;
   /** The occurrence that was decided, and whose run may not exist yet. */
   readonly pendingMs?: number | undefined;
   /** Consecutive occurrences that were missed as late. */
@@ -60,6 +62,7 @@ const isSchedule = objectOf({
   ...{ queue: optional(isId), overlap: oneOf(...overlapPolicies), catchupWindowMs: isCount },
   ...{ paused: isBoolean, declared: isBoolean, nextMs: isTime, pendingMs: isTime, lastRun: optional(isId) },
   ...{ missed: isCount, lastMissedMs: isTime, late: optional(isCount) },
+  declaredInput: optional(objectOf({ text: optional(isString) })),
 });
 
 /** Undefined: the row is corrupt. */
@@ -94,7 +97,14 @@ export function writeSchedule(
   else rows.put(SCHEDULES + id, JSON.stringify(after));
 }
 
-export const viewOf = ({ version: _, pendingMs: __, late: ___, ...view }: StoredSchedule): ScheduleView => view;
+export function viewOf(stored: StoredSchedule): ScheduleView {
+  const { version: _, pendingMs: __, late: ___, declaredInput: ____, ...view } = stored;
+  return view;
+}
+
+/** The key of its runs, which makes each wait for the previous one. */
+export const runKeyOf = ({ id, overlap }: StoredSchedule): string | undefined =>
+  overlap === "buffer" || overlap === "cancel" ? `schedule ${id}` : undefined;
 
 export const unknownScheduleError = (id: string): AlthingError =>
   new AlthingError("NOT_FOUND", `Cannot find the schedule ${id}: it was not created, or was deleted`, {

@@ -19,8 +19,9 @@ import { isPermanent } from "../engine/children.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, type Schedule } from "../engine/engine-options.ts";
 import { invalid } from "../failure.ts";
 import type { RunHeader } from "../journal.ts";
-import { hasEnded } from "../journals/journal-rules.ts";
-import { entryOf, readSchedule, type StoredSchedule, writeSchedule } from "./schedule-rows.ts";
+import { BRIEF_CHARS_MAX, hasEnded } from "../journals/journal-rules.ts";
+import { encodePayload } from "../payload.ts";
+import { entryOf, readSchedule, runKeyOf, type StoredSchedule, writeSchedule } from "./schedule-rows.ts";
 import {
   CATCHUP_WINDOW_MS,
   calendarOf,
@@ -54,6 +55,15 @@ const definitionOf = (schedule: Schedule): Definition => {
   const { id, cron, timeZone = "UTC", saga, queue, overlap = "allow", catchupWindowMs = CATCHUP_WINDOW_MS } = schedule;
   return { id, cron, timeZone, saga: saga.name, version: saga.version, queue, overlap, catchupWindowMs };
 };
+
+function declaredInputOf({ input }: Schedule): StoredSchedule["declaredInput"] {
+  try {
+    const text = encodePayload(input);
+    return (text?.length ?? 0) <= BRIEF_CHARS_MAX ? { text } : undefined;
+  } catch {
+    return undefined; // the saga's schema turns it into plain data
+  }
+}
 
 export class Scheduler {
   readonly #ports: EnginePorts;
@@ -139,6 +149,7 @@ export class Scheduler {
         ...definition,
         ...(isBehind ? { cron: before.cron, timeZone: before.timeZone } : {}),
         input: undefined,
+        declaredInput: declaredInputOf(schedule),
         declared: true,
         nextMs,
       };
@@ -270,8 +281,8 @@ export class Scheduler {
 
   /** Resolves with false if the run can never start, or if a later one has superseded it. */
   async #start(stored: StoredSchedule, run: string, declared: Schedule | undefined): Promise<boolean> {
-    const { id, saga, input, queue, overlap, lastRun } = stored;
-    const place = { id: run, queue, key: overlap === "buffer" || overlap === "cancel" ? `schedule ${id}` : undefined };
+    const { saga, input, queue, overlap, lastRun } = stored;
+    const place = { id: run, queue, key: runKeyOf(stored) };
     // A process whose clock is behind can set `nextMs` to the occurrence of the last run again, or to an earlier one.
     if (overlap === "cancel" && lastRun !== undefined && lastRun !== run) {
       // The ids of whole seconds sort by time. A last run in the future comes from a clock that was ahead.

@@ -1,26 +1,30 @@
 /**
- * Creates, changes, pauses and deletes schedules at run time.
+ * Creates, changes, triggers, pauses and deletes schedules at run time.
  * Leaves  their occurrences to `scheduler.ts`.
  */
 
 import { assert } from "../../base/assert.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { hexOf } from "../../base/bytes.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { copyOfArgument } from "../../database/argument-copy.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { WaitOptions } from "../../ports/deadline.ts";
+import type { Random } from "../../ports/random.ts";
 import type { Schedule } from "../engine/engine-options.ts";
+import { resumeToUndo } from "../engine/queue-slots.ts";
 import { publicCall } from "../engine/run-handle.ts";
 import { unservedReason } from "../engine/unserved.ts";
 import { invalid, PermanentConflict } from "../failure.ts";
 import { type Journal, LATEST_VERSION, type Served } from "../journal.ts";
-import { BRIEF_CHARS_MAX } from "../journals/journal-rules.ts";
+import { BRIEF_CHARS_MAX, hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
 import {
   overlapPolicies,
   readSchedule,
+  runKeyOf,
   SCHEDULES,
   type ScheduleView,
   type StoredSchedule,
@@ -50,8 +54,9 @@ export interface ListSchedulesOptions extends WaitOptions {
 }
 
 export interface SchedulePorts {
-  readonly journal: Pick<Journal, "share" | "admit" | "deployed">;
+  readonly journal: Pick<Journal, "share" | "admit" | "deployed" | "create" | "views" | "send" | "resume">;
   readonly clock: Clock;
+  readonly random: Random;
   readonly calendar?: Calendar | undefined;
 }
 
@@ -167,6 +172,67 @@ export class Schedules {
 
   async resume(id: string, options: WaitOptions = {}): Promise<ScheduleView> {
     return await this.#setPaused(`resume the schedule ${id}`, id, false, options);
+  }
+
+  /**
+   * Starts a run now, with the schedule's input, queue and overlap policy, even if it is paused. The next occurrence
+   * does not change. Resolves with the run's id. Fails with NOT_FOUND, or with CONFLICT if `overlap` skips the run.
+   */
+  async trigger(id: string, options: WaitOptions = {}): Promise<string> {
+    const doing = `trigger the schedule ${id}`;
+    const { journal, clock, random } = this.#ports;
+    const conflict = (reason: string): PermanentConflict =>
+      new PermanentConflict(`Cannot ${doing}: ${reason}`, { details: { schedule: id } });
+    return await this.#call(doing, id, options, async () => {
+      const stored = await journal.share((rows) => readSchedule(rows, id));
+      if (stored === undefined) throw unknownScheduleError(id);
+      const { saga, queue, overlap, lastRun, declared } = stored;
+      const input = declared ? stored.declaredInput : { text: stored.input };
+      if (input === undefined)
+        throw conflict(
+          `the program that declares it has not stored its input, which must be plain data of at most ${BRIEF_CHARS_MAX} characters`,
+        );
+      const createdMs = clock.wallMs();
+      const run = `${id}@${calendarOf(this.#ports).format(Math.floor(createdMs / 1_000) * 1_000)}-${hexOf(random.bytes(3))}`;
+      const [last] = lastRun === undefined ? [] : await journal.views([lastRun], true);
+      if (last !== undefined && !hasEnded(last.status)) {
+        if (overlap === "skip")
+          throw conflict(`its run ${last.id} has not ended, and its overlap is skip; nothing was started`);
+        if (overlap === "cancel") await this.#cancel(last.id, `its schedule starts the run ${run}`);
+      }
+      const version = declared ? stored.version : (latestOf(saga, await journal.deployed()) ?? stored.version);
+      const seed = hexOf(random.bytes(12));
+      const header = {
+        id: run,
+        saga,
+        version,
+        input: input.text,
+        seed,
+        createdMs,
+        queue,
+        key: runKeyOf(stored),
+        isUnchecked: true,
+      } as const;
+      if (!(await journal.create(header))) throw conflict(`the run ${run} exists; try again`);
+      await journal.share(async (rows) => {
+        const before = await readSchedule(rows, id);
+        if (before !== undefined && before.lastRun === lastRun)
+          writeSchedule(rows, id, before, { ...before, lastRun: run });
+      });
+      return run;
+    });
+  }
+
+  async #cancel(run: string, reason: string): Promise<void> {
+    const { journal, clock, random } = this.#ports;
+    try {
+      const id = hexOf(random.bytes(12));
+      await journal.send(run, { id, type: "cancel", name: reason, data: undefined, sentMs: clock.wallMs() });
+      const [view] = await journal.views([run], true);
+      if (view !== undefined && isSuspended(view.status)) await resumeToUndo(journal, run);
+    } catch (error) {
+      if (!hasCode(error, "CONFLICT") && !hasCode(error, "NOT_FOUND")) throw error; // it has ended
+    }
   }
 
   /** Its runs continue. A schedule that is still declared returns. Resolves with false if there is none. */

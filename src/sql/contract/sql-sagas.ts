@@ -30,6 +30,8 @@ export interface SagaClient {
 export interface SagaCall extends SagaClient {
   /** Identifies the run, if the transaction is one of its steps. */
   readonly origin: string | undefined;
+  /** The names of the sagas that the user of the call may start by GRANT. Later results reflect a REVOKE. */
+  grantedSagas(): readonly string[];
   /** Reads the newest values, and locks nothing. */
   read(keys: readonly Uint8Array[]): Promise<StoredValues>;
   /** Waits for transactions that write these keys, and reads them. They stay locked if none has a value. */

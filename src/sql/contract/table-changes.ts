@@ -11,9 +11,10 @@ export interface TableSubscriptions {
    * Every transaction that commits after this call has resolved appends its changes of the table, or of its partitions,
    * to `log`, which must exist. Waits for the transactions that are writing to the table. Idempotent. `table` is SQL:
    * `orders`, `shop."Orders"`. Fails with SqlError: 42P01; 42809 if it is no permanent table; 42501 unless the user has
-   * SELECT and TRIGGER on it, and is exempt from its row security. Detaches `log` from any other table.
+   * SELECT and TRIGGER on it, and is exempt from its row security. Detaches `log` from any other table. Fails with
+   * 42703 if the table lacks `column`.
    */
-  subscribe(table: string, log: string): Promise<TableName>;
+  subscribe(table: string, log: string, column?: string): Promise<TableName>;
   /**
    * Fails with 42501 unless the user could subscribe to the table of `log` now, and is exempt from the row security of
    * the entries with the tables `written`. False: the log has no table.

@@ -54,8 +54,15 @@ export function sagaClientOf({ permissions, roles }: SessionContext): SagaClient
 
 export function sagaCallOf({ owner, block }: SessionExecution): SagaCall {
   const { transaction } = block;
+  const { roles, database } = owner;
+  const { user } = roles;
+  const serial = roles.catalog.role(user)?.serial;
   return {
     ...sagaClientOf(owner),
+    grantedSagas: () =>
+      [...(roles.catalog.role(user)?.serial === serial ? roles.authorityOf(user).inherited : [])]
+        .flatMap((name) => roles.catalog.role(name)?.sagaGrants ?? [])
+        .flatMap((grant) => (grant.database === database.oid ? grant.saga : [])),
     origin: block.origin,
     read: (keys) => transaction.statement(true).getNewest(keys),
     reserve: (keys) => transaction.statement(true).reserve(keys),

@@ -109,7 +109,12 @@ const subjectToPolicies = (table: string, verb: "has" | "had" = "has"): SqlError
   });
 
 /** Implements `TableSubscriptions.subscribe`. */
-export async function subscribeTable(session: SessionContext, name: string, log: string): Promise<TableName> {
+export async function subscribeTable(
+  session: SessionContext,
+  name: string,
+  log: string,
+  column?: string,
+): Promise<TableName> {
   const current = await catalogForSubscriber(session);
   const oid = oidOfName("regclass", name, session.environment);
   const checked = (catalog: Catalog): Table => {
@@ -117,6 +122,8 @@ export async function subscribeTable(session: SessionContext, name: string, log:
     if (table?.kind !== "table" || isTemporary(table) || table.materialized !== undefined)
       throw new SqlError("42809", `${name} is not a permanent table`);
     checkPrivileges(session.roles.authority, catalog, table);
+    if (column !== undefined && !table.columns.some((it) => it.name === column))
+      throw new SqlError("42703", `column "${column}" of relation "${table.name}" does not exist`);
     return table;
   };
   const isKnown = (catalog: Catalog): boolean =>

@@ -13,7 +13,7 @@ import { checkSnapshotSettable, enterSnapshot } from "../utility/as-of.ts";
 type Call = <T>(work: () => Promise<T>) => Promise<T>;
 
 export const subscriptionsOf = (session: SessionContext, call: Call): TableSubscriptions => ({
-  subscribe: (table, log) => call(() => subscribeTable(session, table, log)),
+  subscribe: (table, log, column) => call(() => subscribeTable(session, table, log, column)),
   authorize: (log, written) => call(() => authorizeSubscriber(session, log, written)),
   unsubscribe: (log) => call(() => unsubscribeTables(session, log)),
 });

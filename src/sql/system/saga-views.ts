@@ -1,5 +1,5 @@
 /**
- * The views `althing.runs` and `althing.steps`.
+ * The views `althing.runs`, `althing.steps` and `althing.saga_grants`.
  *
  * saga-views/one-snapshot. They read the journal at the statement's snapshot, so a join sees a row together with the
  *     run that its transaction has started.
@@ -92,7 +92,26 @@ function valueOf(value: ViewRow[string], type: SqlType, environment: SqlEnvironm
   }
 }
 
-const views: readonly SagaView[] = [
+/** Like the ACLs of tables, these grants are visible to every role. */
+const grantsView: StreamedTable = {
+  oid: 0,
+  schema: "althing",
+  name: "saga_grants",
+  columns: ["grantee", "saga"].map((name) => ({ name, type: typeOfColumn("text"), isHidden: false })),
+  keyColumns: [],
+  async *scan(execution, _, positions) {
+    const { roles, database } = (execution as SessionExecution).owner; // the session creates every execution
+    const rows = roles.catalog
+      .list()
+      .flatMap(({ name, sagaGrants = [] }) =>
+        sagaGrants.flatMap((it) => (it.database === database.oid ? [[name, it.saga]] : [])),
+      );
+    yield rows.map((row) => positions.map((position) => row[position] ?? null));
+  },
+};
+
+const views: readonly StreamedTable[] = [
+  grantsView,
   new SagaView(
     "runs",
     `namespace text, id text, saga text, version int4, status text, note text, attributes jsonb, input jsonb,

@@ -33,6 +33,7 @@ import { findNamed } from "../named-objects.ts";
 import { keywordsOf } from "../object-kind.ts";
 import { type AclChange, type AclContext, changedAcl } from "./acl-changes.ts";
 import { authorityIn, changeDatabase, databaseNamed } from "./databases.ts";
+import { grantSagas } from "./saga-grants.ts";
 
 /** With the word for it in messages. */
 const kinds: Readonly<Partial<Record<ObjectType, readonly [AclKind, string]>>> = {
@@ -135,6 +136,7 @@ function warnIfAdmitted(
 export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<string> {
   const request = requestOf(ddl, statement);
   for (const node of statement.objects ?? []) {
+    if (grantSagas(ddl, statement, request, node)) continue;
     if (request.kind === "database") {
       await changeDatabase(ddl, await databaseNamed(ddl, nameOf(node)), (database) => {
         if (request.isGrant) enrol(ddl, request.grantees, database);

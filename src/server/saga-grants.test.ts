@@ -1,0 +1,71 @@
+/** GRANT lets a role of SQL start sagas. */
+// @slow
+import pg from "pg";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { connect } from "../client.ts";
+import { openEngine, saga } from "../saga.ts";
+import { SecuredNode } from "./testing/secured-node.ts";
+
+const node = await SecuredNode.open();
+const admin = await connect(node.endpoint, { token: (await node.addUser("ada", "admin")).token });
+const { sql } = admin;
+await sql.exec("create role app login password 'secret-of-app'; create role team; grant team to app");
+afterAll(async () => {
+  await admin.close();
+  await node.close();
+});
+
+async function login(user: string, password: string, database = "althing"): Promise<pg.Client> {
+  const { hostname: host, port } = new URL(node.endpoint);
+  const client = new pg.Client({ host, port: Number(port), user, password, database });
+  await client.connect();
+  onTestFinished(() => client.end());
+  return client;
+}
+
+const outcomeOf = (work: Promise<unknown>): Promise<unknown> =>
+  work.then(
+    () => "ok",
+    (error: { code: string }) => error.code,
+  );
+
+test("sql-sagas/granted-start: a role starts the sagas that it was granted, in that database, until REVOKE", async () => {
+  const app = await login("app", "secret-of-app");
+  const start = (args: string, client = app) => outcomeOf(client.query(`select althing.start(${args})`));
+  expect(await start("'ingest'")).toBe("42501");
+  await sql.exec("begin; grant execute on function althing.start to app; rollback");
+  await sql.exec(
+    "begin; grant usage on schema althing to team; grant execute on routine althing_saga.ingest to team; commit",
+  );
+  expect([...(await sql`select * from althing.saga_grants`)]).toEqual([{ grantee: "team", saga: "ingest" }]);
+  expect(await start("'ingest'")).toBe("ok");
+  for (const other of ["'bill'", "'ingest', namespace => 'other'", "'ingest', queue => 'ocr'"])
+    expect(await start(other)).toBe("42501");
+  await sql.exec("create database second");
+  expect(await start("'ingest'", await login("app", "secret-of-app", "second"))).toBe("42501");
+
+  await app.query("begin; select althing.start('ingest')");
+  await sql.exec("revoke execute on function althing.start from team");
+  expect(await outcomeOf(app.query("commit"))).toBe("42501"); // sql-sagas/permitted-at-commit
+});
+
+test("engine.start with tx works under SET ROLE after a grant", async () => {
+  const mail = saga("mail", () => Promise.resolve("sent"));
+  await using engine = await openEngine(admin, { sagas: [mail] });
+  await sql.exec("create role sender");
+  const start = () =>
+    sql.transaction(async (tx) => {
+      await tx`set local role sender`;
+      return await engine.start(mail, null, { tx });
+    });
+  expect(await outcomeOf(start())).toBe("42501");
+  await sql.exec("grant execute on function althing.start to sender");
+  expect(await (await start()).result()).toBe("sent");
+});
+
+test("saga-grant/by-administrator: not even a superuser of SQL grants what the cluster has not given it", async () => {
+  await sql.exec("create role boss superuser login password 'secret-of-boss'");
+  const boss = await login("boss", "secret-of-boss");
+  expect(await outcomeOf(boss.query("grant execute on function althing.start to boss"))).toBe("42501");
+  expect(await outcomeOf(sql.exec("grant execute on function althing.start to public"))).toBe("0A000");
+});
