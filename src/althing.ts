@@ -73,15 +73,18 @@ export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { KeyspaceServices } from "./embedded/keyspace-services.ts";
 export type { CoordinationServices } from "./embedded/services.ts";
 export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
+export type { CorsRule } from "./fs/files/browser-access.ts";
 export type { FileData } from "./fs/files/file-data.ts";
 export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
 export type { OpenFlags } from "./fs/files/file-opener.ts";
 export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
 export type {
   AppendOptions,
+  BucketOptions,
   FileApi as Files,
   FileEntry,
   ListOptions,
+  PresignOptions,
   ReadOptions,
   WriteOptions,
 } from "./fs/files/files.ts";

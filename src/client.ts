@@ -55,15 +55,18 @@ export type {
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
+export type { CorsRule } from "./fs/files/browser-access.ts";
 export type { FileData } from "./fs/files/file-data.ts";
 export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
 export type { OpenFlags } from "./fs/files/file-opener.ts";
 export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
 export type {
   AppendOptions,
+  BucketOptions,
   FileApi as Files,
   FileEntry,
   ListOptions,
+  PresignOptions,
   ReadOptions,
   WriteOptions,
 } from "./fs/files/files.ts";

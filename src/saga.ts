@@ -64,6 +64,7 @@ import { type Home, type HomeKeyspace, NodeHome } from "./saga/journals/home.ts"
 import { PostgresJournal } from "./saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "./saga/journals/postgres/tables.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "./saga/namespace.ts";
+import { stackOf } from "./saga/run/failure-stacks.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { AttributeChanges, Attributes } from "./saga/attributes.ts";
@@ -216,6 +217,7 @@ async function open(
     tracing,
     attempts: attemptScope,
     expectRejection,
+    stackOf,
     cluster: typeof source === "string" ? undefined : { sql: source.sql, namespace },
   };
   const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
@@ -342,7 +344,9 @@ function warn(event: SagaEvent): void {
     process.emitWarning(`The journal has a corrupt row: ${event.message}`, "AlthingSaga");
   const state = needsOperator[event.type];
   if (state === undefined || !("run" in event)) return;
-  process.emitWarning(`The run ${event.run} of the saga ${event.saga} ${state}: ${event.reason}`, "AlthingSaga");
+  const message = `The run ${event.run} of the saga ${event.saga} ${state}: ${event.reason}`;
+  if ("stack" in event) process.emitWarning(message, { type: "AlthingSaga", detail: event.stack });
+  else process.emitWarning(message, "AlthingSaga");
 }
 
 const needsOperator: Readonly<Partial<Record<SagaEvent["type"], string>>> = {

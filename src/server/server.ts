@@ -7,6 +7,7 @@
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { NODE } from "../access/principal.ts";
 import { NodeBackups } from "../backup/node-backups.ts";
 import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -45,6 +46,7 @@ import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
+import { clientUrlOf } from "../protocols/address.ts";
 import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
@@ -264,7 +266,10 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
   };
   scope.defer(metrics.onCollect(() => sample(metrics, node)));
-  const files = node.files === undefined ? undefined : new StoredFiles(node.files.objects, nodeKernels);
+  let endpoint: string | undefined;
+  const loadBrowserCalls = async () =>
+    (await import("../protocols/s3/browser-calls.ts")).browserCalls(node.access, NODE, endpoint);
+  const files = node.files && new StoredFiles(node.files.objects, nodeKernels).withBrowserCalls(loadBrowserCalls);
   const traffic = new Traffic();
   const calls = new CallCounts();
   scope.defer(recordClusterEvents(node, events));
@@ -322,6 +327,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
       },
     ),
   );
+  endpoint = clientUrlOf(server.address, options);
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
   ledger.add(node.coordination.quota);

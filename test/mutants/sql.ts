@@ -540,4 +540,12 @@ export const sqlMutants: readonly Mutant[] = [
     ],
     why: "a statement runs with the old catalog after DDL was acknowledged",
   },
+  {
+    name: "counters-reveal-hidden-rows",
+    engine: "unit",
+    invariant: "statistics-rows/no-hidden-counts",
+    test: "src/sql/statistics/relation-counters.test.ts",
+    edits: [{ file: "src/sql/system/statistics-rows.ts", find: "return isHidden || ", replace: "return " }],
+    why: "a role under a policy learns from idx_tup_fetch whether a hidden row has a value",
+  },
 ];

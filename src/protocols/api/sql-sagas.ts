@@ -6,13 +6,15 @@
  *     its outcome is known then, and the commit cannot find another run there.
  * sql-sagas/both-users. A call needs the permission of the client, and that of the current user if it is another one.
  *     Neither SET ROLE nor SECURITY DEFINER adds a permission on sagas.
+ * sql-sagas/granted-start. A start needs neither if GRANT allows it to the current user, as for a table. A narrowed
+ *     token must still include it.
  * sql-sagas/permitted-at-commit. The commit checks the permissions of each call again, so an open transaction cannot
  *     change runs after a revocation.
  * sql-sagas/step-once. The transaction of a step commits only together with the step's record, only if there was none,
  *     and only while its worker is live (saga-journal/fenced).
  */
 import type { Authorizer } from "../../access/authorizer.ts";
-import { NODE } from "../../access/principal.ts";
+import { ANY, NODE } from "../../access/principal.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -81,7 +83,12 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const header = this.#headerOf(call, request);
     const { id } = header;
     const permitted = this.#permitted(call, namespace);
-    const confirmations = await Promise.all(permitted.map((runs) => runs.beginStart(header)));
+    const begin = () => Promise.all(permitted.map((runs) => runs.beginStart(header)));
+    const confirmGrant = async (): Promise<void> => {
+      await this.#access.refreshFor(call.principal ?? NODE); // saga-access/current-at-start
+      if (!this.#isGranted(call, namespace, header)) await begin();
+    };
+    const confirmations = this.#isGranted(call, namespace, header) ? [confirmGrant] : await begin();
     const other = request.id === undefined ? undefined : await reserved(call, namespace, id);
     if (other !== undefined) {
       if (other.saga === saga && isSamePayload(other.input, header.input)) return id;
@@ -102,6 +109,17 @@ export class NodeSqlSagas implements sql.SqlSagas {
     };
     call.defer(start);
     return id;
+  }
+
+  /** sql-sagas/granted-start. As in saga-access/by-queue, a start in a queue needs the whole namespace. */
+  #isGranted(call: sql.SagaCall, namespace: string, { saga, queue }: RunHeader): boolean {
+    const { principal = NODE } = call;
+    const own = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
+    const names = [ANY, `${namespace}/*`, ...(queue === undefined ? own : [])];
+    if (!call.grantedSagas().some((name) => names.includes(name))) return false;
+    const isWithinToken = (name: string): boolean =>
+      this.#access.isWithinRestrictions(principal, "start", { type: "saga", name });
+    return this.#access.isAuthenticated(principal) && names.some(isWithinToken);
   }
 
   #headerOf({ principal, origin }: sql.SagaCall, request: sql.StartRequest): RunHeader {
