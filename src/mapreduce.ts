@@ -53,7 +53,7 @@ export { byteRecords, files, fixed, type WholeFile } from "./mapreduce/formats/b
 export { type ByteCsvOptions, type ByteRow, byteCsv } from "./mapreduce/formats/byte-csv.ts";
 export { byteLines } from "./mapreduce/formats/byte-lines.ts";
 export { type CsvOptions, csv } from "./mapreduce/formats/csv.ts";
-export { jsonl } from "./mapreduce/formats/jsonl.ts";
+export { type JsonlOptions, jsonl } from "./mapreduce/formats/jsonl.ts";
 export { lines, words } from "./mapreduce/formats/lines.ts";
 export type { HiveOptions, TextOptions } from "./mapreduce/formats/text-options.ts";
 export { identityReduce } from "./mapreduce/identity-reduce.ts";

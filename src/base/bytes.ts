@@ -19,6 +19,7 @@ const encoder = new TextEncoder();
 /** By default a decoder drops U+FEFF at the start, but in a key or a value it is data. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const fileDecoder = new TextDecoder("utf-8", { fatal: true });
 
 /** Up to this length a loop is five times faster than the encoder, which allocates an off-heap buffer. */
 const SHORT_STRING = 64;
@@ -42,6 +43,15 @@ export function fromUtf8(bytes: Uint8Array): string {
 export function fromValidUtf8(bytes: Uint8Array): string | undefined {
   try {
     return strictDecoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/** As `fromValidUtf8`, for the contents of a file, which may begin with a byte order mark. */
+export function textOfFile(bytes: Uint8Array): string | undefined {
+  try {
+    return fileDecoder.decode(bytes);
   } catch {
     return undefined;
   }

@@ -24,7 +24,7 @@ declare class TextEncoder {
 
 declare class TextDecoder {
   constructor(label?: string, options?: { fatal?: boolean; ignoreBOM?: boolean });
-  decode(bytes?: Uint8Array): string;
+  decode(bytes?: Uint8Array | Uint16Array, options?: { stream?: boolean }): string;
 }
 
 declare class URL {

@@ -8,7 +8,7 @@ function optionsOf(line: string): unknown {
   const program = createProgram();
   let options: unknown;
   const disarm = (command: Command): void => {
-    if (command.commands.length === 0) command.action(() => void (options = command.opts()));
+    command.action(() => void (options = command.opts()));
     command.commands.forEach(disarm);
   };
   disarm(program);

@@ -8,6 +8,7 @@
  */
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
+import { messageOf } from "../base/errors.ts";
 import { suggest } from "../base/suggest.ts";
 import { fileError, readPublicFile } from "../host/private-file.ts";
 import { fieldOf } from "./http/response-error.ts";
@@ -42,7 +43,7 @@ export function readClientProfile(file: string): FoundProfile {
   try {
     json = JSON.parse(text);
   } catch (error) {
-    throw invalid("it is not JSON", error);
+    throw invalid(`it is not JSON: ${messageOf(error)}`, error);
   }
   const directory = path.dirname(path.resolve(file));
   const endpoints = fieldOf(json, "endpoints");

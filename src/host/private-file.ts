@@ -11,7 +11,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
+import { textOfFile } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { hasErrno, systemErrorText } from "./system-error.ts";
 
 export const PRIVATE_MODE = 0o600;
@@ -37,21 +39,27 @@ export const readPrivateFile = (what: string, file: string): string => read(what
 export async function loadPrivateFile(what: string, file: string, next: string): Promise<string> {
   try {
     if (isOpenToOthers(await stat(file))) throw openToOthers(what, file);
-    return await readFile(file, "utf8");
+    return textOf(what, file, await readFile(file));
   } catch (error) {
     throw hasErrno(error) ? fileError(what, file, systemErrorText(error), next, error) : error;
   }
 }
 
 const openToOthers = (what: string, file: string): AlthingError =>
-  fileError(what, file, "the file is accessible to other users", `chmod 600 ${file}`);
+  fileError(what, file, "the file is accessible to other users", `chmod 600 ${shellWord(file)}`);
+
+function textOf(what: string, file: string, bytes: Uint8Array): string {
+  const text = textOfFile(bytes);
+  if (text !== undefined) return text;
+  throw fileError(what, file, "it is not UTF-8 text", "save it as UTF-8");
+}
 
 function read(what: string, file: string, isPrivate: boolean): string {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(file, "r");
     if (isPrivate && isOpenToOthers(fstatSync(descriptor))) throw openToOthers(what, file);
-    return readFileSync(descriptor, "utf8");
+    return textOf(what, file, readFileSync(descriptor));
   } catch (error) {
     if (!hasErrno(error)) throw error;
     throw fileError(what, file, systemErrorText(error), "check the path and its permissions", error);

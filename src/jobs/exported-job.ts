@@ -97,7 +97,8 @@ async function map(job: AnyJob, given: string | undefined): Promise<Counters> {
   const identity = identityOf(job);
   const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
   const input = inputOf(job, given, path);
-  if (Number(identity.params["mapreduce_map_input_start"] ?? 0) > 0 && (job.input[input]?.format.headBytes ?? 0) > 0) {
+  const { headBytes = 0, isHeadOptional = false } = job.input[input]?.format ?? {};
+  if (Number(identity.params["mapreduce_map_input_start"] ?? 0) > 0 && headBytes > 0 && !isHeadOptional) {
     const next = "keep files whole with -D mapreduce.input.fileinputformat.split.minsize=SIZE";
     throw invalid(`Cannot read ${path} from its middle: its first row has the names; ${next}`);
   }

@@ -5,16 +5,17 @@ import { isCompressed, type JobStorage } from "../mapreduce/job-storage.ts";
 import type { Split } from "../mapreduce/master/task-messages.ts";
 import { firstBytes, pagesOf, sourceOf } from "./input-pages.ts";
 
-/** `onBytes` is called for each page or batch. It stops after about `bytesMax`, for a sample. */
+/** `onBytes` is called for each page or batch. It stops after about `sampleBytes`, for a sample. */
 export async function readSplit(
   task: MapTask,
   job: AnyJob,
   storage: Pick<JobStorage, "read">,
   { input, file, start, end = Number.POSITIVE_INFINITY, frames }: Split,
   onBytes: (length: number) => void,
-  bytesMax: number = Number.POSITIVE_INFINITY,
+  sampleBytes: number = Number.POSITIVE_INFINITY,
 ): Promise<void> {
   const format = job.input[input]?.format;
+  const bytesMax = Math.max(sampleBytes, format?.headBytes ?? 0); // a reader has no records before its head is complete
   const split = { input, path: file.path, start, end };
   let length = 0;
   if (format?.columnar !== undefined && !isCompressed(file.path)) {

@@ -31,12 +31,14 @@ export async function recordStarts(
       ? await frameCuts(storage, file, requested, onPage)
       : requested.map((start) => ({ start }));
     const offsets = cuts.flatMap((cut) => cut?.start ?? []);
-    const finder = offsets.length === 0 ? undefined : inputs[input]?.format.startsOf?.(offsets, RECORD_BYTES_MAX);
+    const startsOf = offsets.length === 0 ? undefined : inputs[input]?.format.startsOf;
+    const finder = startsOf?.(offsets, RECORD_BYTES_MAX, file.path);
     if (finder !== undefined) {
       for await (const page of pagesOf(storage, file, 0)) {
         onPage();
         if (!finder.push(page)) break;
       }
+      finder.end();
     }
     for (const split of ofFile) {
       const cut = cuts[requested.indexOf(split.start)] ?? null;

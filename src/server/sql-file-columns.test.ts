@@ -96,8 +96,7 @@ test.each([
 
 test.each([
   ["1|Doe, Jane\n2|Roe, Bob\n", ['(1,"Doe, Jane")', '(2,"Roe, Bob")']],
-  ["1;1,50\n2;2,25\n", ['(1,"1,50")', '(2,"2,25")']],
-  ["name,height|cm\nann,x|y\n", ["(ann,x|y)"]],
+  ["1;1,50\n2;2,25\n", ["(1,1.5)", "(2,2.25)"]],
   ["1,a;b\n2,c;d\n", ["(1,a;b)", "(2,c;d)"]],
 ])("of two delimiters that split %j evenly, the types decide", async (text, rows) => {
   await put("tie.csv", text);
@@ -194,7 +193,7 @@ test.each([
   ["1,Ada\n2,Bob\n3,Cy\n", "(3)"],
   ["2026-01-31,17\n2026-02-01,25\n", "(2)"],
   ["north,17\nsouth,25\nnorth,3\n", "(3)"],
-])("bucket-sql/certain-header: the count of %j is %s", async (text, outcome) => {
+])("text-file/certain-header: the count of %j is %s", async (text, outcome) => {
   await put("first-row.csv", text);
   const count = "select count(*) from read_csv('s3://lake/first-row.csv')";
   expect(outcome === "22023" ? (await failure(count)).code : (await rowsOf(count))[0]).toBe(outcome);
@@ -359,19 +358,20 @@ test("different partition directories keep different values", async () => {
 });
 
 test.each([
-  ["1,c\nx,d\n", "read_csv(FILE) t(a int, b text)", "22P02", "row 2, column a"],
-  ["a,b\n1,2\n3\n4,5\n", "read_csv(FILE)", "22P04", "row 3"],
-  ['a,b\n1,"2\n', "read_csv(FILE)", "22P04", "row 2"],
-  ["a\nx\0\n", "read_csv(FILE)", "22021", "row 2, column a"],
-  [`a\n"${"x".repeat(3e6)}`, "read_csv(FILE) t(a text)", "54000", "row 2"],
+  ["1,c\nx,d\n", "read_csv(FILE) t(a int, b text)", "22P02", "line 2, column a"],
+  ["a,b\n1,2\n3\n4,5\n", "read_csv(FILE)", "22P04", "line 3"],
+  ['a,b\n1,"2\n', "read_csv(FILE)", "22P04", "line 2"],
+  ["a\nx\0\n", "read_csv(FILE)", "22021", "line 2, column a"],
+  [`a\n"${"x".repeat(3e6)}`, "read_csv(FILE) t(a text)", "54000", "line 2"],
   ['{"a":1}\n{"a":\n', "read_json(FILE)", "22P02", "line 2"],
-  ['[{"a":1}]', "read_json(FILE)", "22P04", "line 1"],
+  ['[{"a":1},2]', "read_json(FILE)", "22P04", "element 2"],
+  ["name,height|cm\nann,x|y\n", "read_csv(FILE)", "22P04", "line 1"],
   ['{"a":"\\u0000"}', "read_json(FILE) t(a text)", "22P05", "line 1"],
   ["a,b\n", "read_csv(FILE) t(a int, c int)", "42703", undefined],
   ["1\n", "read_csv(FILE, by_name => true) t(a int)", "42703", undefined],
   ["a\n", "read_csv(FILE, by_name => true, header => false)", "22023", undefined],
   ["", "read_csv(FILE)", "22023", undefined],
-  ["", "read_csv(FILE, skip => 1)", "22023", undefined],
+  ["", "read_csv(FILE, comment => 1)", "22023", undefined],
   ["", "read_csv('s3://lake/none*')", "58P01", undefined],
   ["", "read_csv('/etc/passwd')", "22023", undefined],
 ])("bad input %# is rejected with its position", async (text, from, code, where) => {

@@ -290,6 +290,48 @@ export const mapreduceMutants: readonly Mutant[] = [
     why: "a split begins at a line end that is inside of a field",
   },
   {
+    name: "ambiguous-date-is-guessed",
+    engine: "unit",
+    invariant: "text-file/no-guess",
+    test: "src/server/saved-files.test.ts",
+    edits: [
+      {
+        file: "src/formats/text/value-styles.ts",
+        find: '(mark === "." ? "day" : undefined)',
+        replace: '"day"',
+      },
+    ],
+    why: "04/03/2024 from the United States becomes the 4th of March",
+  },
+  {
+    name: "placeholder-makes-column-text",
+    engine: "unit",
+    invariant: "text-file/no-silent-text",
+    test: "src/server/saved-files.test.ts",
+    edits: [
+      {
+        file: "src/formats/text/column-types.ts",
+        find: "codes + words >= typed + units",
+        replace: "placeholders + codes + words > 0",
+      },
+    ],
+    why: "one n/a makes 9.5 greater than 100",
+  },
+  {
+    name: "header-skipped-as-title",
+    engine: "unit",
+    invariant: "text-file/certain-title",
+    test: "src/server/saved-files.test.ts",
+    edits: [
+      {
+        file: "src/formats/text/csv-layout.ts",
+        find: "if (hasValues && titles.every(isTitle)) return count;",
+        replace: "if (titles.every(isTitle)) return count;",
+      },
+    ],
+    why: "a file of one column loses its header, and is split",
+  },
+  {
     name: "prefixes-stay-where-they-were",
     engine: "unit",
     invariant: "shuffle/stable-sort",

@@ -3,35 +3,29 @@ import { isUtf8 } from "node:buffer";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { fromValidUtf8 } from "../../base/bytes.ts";
-import { hasCode, messageOf } from "../../base/errors.ts";
-import { CANCEL_MS, type PgResponse, PgSession } from "../../client/sql/pg-session.ts";
+import { textOfFile } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
+import { CANCEL_MS, type PgResponse, type PgSession } from "../../client/sql/pg-session.ts";
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
-import type { ClientOptions, CommandContext } from "../context.ts";
-import { endpointsOf } from "../endpoints.ts";
+import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import type { SqlArgument } from "../grammar/sql.ts";
 import type { Output } from "../output.ts";
 import { plural } from "../show.ts";
+import { connectTo, failureOf, type SqlConnectOptions } from "../sql/connection.ts";
 import { jsonRows } from "../sql/json-rows.ts";
 import { LineReader } from "../sql/line-reader.ts";
-import { oneLine, splitStatements } from "../sql/statements.ts";
+import { lineOfError, oneLine, splitStatements } from "../sql/statements.ts";
 import { readStdinText } from "../stdin.ts";
 import { type Column, fitsWidth } from "../table.ts";
 import { printable, textWidth } from "../text-width.ts";
-import { afterWrongPassword } from "../users/password.ts";
 
-interface SqlOptions extends ClientOptions {
+interface SqlOptions extends SqlConnectOptions {
   readonly command?: readonly SqlArgument[];
   readonly file?: readonly SqlArgument[];
-  readonly user?: string;
-  readonly database?: string;
   readonly csv?: boolean;
 }
-
-/** Includes the time in which a node loads its SQL layer for the first connection. */
-const CONNECT_MS = 30_000;
 
 export async function sql(context: CommandContext, options: SqlOptions): Promise<"completed" | undefined> {
   const { output, signal } = context;
@@ -40,12 +34,14 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
   const onAbort = (): void => shell.cancel();
   signal.addEventListener("abort", onAbort);
   try {
-    const given = [...(options.command ?? [])];
-    for (const { value, position } of options.file ?? []) given.push({ value: await textOfFile(value), position });
-    const scripts = given.sort((a, b) => a.position - b.position).map(({ value }) => value);
-    if (scripts.length === 0 && !process.stdin.isTTY) scripts.push(await readStdinText(signal));
+    const given: (SqlArgument & { readonly path?: string })[] = [...(options.command ?? [])];
+    for (const { value, position } of options.file ?? [])
+      given.push({ value: await scriptOf(value), position, path: value });
+    const scripts = given.sort((a, b) => a.position - b.position);
+    if (scripts.length === 0 && !process.stdin.isTTY) scripts.push({ value: await readStdinText(signal), position: 0 });
     if (scripts.length === 0) await runInteractive(shell, client, context);
-    for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
+    for (const { value: text, path } of scripts)
+      await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text, path));
     if (client.transaction === "open") output.note("The open transaction is rolled back, because it has no COMMIT");
     return scripts.length > 0 && client.transaction !== "open" ? "completed" : undefined;
   } catch (error) {
@@ -61,64 +57,15 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
 /** One line that begins with a backslash. */
 const isCommand = (text: string): boolean => /^\\.*$/.test(text.trim());
 
-async function textOfFile(path: string): Promise<string> {
+async function scriptOf(path: string): Promise<string> {
   const bytes = await readFile(path).catch((error: unknown) => {
     throw new CliFailure("usage", `Cannot read ${path}: ${messageOf(error)}`);
   });
-  const text = fromValidUtf8(bytes);
+  const text = textOfFile(bytes);
   if (text !== undefined) return text;
   throw new CliFailure("usage", `Cannot read ${path}: it is not UTF-8 text; none of its statements was run`, {
     next: "convert it, for example with iconv -f latin1 -t utf-8",
   });
-}
-
-async function connectTo(context: CommandContext, options: SqlOptions): Promise<PgSession> {
-  const { output } = context;
-  const { urls, credentials } = endpointsOf(context, options);
-  const { user = credentials.user ?? "althing" } = options;
-  const { PGDATABASE: database = "" } = context.env;
-  try {
-    return await PgSession.open(urls, {
-      user,
-      credentials: options.user === undefined ? credentials : { ...credentials, token: undefined },
-      database: options.database ?? (database === "" ? "althing" : database),
-      applicationName: "althing sql",
-      connectTimeoutMs: options.timeout ?? CONNECT_MS,
-      signal: context.signal,
-      password: () => passwordFor(user, credentials.password),
-      onNotice: (severity, notice) => output.note(noticeText(severity, notice)),
-    });
-  } catch (error) {
-    if (hasCode(error, "UNREACHABLE")) throw new CliFailure("unreachable", error.message);
-    throw error instanceof SqlError ? failureOf(error) : error;
-  }
-}
-
-function passwordFor(user: string, password: string | undefined): string {
-  if (password !== undefined) return password;
-  throw new CliFailure("permission", `Cannot log in as ${user}: a password is required`, {
-    next: "set PGPASSWORD for this command",
-  });
-}
-
-const noticeText = (severity: string, { message, detail, hint }: SqlError): string =>
-  [
-    `${severity}:  ${message}`,
-    ...(detail === undefined ? [] : [`DETAIL:  ${detail}`]),
-    ...(hint === undefined ? [] : [`HINT:  ${hint}`]),
-  ].join("\n");
-
-function failureOf({ code, message, hint, fields }: SqlError): CliFailure {
-  const exit = code.startsWith("28")
-    ? "permission"
-    : code === "57P03" || code === "08006"
-      ? "unreachable"
-      : code === "23505"
-        ? "conflict"
-        : "failure";
-  const detail = fields.detail === undefined ? "" : `; ${fields.detail}`;
-  const next = hint ?? (code === "28P01" ? afterWrongPassword() : undefined);
-  return new CliFailure(exit, `${message} (${code})${detail}`, { next });
 }
 
 function unansweredCancel(): CliFailure {
@@ -157,13 +104,19 @@ class SqlShell {
     }, CANCEL_MS);
   }
 
-  /** Stops at the first error. */
-  async runAll(text: string): Promise<void> {
+  /** Stops at the first error, which has the line if the text is that of the file `path`. */
+  async runAll(text: string, path?: string): Promise<void> {
     const { statements, rest } = splitStatements(text);
-    for (const statement of [...statements, rest.trim()]) if (statement !== "") await this.run(statement);
+    let end = 0;
+    for (const statement of [...statements, rest.trim()]) {
+      const start = text.indexOf(statement, end);
+      end = start + statement.length;
+      const sourceOf = ({ fields }: SqlError): string => `${path}:${lineOfError(text, start, fields.position)}`;
+      if (statement !== "") await this.run(statement, path === undefined ? undefined : sourceOf);
+    }
   }
 
-  async run(statement: string): Promise<void> {
+  async run(statement: string, sourceOf?: (error: SqlError) => string): Promise<void> {
     this.#signal.throwIfAborted(); // a cancel request between two statements has no effect
     const from = performance.now();
     this.#isRunning = true;
@@ -171,7 +124,7 @@ class SqlShell {
       for (const result of await this.#client.query(statement)) this.#show(result);
     } catch (error) {
       if (this.isDisconnected) throw unansweredCancel();
-      throw error instanceof SqlError ? failureOf(error) : error;
+      throw error instanceof SqlError ? failureOf(error, sourceOf?.(error)) : error;
     } finally {
       this.#isRunning = false;
       clearTimeout(this.#cancelTimer);
@@ -312,7 +265,7 @@ async function runCommand(shell: SqlShell, command: string, output: Output): Pro
     shell.isExpanded = !shell.isExpanded;
     return output.note(`Expanded display is ${shell.isExpanded ? "on" : "off"}.`);
   }
-  if (word === "\\i" && argument !== undefined) return await shell.runAll(await textOfFile(argument));
+  if (word === "\\i" && argument !== undefined) return await shell.runAll(await scriptOf(argument), argument);
   if (word === "\\d" && argument !== undefined) return await shell.run(columnsQuery(argument));
   const query = backslashQueries[word === "\\dt" ? "\\d" : word];
   if (query === undefined) throw new CliFailure("usage", `${word} is not a shell command; \\? lists the commands`);

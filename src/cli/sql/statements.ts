@@ -4,6 +4,7 @@
  */
 
 const WORD = /[A-Za-z_\P{ASCII}][\w$\P{ASCII}]*/uy;
+const LINE_END = /[\r\n]/g;
 
 /** The complete statements, and the incomplete remainder. */
 export function splitStatements(text: string): { readonly statements: readonly string[]; readonly rest: string } {
@@ -41,6 +42,18 @@ export function splitStatements(text: string): { readonly statements: readonly s
   return { statements, rest: text.slice(start) };
 }
 
+/**
+ * The line of an error, from 1, in the statement that begins at `text[start]`. `position` counts its characters from 1,
+ * as the server does. Without one, it is the line of the first word after any comments.
+ */
+export function lineOfError(text: string, start: number, position: number | undefined): number {
+  let at = start;
+  if (position === undefined) {
+    while (/^(?:\s|--|\/\*)/.test(text.slice(at, at + 2))) at = Math.max(at + 1, skipQuoted(text, at) ?? text.length);
+  } else for (let i = 1; i < position && at < text.length; i++) at += (text.codePointAt(at) ?? 0) > 0xff_ff ? 2 : 1;
+  return text.slice(0, at).split(/\r\n?|\n/).length;
+}
+
 /** The same statements on one line, without comments. undefined: a quote is open, or has a line break in it. */
 export function oneLine(text: string): string | undefined {
   let line = "";
@@ -73,7 +86,8 @@ function skipQuoted(text: string, at: number): number | undefined {
       return after(text.indexOf('"', at + 1), 1);
     case "-":
       if (text[at + 1] !== "-") return at;
-      return text.indexOf("\n", at) < 0 ? text.length : text.indexOf("\n", at);
+      LINE_END.lastIndex = at;
+      return LINE_END.exec(text)?.index ?? text.length;
     case "/":
       return text[at + 1] === "*" ? endOfComment(text, at) : at;
     case "$": {

@@ -1,8 +1,6 @@
 /** One JSON value per line. Blank lines are skipped. */
 import { messageOf } from "../../base/errors.ts";
-import { LineReader } from "./line-reader.ts";
-import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
-import type { Encoding } from "./transcode.ts";
+import type { RecordSink } from "./record-reader.ts";
 
 const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
 /** Without a quantifier V8 skips most characters, so this takes a third of the time. */
@@ -45,28 +43,19 @@ export const withExponent = (value: unknown): unknown =>
     ? rawJSON(value.toExponential())
     : value;
 
-export function jsonLinesReader(
-  range: Range,
-  recordBytesMax: number,
-  sink: RecordSink<unknown>,
-  encoding: Encoding = "utf-8",
-): RecordReader {
-  return new LineReader(
-    range,
-    recordBytesMax,
-    {
-      bad: (reason, raw) => sink.bad(reason, raw),
-      record(line) {
-        let value: unknown;
-        try {
-          value = parseJson(line, BigInt);
-        } catch (error) {
-          if (line.trim() !== "") sink.bad(messageOf(error), line);
-          return;
-        }
-        sink.record(value);
-      },
+/** Parses the lines of a JSON file for `sink`. */
+export function jsonValues(sink: RecordSink<unknown>): RecordSink<string> {
+  return {
+    bad: (reason, raw) => sink.bad(reason, raw),
+    record(line) {
+      let value: unknown;
+      try {
+        value = parseJson(line, BigInt);
+      } catch (error) {
+        if (line.trim() !== "") sink.bad(messageOf(error), line);
+        return;
+      }
+      sink.record(value);
     },
-    { encoding },
-  );
+  };
 }

@@ -33,10 +33,11 @@ export class LineBlocks {
   #position: number;
   #isDone = false;
 
-  constructor(range: Range, bytesMax: number, target: LineTarget) {
+  constructor(range: Range, bytesMax: number, target: LineTarget, startsLine = false) {
     this.from = Math.max(0, range.start - 1);
+    if (startsLine) this.from = range.start;
     this.#position = this.from;
-    this.#isSkipping = range.start > 0;
+    this.#isSkipping = range.start > 0 && !startsLine;
     this.#end = range.end;
     this.#bytesMax = bytesMax;
     this.#target = target;

@@ -1,9 +1,9 @@
 /** Lines of text as strings, without a leading byte order mark. */
-import { fromValidUtf8 } from "../../base/bytes.ts";
+import { fromValidUtf8, textOfFile, utf8 } from "../../base/bytes.ts";
+import { decoderOf, type Encoding } from "./encoding.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
 import { excerptOf, type Range, type RecordReader, type RecordSink } from "./record-reader.ts";
-import { type Encoding, Transcoder } from "./transcode.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
@@ -20,12 +20,14 @@ export const currentLine: { text: string | undefined; view: DataView; from: numb
 export interface LineOptions {
   /** Default `utf-8`. The caller must convert UTF-16 to UTF-8, because its newlines are not single bytes. */
   readonly encoding?: Encoding | undefined;
+  /** Whether the range is known to start with a line. */
+  readonly startsLine?: boolean;
   /** Whether a CR at the end of a line is removed. */
   readonly dropsReturn?: boolean;
   /** Set if a newline inside a quoted CSV field does not end a record. */
   readonly rows?: RowRules | undefined;
   /** Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. */
-  readonly onBlock?: (text: string, from: number) => void;
+  readonly onBlock?: (text: string) => void;
 }
 
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
@@ -34,7 +36,8 @@ export class LineReader implements RecordReader, LineTarget {
   readonly #sink: RecordSink<string>;
   readonly #bytesMax: number;
   readonly #options: LineOptions;
-  readonly #transcoder: Transcoder | undefined;
+  /** For an encoding with one byte for each character. */
+  readonly #decoder: ((bytes: Uint8Array) => string) | undefined;
   /** The start of the current line in the current block. */
   lineAt = 0;
   /** The current block if it has multibyte characters, and a position in it whose file offset is known. */
@@ -43,13 +46,15 @@ export class LineReader implements RecordReader, LineTarget {
   #knownOffset = 0;
 
   constructor(range: Range, bytesMax: number, sink: RecordSink<string>, options: LineOptions = {}) {
-    const { rows, encoding = "utf-8" } = options;
+    const { rows, startsLine, encoding = "utf-8" } = options;
     this.#blocks =
-      rows === undefined ? new LineBlocks(range, bytesMax, this) : new RowBlocks(range, bytesMax, this, rows);
+      rows === undefined
+        ? new LineBlocks(range, bytesMax, this, startsLine)
+        : new RowBlocks(range, bytesMax, this, rows);
     this.#bytesMax = bytesMax;
     this.#sink = sink;
     this.#options = options;
-    this.#transcoder = encoding.startsWith("utf") ? undefined : new Transcoder(encoding);
+    this.#decoder = encoding === "utf-8" ? undefined : decoderOf(encoding);
   }
 
   /** Computed on demand, because few callers ask, and finding the lines in the bytes too would double the work. */
@@ -84,7 +89,7 @@ export class LineReader implements RecordReader, LineTarget {
   }
 
   #block(bytes: Uint8Array, offset: number): void {
-    const text = bytes.length > this.#bytesMax ? undefined : this.#decode(bytes);
+    const text = bytes.length > this.#bytesMax ? undefined : this.#decode(bytes, offset);
     if (text === undefined) {
       // Some line may be too long or not UTF-8, but the others are valid.
       for (let at = 0; at < bytes.length; ) {
@@ -94,19 +99,19 @@ export class LineReader implements RecordReader, LineTarget {
       }
       return;
     }
-    this.#moveTo(offset, text.length === bytes.length ? undefined : text);
-    const from = offset === 0 && text.startsWith("\ufeff") ? 1 : 0;
+    if (text.length === bytes.length) this.#moveTo(offset);
+    else this.#moveTo(offset === 0 ? bytes.length - utf8(text).length : offset, text); // after a byte order mark
     const { onBlock } = this.#options;
-    if (onBlock !== undefined) return onBlock(text, from);
+    if (onBlock !== undefined) return onBlock(text);
     currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.#deliverLines(text, from, text.length === bytes.length && this.#transcoder === undefined);
+    this.#deliverLines(text, text.length === bytes.length && this.#decoder === undefined);
     currentLine.text = undefined; // the page is reused
   }
 
-  #deliverLines(text: string, from: number, isAscii: boolean): void {
+  #deliverLines(text: string, isAscii: boolean): void {
     const sink = this.#sink;
     const dropsReturn = this.#options.dropsReturn === true && text.includes("\r");
-    for (let at = from; at < text.length; this.lineAt = at) {
+    for (let at = 0; at < text.length; this.lineAt = at) {
       const end = text.indexOf("\n", at);
       const line = text.slice(at, dropsReturn && text.charCodeAt(end - 1) === RETURN ? end - 1 : end);
       if (isAscii) {
@@ -125,16 +130,16 @@ export class LineReader implements RecordReader, LineTarget {
     this.lineAt = 0;
   }
 
-  #decode(bytes: Uint8Array): string | undefined {
-    return fromValidUtf8(this.#transcoder?.push(bytes) ?? bytes);
+  #decode(bytes: Uint8Array, offset: number): string | undefined {
+    return this.#decoder?.(bytes) ?? (offset === 0 ? textOfFile(bytes) : fromValidUtf8(bytes));
   }
 
   line(line: Uint8Array, offset: number): void {
     if (line.length > this.#bytesMax) return this.tooLong(line, line.length, offset);
     this.#moveTo(offset);
-    const text = this.#decode(line);
+    const text = this.#decode(line, offset);
     if (text !== undefined) return this.#deliver(text);
-    const reason = `it is not ${(this.#options.encoding ?? "utf-8").toUpperCase()}`;
+    const reason = "it is not UTF-8; convert the file, or pass its encoding, such as windows-1252 for Excel";
     // A CSV row may have several lines. Each counts, so `badRecords.max` bounds the number of skipped lines.
     for (let at = 0; at < line.length; ) {
       const newline = line.indexOf(NEWLINE, at);
@@ -150,7 +155,6 @@ export class LineReader implements RecordReader, LineTarget {
   }
 
   #deliver(line: string): void {
-    const from = this.offset === 0 && line.startsWith("\ufeff") ? 1 : 0;
-    this.#sink.record(line.slice(from, this.#options.dropsReturn === true && line.endsWith("\r") ? -1 : undefined));
+    this.#sink.record(this.#options.dropsReturn === true && line.endsWith("\r") ? line.slice(0, -1) : line);
   }
 }

@@ -13,8 +13,15 @@ import type { Range } from "./record-reader.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
+const SPACE = 32;
 const QUOTE = 34;
 const BYTE_ORDER_MARK = 0xef_bb_bf;
+
+/** Not zero if one of the four bytes is a quote. */
+function quotesIn(bytes: number): number {
+  const word = bytes ^ 0x22_22_22_22;
+  return ((word - 0x01_01_01_01) | 0) & ~word & 0x80_80_80_80;
+}
 
 const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
@@ -27,14 +34,16 @@ class RowEnds {
   /** The UTF-8 bytes of the separator as one big-endian number, and the mask of that many bytes. */
   readonly #separator: number;
   readonly #separatorMask: number;
+  readonly #isPadded: boolean;
   #isOpen = false;
   /** The file offset after the latest closing quote. A quote there is the second half of an escaped quote. */
   #closedAt = -1;
   /** The last three bytes before the current call, big-endian. */
   #tail = 0;
 
-  constructor(start: number, bytesMax: number, separator: string) {
-    const bytes = utf8(separator);
+  constructor(start: number, bytesMax: number, { delimiter, isPadded }: Dialect) {
+    const bytes = utf8(delimiter);
+    this.#isPadded = isPadded;
     this.start = start;
     this.#bytesMax = bytesMax;
     this.#separator = bytes.reduce((all, byte) => (all << 8) | byte, 0);
@@ -73,10 +82,11 @@ class RowEnds {
     if (this.start !== offset + from) return from;
     const last = Math.min(view.byteLength, limit - offset - 1) - 4;
     let at = from;
-    for (; at <= last; at += 4) {
-      const word = view.getInt32(at, true) ^ (QUOTE * 0x01_01_01_01);
-      if (((word - 0x01_01_01_01) & ~word & 0x80_80_80_80) !== 0) break; // one of its bytes is zero
+    for (; at + 12 <= last; at += 16) {
+      const first = quotesIn(view.getInt32(at, true)) | quotesIn(view.getInt32(at + 4, true));
+      if ((first | quotesIn(view.getInt32(at + 8, true)) | quotesIn(view.getInt32(at + 12, true))) !== 0) break;
     }
+    while (at <= last && quotesIn(view.getInt32(at, true)) === 0) at += 4;
     while (at > from && view.getUint8(at - 1) !== NEWLINE) at--;
     this.start = offset + at;
     return at;
@@ -85,19 +95,27 @@ class RowEnds {
   #opensField(position: number, tail: number): boolean {
     if (position === this.start || position === this.#closedAt) return true;
     if ((tail & this.#separatorMask) === this.#separator || (tail & 0xff) === RETURN) return true;
+    if (this.#isPadded && tail === 0) return true;
     return position === 3 && tail === BYTE_ORDER_MARK;
   }
 
   #tailBefore(bytes: Uint8Array, from: number, at: number): number {
     let tail = this.#tail;
-    for (let i = Math.max(from, at - 3); i < at; i++) tail = (tail << 8) | (bytes[i] as number); // below `at`
+    let to = at;
+    if (this.#isPadded) while (to > from && bytes[to - 1] === SPACE) to--;
+    for (let i = Math.max(from, to - 3); i < to; i++) tail = (tail << 8) | (bytes[i] as number); // below `at`
     return tail & 0xff_ff_ff;
   }
 }
 
-export interface RowRules {
+interface Dialect {
+  readonly delimiter: string;
+  /** Whether spaces may precede the opening quote of a field. */
+  readonly isPadded: boolean;
+}
+
+export interface RowRules extends Dialect {
   readonly path: string;
-  readonly separator: string;
 }
 
 /** `LineBlocks` for a range of whole CSV rows. A row with a quoted newline comes alone, so a block's lines are rows. */
@@ -114,12 +132,12 @@ export class RowBlocks {
   /** The file offset of the next bytes. */
   #position: number;
 
-  constructor({ start, end }: Range, bytesMax: number, target: LineTarget, { path, separator }: RowRules) {
-    this.#path = path;
+  constructor({ start, end }: Range, bytesMax: number, target: LineTarget, rules: RowRules) {
+    this.#path = rules.path;
     this.from = start;
     this.#position = start;
     this.#end = end;
-    this.#ends = new RowEnds(start, bytesMax, separator);
+    this.#ends = new RowEnds(start, bytesMax, rules);
     this.#bytesMax = bytesMax;
     this.#target = target;
   }
@@ -181,18 +199,20 @@ export class RowBlocks {
   }
 }
 
-/** Finds row starts. It reads a file from the beginning until it has found all of them. */
+/** Finds row starts. It reads a file from the start of its table until it has found all of them. */
 export class RowStarts {
   readonly #offsets: readonly number[];
   readonly #ends: RowEnds;
-  #position = 0;
+  #position: number;
   /** For each offset, the first row that starts at or after it. Offsets after the last row are omitted. */
-  readonly found: number[] = [];
+  readonly found: number[];
 
   /** `offsets`: in order. */
-  constructor(offsets: readonly number[], bytesMax: number, separator: string) {
+  constructor(offsets: readonly number[], bytesMax: number, table: Dialect & { start: number }, found: number[]) {
     this.#offsets = offsets;
-    this.#ends = new RowEnds(0, bytesMax, separator);
+    this.#position = table.start;
+    this.#ends = new RowEnds(table.start, bytesMax, table);
+    this.found = found;
   }
 
   push(bytes: Uint8Array): boolean {

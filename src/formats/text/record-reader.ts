@@ -23,6 +23,8 @@ export interface RecordReader {
   end(): void;
   /** The offset of the record that the sink is receiving. */
   readonly offset: number;
+  /** Its first line, from 1, if the reader counts lines. */
+  readonly lineNumber?: number | undefined;
 }
 
 /** The first 1,000 bytes of a bad record. One character per byte, because they may not be valid text. */

@@ -29,7 +29,7 @@ print(json.dumps([rows(*case) for case in json.load(sys.stdin.buffer)]))
 `;
 
 whenInstalled(spawnSync("python3", ["-V"]).status === 0, "CSV (Debian: python3)", () => {
-  test("csv() returns the rows that Python returns, and a bad record where Python fails", () => {
+  test("csv() with `raw` returns the rows that Python returns, and a bad record where Python fails", () => {
     const unit = fc.constantFrom(
       '"',
       '"',
@@ -59,7 +59,12 @@ whenInstalled(spawnSync("python3", ["-V"]).status === 0, "CSV (Debian: python3)"
     const output = execFileSync("python3", ["-c", python], { input, encoding: "utf8", maxBuffer: 2 ** 28 });
     const expected = JSON.parse(output) as readonly unknown[];
     for (const [i, { text, separator, splitBytes, pageBytes }] of files.entries()) {
-      const { records, bad } = read(csv([], { header: false, separator }), utf8(text), splitBytes, pageBytes);
+      const { records, bad } = read(
+        csv([], { header: false, separator, raw: true }),
+        utf8(text),
+        splitBytes,
+        pageBytes,
+      );
       expect(bad.length > 0 ? null : records, JSON.stringify(files[i])).toEqual(expected[i]);
     }
     const malformed = expected.filter((rows) => rows === null).length / files.length;
@@ -97,7 +102,9 @@ test("csv() and byteCsv() return the rows that DuckDB returns", async () => {
     const columns = "header = true, columns = {name: 'text', n: 'text'}, force_not_null = ['name', 'n']";
     const result = await duckdb.runAndReadAll(`from read_csv($1, auto_detect = false, ${dialect}, ${columns})`, [path]);
     const expected = { records: result.getRowObjects(), bad: [] };
-    expect(read(csv(), utf8(text), splitBytes, pageBytes), JSON.stringify(text)).toMatchObject(expected);
+    expect(read(csv([], { raw: true }), utf8(text), splitBytes, pageBytes), JSON.stringify(text)).toMatchObject(
+      expected,
+    );
     if (end === "\r" || rows.length === 0 || rows.flat().some((field) => field.includes("\n"))) continue;
     expect(read(byteCsv(), utf8(text), splitBytes, pageBytes), JSON.stringify(text)).toMatchObject(expected);
   }

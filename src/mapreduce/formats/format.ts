@@ -14,6 +14,8 @@ export interface Format<R> {
   readonly canSplit: boolean;
   /** The number of bytes from the start of the file that every split needs, as `head`. */
   readonly headBytes: number;
+  /** True if a part of a file, from the start of any line, can be read as a file of its own. */
+  readonly isHeadOptional?: boolean;
   /** True if the first row of each file names the columns. */
   readonly hasHeader?: boolean;
   /** True if a record is bytes, which cannot be joined. */
@@ -24,7 +26,7 @@ export interface Format<R> {
   /** Set if the format needs random access. It then replaces `open`. */
   readonly columnar?: Columnar<R>;
   /** Set if a reader cannot find the first record of its split. It aligns the `offsets` offsets to records. */
-  readonly startsOf?: (offsets: readonly number[], recordBytesMax: number) => StartFinder;
+  readonly startsOf?: (offsets: readonly number[], recordBytesMax: number, path: string) => StartFinder;
 }
 
 /** Whether records are objects whose keys come from the file. The files of one input must agree on them. */
@@ -54,6 +56,8 @@ export const sourceOfBytes = (path: string, bytes: Uint8Array): FileSource => ({
 export interface StartFinder {
   /** Returns false once all starts are found. */
   push(bytes: Uint8Array): boolean;
+  /** The file has ended, or `push` has returned false. */
+  end(): void;
   /** For each offset, the first record that starts at or after it. Offsets after the last record are omitted. */
   readonly found: readonly number[];
 }
@@ -68,9 +72,12 @@ export interface ReadOptions {
 /** A table's rows are always terminated, so they are limited only by V8's maximum string length. */
 export const TABLE_RECORD_BYTES_MAX: number = 500 * 1024 * 1024;
 
+/** Whether the file is named like one that `csvOutput()` has written. */
+export const isCsvOutput = (path: string): boolean => /(?:^|[/\\])part-\d{5}\.csv(?:\.\w+)?$/.test(path);
+
 /** The option `header`. Its default would drop the first row of a file that `csvOutput()` has written. */
 export function hasHeaderRow(path: string, { header }: { readonly header?: boolean }): boolean {
-  if (header !== undefined || !/(?:^|[/\\])part-\d{5}\.csv(?:\.\w+)?$/.test(path)) return header ?? true;
+  if (header !== undefined || !isCsvOutput(path)) return header ?? true;
   throw new FormatError(
     `Cannot read ${path}: it is named like a file of \`csvOutput()\`, which has no header; ` +
       "pass `{ header: false }`, or `{ header: true }` if its first row does name the columns",

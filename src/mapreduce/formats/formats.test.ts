@@ -40,12 +40,12 @@ test("a line that is too long or no UTF-8 is a bad record, and the others are re
   for (const pageBytes of [1, 7, 1_000]) {
     const { records, bad } = read(lines(), file, 1_000, pageBytes, 20);
     expect(records).toEqual(["good", "last"]);
-    expect(bad).toEqual(["it is not UTF-8", expect.stringMatching(/longer than 20/)]);
+    expect(bad).toEqual([expect.stringMatching(/^it is not UTF-8/), expect.stringMatching(/longer than 20/)]);
   }
 });
 
 test("job-input/each-record-once csv() without quoted line ends is read in splits, with the names of the first row", () => {
-  const row = fc.tuple(fc.constantFrom("a", 'b"c', "x,y", ""), fc.constantFrom("1", "ä"));
+  const row = fc.tuple(fc.constantFrom("a", 'b"c', "x,y", ""), fc.constantFrom("z", "ä"));
   const beginning = fc.constantFrom("", "\r\n\n", "\ufeff");
   fc.assert(
     fc.property(fc.array(row, { maxLength: 8 }), beginning, cut, (rows, before, { splitBytes, pageBytes }) => {
@@ -73,7 +73,7 @@ test("csv() reads quoted line ends, and names what is wrong", () => {
     { a: "7", b: "" },
   ]);
   expect(bad).toEqual([
-    "it has 1 fields, and the header has 2",
+    expect.stringMatching(/^it has 1 fields, and the header has 2/),
     "text follows a quoted field",
     "a quoted field is not closed at the end of the file",
   ]);

@@ -1,23 +1,81 @@
 /** JSON lines as the input of a job. */
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { jsonLinesReader } from "../../formats/text/json-lines.ts";
+import { UnclearError } from "../../formats/text/file-options.ts";
+import { JsonFile } from "../../formats/text/json-file.ts";
+import { jsonValues } from "../../formats/text/json-lines.ts";
+import type { RecordReader } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import type { Format } from "./format.ts";
-import { encoded, type HiveOptions, type TextOptions, withPartitions } from "./text-options.ts";
+import {
+  checkEncoding,
+  explained,
+  headBytesOf,
+  type HiveOptions,
+  type TextOptions,
+  withPartitions,
+} from "./text-options.ts";
+
+export interface JsonlOptions extends TextOptions, HiveOptions {
+  /**
+   * Whether a file is one array, whose elements are the records. One task then reads it. By default it is, if `[` is
+   * alone on the first line, or if the file ends in `.json` and begins with an array of objects.
+   */
+  readonly array?: boolean;
+}
 
 /** One JSON value for each line. Blank lines are skipped. `T` is an unchecked assertion by the caller. */
-export function jsonl<T = unknown>(
-  paths: string | readonly string[] = [],
-  options: TextOptions & HiveOptions = {},
-): Input<T> {
+export function jsonl<T = unknown>(paths: string | readonly string[] = [], options: JsonlOptions = {}): Input<T> {
   // `paths.map(jsonl)` passes an index.
-  if (typeof options !== "number") checkKnownOptions("read JSON lines", options, ["encoding", "hive"]);
-  const format = encoded<unknown>(options, (encoding) => ({
+  if (typeof options !== "number") checkKnownOptions("read JSON lines", options, ["array", "encoding", "hive"]);
+  checkEncoding(options);
+  const { array, encoding } = options;
+  const headBytes = headBytesOf(options, 64);
+  const format: Format<unknown> = {
     canSplit: true,
-    headBytes: 0,
-    open: (range, sink, { path, recordBytesMax }) =>
-      jsonLinesReader(range, recordBytesMax, withPartitions(sink, path, options), encoding),
-  }));
+    headBytes,
+    isHeadOptional: array !== true,
+    open(range, sink, { path, head, recordBytesMax }) {
+      let mayBeArray = false;
+      const isArray = (text: string): boolean => {
+        if (!text.startsWith("[") || array !== undefined) return text.startsWith("[") && array === true;
+        if (/^\[\s*\n/.test(text) || (/\.json(?:\.\w+)?$/i.test(path) && /^\[\s*[{\]]/.test(text))) return true;
+        mayBeArray = range.start === 0 && /^\[\s*\{/.test(text) && !/part-\d{5}/.test(path);
+        return false;
+      };
+      const values = jsonValues(withPartitions(sink, path, options));
+      let [count, bytes, length] = [0, 0, 0];
+      const record = (line: string): void => {
+        if (mayBeArray && line.trim() !== "") [count, length] = [count + 1, line.length];
+        values.record(line);
+      };
+      return explained(path, (): RecordReader => {
+        const file = new JsonFile(range, { ...values, record }, { encoding, head, headBytes, recordBytesMax, isArray });
+        return {
+          from: file.from,
+          get offset() {
+            return file.offset;
+          },
+          push(page) {
+            bytes += page.length;
+            return file.push(page);
+          },
+          end() {
+            file.end();
+            // The split may also have ended after the first of several lines.
+            const isAll = range.end === Number.POSITIVE_INFINITY || bytes <= length + 2;
+            if (count === 1 && isAll) throw oneArray();
+          },
+        };
+      });
+    },
+  };
   return { format: format as Format<T>, paths: inputPaths("jsonl", paths) };
 }
+
+const oneArray = (): UnclearError =>
+  new UnclearError(
+    "the file is one array, which can be one record or a list of them",
+    (spell) => `Pass ${spell("array", true)} if its elements are the records, or ${spell("array", false)}`,
+    1,
+  );

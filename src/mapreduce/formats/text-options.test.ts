@@ -32,12 +32,28 @@ test("Windows-1252 differs from Latin-1 from 0x80 to 0x9F", () => {
   expect(read(jsonl([], { encoding: "latin1" }), file, 9, 9).records).toEqual(["\x80\x9f\xa0"]);
 });
 
-test("half a surrogate pair or an odd last byte in UTF-16 is a bad record", () => {
-  const file = Uint8Array.of(...Buffer.from("😀\u0a0a\n\ud83dx\n\ude00\nz\n", "utf16le"), 65);
+test("half a surrogate pair or an odd last byte in UTF-16 fails the job", () => {
+  const pairs = Buffer.from("😀\u0a0a\nz\n", "utf16le");
+  const input = lines([], { encoding: "utf-16le" });
   for (let size = 1; size < 6; size++) {
-    const { records, bad } = read(lines([], { encoding: "utf-16le" }), file, 99, size);
-    expect([records, bad]).toEqual([["😀\u0a0a", "z"], Array(3).fill("it is not UTF-16LE")]);
+    expect(read(input, pairs, 99, size).records).toEqual(["😀\u0a0a", "z"]);
+    for (const rest of [Buffer.from("\ud83dx\n", "utf16le"), Buffer.of(65)])
+      expect(() => read(input, Buffer.concat([pairs, rest]), 99, size)).toThrow("bytes that are not UTF-16");
   }
+});
+
+test.each(["utf-8", "latin1", "windows-1252", "utf-16"] as const)("a byte order mark overrides %s", (encoding) => {
+  const text = '\ufeff"Köln"\n"Ulm"\n';
+  for (const file of [Buffer.from(text), Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()]) {
+    expect(read(lines([], { encoding }), file, 5, 3).records).toEqual(['"Köln"', '"Ulm"']);
+    expect(read(jsonl([], { encoding }), file, 5, 3).records).toEqual(["Köln", "Ulm"]);
+    expect(read(csv([], { encoding }), file, 5, 3).records).toEqual([{ Köln: "Ulm" }]);
+  }
+});
+
+test.each(["windows-1252", "utf-16", "utf-16be"] as const)("a file in UTF-8 is not read as %s", (encoding) => {
+  for (const format of [lines, jsonl, csv])
+    expect(() => read(format([], { encoding }), Buffer.from('"Köln"\n"Ulm"\n'), 99, 99)).toThrow('`encoding: "utf-8"`');
 });
 
 test("offsets count bytes, in blocks with and without multibyte characters", () => {
@@ -62,7 +78,9 @@ test.each([true, false])("with hive: %s, directories add the columns that a reco
   const records: unknown[] = [];
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
   const options = { path: "a=1/b=2/f.csv", head: new Uint8Array(0), recordBytesMax: 99 };
-  csv([], { hive }).format.open({ start: 0, end: 99 }, sink, options).push(Buffer.from('b,__proto__,"""}"\nx,y,z\n'));
+  const reader = csv([], { hive }).format.open({ start: 0, end: 99 }, sink, options);
+  reader.push(Buffer.from('b,__proto__,"""}"\nx,y,z\n'));
+  reader.end();
   expect(JSON.stringify(records)).toBe(`[{"b":"x","__proto__":"y","\\"}":"z"${hive ? ',"a":"1"' : ""}}]`);
 });
 
@@ -81,6 +99,8 @@ test.each([
   const records: unknown[] = [];
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
   const options = { path, head: new Uint8Array(0), recordBytesMax: 99 };
-  jsonl().format.open({ start: 0, end: 99 }, sink, options).push(Buffer.from('{"n":1}\n'));
+  const reader = jsonl().format.open({ start: 0, end: 99 }, sink, options);
+  reader.push(Buffer.from('{"n":1}\n'));
+  reader.end();
   expect(records).toEqual([{ n: 1 }]);
 });

@@ -1,14 +1,14 @@
-/** What the text formats have in common: encodings, and columns from Hive-style directories. */
+/** What the text formats have in common: encodings, errors, and columns from Hive-style directories. */
 import { AlthingError } from "../../base/errors.ts";
 import { FormatError } from "../../formats/format-error.ts";
 import { partitionValues } from "../../formats/hive.ts";
-import type { RecordSink } from "../../formats/text/record-reader.ts";
-import { type Encoding, encodings, Transcoder } from "../../formats/text/transcode.ts";
+import { type Encoding, encodings } from "../../formats/text/encoding.ts";
+import { type OptionName, type Spelling, UnclearError } from "../../formats/text/file-options.ts";
+import type { RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 import { isSqlPath } from "../sql-locations.ts";
-import type { Format } from "./format.ts";
 
 export interface TextOptions {
-  /** Default `utf-8`. A file in UTF-16 is read by one task. */
+  /** Default `utf-8`. A byte order mark takes precedence. A file in UTF-16 is read by one task. */
   readonly encoding?: Encoding;
 }
 
@@ -17,40 +17,45 @@ export interface HiveOptions {
   readonly hive?: boolean;
 }
 
-/** UTF-16 is converted to UTF-8 before the reader of `create`, which needs newlines that are one byte. */
-export function encoded<R>({ encoding = "utf-8" }: TextOptions, create: (encoding: Encoding) => Format<R>): Format<R> {
+export function checkEncoding({ encoding = "utf-8" }: TextOptions): void {
   if (!encodings.includes(encoding))
     throw new AlthingError("REQUEST_INVALID", `Cannot read text: \`encoding\` must be one of ${encodings.join(", ")}`);
-  const format = encoding.startsWith("utf-16") ? transcoded(encoding, create(encoding)) : create(encoding);
-  return {
-    ...format,
-    open(range, sink, options) {
-      if (options.path.endsWith(".parquet"))
-        throw new FormatError(`Cannot read ${options.path} as text: use \`parquet()\`, or remove it from the input`);
-      return format.open(range, sink, options);
-    },
-  };
 }
 
-function transcoded<R>(encoding: Encoding, format: Format<R>): Format<R> {
+/** Enough for a byte order mark, or for some lines with which to check a given encoding. */
+export const headBytesOf = ({ encoding = "utf-8" }: TextOptions, min = 3): number =>
+  encoding === "utf-8" ? min : 64 * 1024;
+
+const OPTION_NAMES: Readonly<Partial<Record<OptionName, string>>> = { delimiter: "separator", nullTexts: "nullText" };
+
+export const spellForJob: Spelling = (option, value) =>
+  option === "textColumns"
+    ? `\`raw: [${JSON.stringify(value)}]\``
+    : `\`${OPTION_NAMES[option] ?? option}: ${JSON.stringify(value)}\``;
+
+/** Opens a text file whose reader throws UnclearError. That fails the job, regardless of `badRecords`. */
+export function explained(path: string, open: () => RecordReader): RecordReader {
+  if (path.endsWith(".parquet"))
+    throw new FormatError(`Cannot read ${path} as text: use \`parquet()\`, or remove it from the input`);
+  let opened: RecordReader | undefined;
+  const guarded = <T>(action: () => T): T => {
+    try {
+      return action();
+    } catch (error) {
+      if (!(error instanceof UnclearError)) throw error;
+      const line = error.line ?? opened?.lineNumber;
+      const where = line === undefined ? `at byte ${opened?.offset ?? 0}` : `line ${line}`;
+      throw new FormatError(`Cannot read ${path}, ${where}: ${error.message}. ${error.advice(spellForJob)}`);
+    }
+  };
+  const reader = (opened = guarded(open));
   return {
-    canSplit: false,
-    headBytes: 0,
-    open(range, sink, options) {
-      const reader = format.open(range, sink, options);
-      const transcoder = new Transcoder(encoding);
-      return {
-        from: 0,
-        get offset() {
-          return reader.offset;
-        },
-        push: (bytes) => reader.push(transcoder.push(bytes)),
-        end() {
-          reader.push(transcoder.end());
-          reader.end();
-        },
-      };
+    from: reader.from,
+    get offset() {
+      return reader.offset;
     },
+    push: (bytes) => guarded(() => reader.push(bytes)),
+    end: () => guarded(() => reader.end()),
   };
 }
 

@@ -16,15 +16,17 @@ export function read(
   splitBytes: number,
   pageBytes: number,
   recordBytesMax = 1_000,
+  path = "f",
 ): Read {
   const out: Read = { records: [], bad: [], offsets: [] };
   const { format } = input;
   const size = format.canSplit ? splitBytes : Math.max(1, file.length);
   const offsets = Array.from({ length: Math.ceil(file.length / size) }, (_, i) => i * size).slice(1);
-  const finder = format.startsOf?.(offsets, recordBytesMax);
+  const finder = format.startsOf?.(offsets, recordBytesMax, path);
   for (let at = 0; finder !== undefined && at < file.length; at += pageBytes) {
     if (!finder.push(file.subarray(at, at + pageBytes))) break;
   }
+  finder?.end();
   const starts = [0, ...offsets.map((start, i) => (finder === undefined ? start : (finder.found[i] ?? file.length)))];
   for (const [i, start] of starts.entries()) {
     const end = starts[i + 1] ?? Number.POSITIVE_INFINITY;
@@ -38,7 +40,7 @@ export function read(
       },
     };
     const head = file.subarray(0, format.headBytes);
-    const reader = format.open({ start, end }, sink, { path: "f", recordBytesMax, head });
+    const reader = format.open({ start, end }, sink, { path, recordBytesMax, head });
     const page = new Uint8Array(pageBytes); // reused, like real pages
     for (let at = reader.from; at < file.length; at += pageBytes) {
       const piece = file.subarray(at, at + pageBytes);

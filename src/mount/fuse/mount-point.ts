@@ -8,6 +8,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { endianness } from "node:os";
 import { resolve } from "node:path";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { TRANSFER_BYTES_MAX } from "./protocol.ts";
 
@@ -64,13 +65,14 @@ export class MountPoint {
     if (process.platform !== "linux" || endianness() !== "LE") {
       throw this.#error("CONFIG_INVALID", "mounting needs Linux on a little-endian CPU", "use althing fs, or S3");
     }
-    const unmount = `${isRoot() ? "umount" : "fusermount3 -u"} ${this.path}`;
+    const unmount = `${isRoot() ? "umount" : "fusermount3 -u"} ${shellWord(this.path)}`;
     try {
       statfsSync(this.path); // unlike stat, never cached
       this.path = realpathSync(this.path);
     } catch (error) {
       if (!hasErrno(error)) throw error;
-      if (error.code === "ENOENT") throw this.#error("NOT_FOUND", "it does not exist", `mkdir -p ${this.path}`);
+      if (error.code === "ENOENT")
+        throw this.#error("NOT_FOUND", "it does not exist", `mkdir -p ${shellWord(this.path)}`);
       if (error.code !== "ENOTCONN") throw error;
       throw this.#error("CONFLICT", "it is a stale mount, whose process has ended", `${unmount}, then mount again`);
     }

@@ -254,7 +254,7 @@ describe("configFromEnvironment()", () => {
 
 describe("readConfigFile()", () => {
   let folder = "";
-  const put = async (name: string, text: string): Promise<string> => {
+  const put = async (name: string, text: string | Uint8Array): Promise<string> => {
     const file = path.join(folder, name);
     await writeFile(file, text);
     return file;
@@ -269,6 +269,15 @@ describe("readConfigFile()", () => {
       id: 2,
       dir: path.join(folder, "data"),
     });
+  });
+
+  test("accepts a byte order mark, and rejects another encoding, which would change a path", async () => {
+    const text = '{"dir":"données"}';
+    expect(await readConfigFile(await put("mark.json", `\ufeff${text}`))).toEqual({
+      dir: path.join(folder, "données"),
+    });
+    for (const [name, start] of Object.entries({ "latin.json": "", "latin.mjs": "export default " }))
+      await expect(readConfigFile(await put(name, Buffer.from(start + text, "latin1")))).rejects.toThrow("not UTF-8");
   });
 
   test("reads a module's config or default", async () => {

@@ -9,6 +9,7 @@
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
+import { textOfFile } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { splitAddress } from "../../base/split-address.ts";
 import { editDistance, suggest } from "../../base/suggest.ts";
@@ -170,9 +171,9 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
   const extension = path.extname(file);
   let content: unknown;
   if (extension === ".json") {
-    let text: string;
+    let text: string | undefined;
     try {
-      text = await readFile(file, "utf8");
+      text = textOfFile(await readFile(file));
     } catch (error) {
       const reason = !hasErrno(error)
         ? String(error)
@@ -181,6 +182,11 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
           : systemErrorText(error);
       throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: ${reason}`, { cause: error });
     }
+    if (text === undefined)
+      throw new AlthingError(
+        "CONFIG_INVALID",
+        `Cannot read the configuration ${file}: it is not UTF-8 text; save it as UTF-8`,
+      );
     try {
       content = JSON.parse(text);
     } catch (error) {
@@ -190,6 +196,8 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
   } else if ([".ts", ".js", ".mts", ".mjs"].includes(extension)) {
     let module: unknown;
     try {
+      // Node.js would replace the invalid bytes, and so change a path.
+      if (textOfFile(await readFile(file)) === undefined) throw new Error("it is not UTF-8 text; save it as UTF-8");
       module = await import(pathToFileURL(path.resolve(file)).href);
     } catch (error) {
       const reason = messageOf(error);

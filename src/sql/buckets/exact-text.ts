@@ -2,6 +2,7 @@
  * The option `exact` of the functions that read files. PostgreSQL's input functions discard parts of a value: "007" is
  * the integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type for them.
  */
+import { isRounded } from "../../formats/text/column-types.ts";
 import { jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -30,34 +31,6 @@ const exactTexts: ReadonlyMap<string, RegExp> = new Map([
   ["timestamp", isoDateAnd(`(?:[T ]${CLOCK})?`)],
   ["timestamptz", isoDateAnd(`(?:[T ]${CLOCK}${MERIDIEM})?${ZONE}`)],
 ]);
-
-/** Matches a number with more than 17 significant digits. No `float8` is printed with so many. */
-const WIDE_NUMBER = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
-/** Longer ones are out of range, or nearly. */
-const LONG_INTEGER = /^\s*(-?\d{16,308})(?:\.0*)?\s*$/;
-
-/** Matches a number that may have more than the 15 digits that every normal `float8` keeps, or may be subnormal. */
-const DOUBTFUL_NUMBER = /[\d.]{16}|e-0*3\d\d/i;
-
-/** The significant digits of a number, without leading and trailing zeros. */
-const digitsOf = (text: string): string => /^[^1-9e]*([1-9](?:\d*[1-9])?)/i.exec(text.replace(".", ""))?.[1] ?? "";
-
-/**
- * Whether a `float8` loses digits. 0.10000000000000001 loses none, because that is how the nearest one is printed with
- * 17 digits. 99999999999999.99 does: the nearest one is printed as 99999999999999.98.
- */
-export function isRounded(text: string): boolean {
-  if (!DOUBTFUL_NUMBER.test(text)) return false;
-  if (WIDE_NUMBER.test(text)) return true;
-  const integer = LONG_INTEGER.exec(text)?.[1];
-  const float = Number(text);
-  if (integer !== undefined) return BigInt(float) !== BigInt(integer) && String(float) !== integer;
-  const digits = digitsOf(text);
-  if (digits === "" || !Number.isFinite(float)) return false;
-  const printed = (count?: number): string => digitsOf(float.toPrecision(count));
-  // The last case is a tie, which C's printf may round down, and JavaScript never does.
-  return printed() !== digits && printed(digits.length) !== digits && printed(digits.length + 10) !== `${digits}5`;
-}
 
 /** Whether a declared scale or precision, as in `numeric(10,2)` or `timestamp(0)`, drops digits of the text. */
 function isRoundedByTypmod(text: string, type: SqlType, typmod: number, environment: SqlEnvironment): boolean {

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { fileOf } from "../../formats/testing/parquet-files.ts";
+import { typesOfText } from "../../formats/text/column-types.ts";
 import { nodeCompression } from "../../host/node-compression.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -44,7 +45,11 @@ async function inferredType(format: FileFormat, texts: readonly string[]): Promi
   const context = contextOf(utf8(lines.join("\n")));
   const options = { format, header: true, delimiter: ",", isExact: true };
   const name = (await inferColumns(context, URL, options)).columns.get("v") ?? "";
-  expect(await rowsOf(context, options, typeNamed(name))).toHaveLength(texts.length);
+  // text-file/no-silent-text: a few values that have no type do not change that of a CSV column.
+  const hasMisfit = format === "csv" && name !== "text" && texts.some((text) => typesOfText(text).length === 0);
+  const rows = rowsOf(context, options, typeNamed(name));
+  if (hasMisfit) await rows.catch((error: unknown) => expect((error as SqlError).code).toMatch(/^22/));
+  else expect(await rows).toHaveLength(texts.length);
   return name;
 }
 
@@ -84,11 +89,14 @@ const quoted = (texts: fc.Arbitrary<string>): fc.Arbitrary<string> => texts.map(
 test.each([
   ["csv", [numbers, times, words]],
   ["json", [numbers, quoted(times), quoted(words), fc.constantFrom("true", "null", "[1]", "{}")]],
-] as const)("the type that inferColumns() chooses for %s accepts every sampled value", async (format, kinds) => {
-  const columns = [...kinds, fc.oneof(...kinds)].map((kind) => fc.array(kind, { minLength: 1, maxLength: 3 }));
-  const property = fc.asyncProperty(fc.oneof(...columns), async (texts) => void (await inferredType(format, texts)));
-  await fc.assert(property, { numRuns: 2_000 });
-});
+] as const)(
+  "the type that inferColumns() chooses for %s accepts every sampled value of a type",
+  async (format, kinds) => {
+    const columns = [...kinds, fc.oneof(...kinds)].map((kind) => fc.array(kind, { minLength: 1, maxLength: 3 }));
+    const property = fc.asyncProperty(fc.oneof(...columns), async (texts) => void (await inferredType(format, texts)));
+    await fc.assert(property, { numRuns: 2_000 });
+  },
+);
 
 test.each(["csv", "json"] as const)("an inferred float8 of %s keeps every digit of an amount", async (format) => {
   const amounts = fc.stringMatching(/^-?[1-9]\d{11,14}\.\d[1-9]$/, { size: "max" });

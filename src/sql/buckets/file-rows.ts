@@ -71,7 +71,7 @@ export async function* fileRows(
       ? new ParquetFiles(context)
       : options.format === "csv"
         ? new CsvFiles(context, options)
-        : { read: (read: FileRead) => jsonBatches(context, read, longKeys) };
+        : { read: (read: FileRead) => jsonBatches(context, read, options, longKeys) };
   try {
     for (const file of await filesAt(context, url, options.isGlob)) {
       checkVersion(context, file);
@@ -134,7 +134,8 @@ function fixedValues(
 
 async function* jsonBatches(
   { buckets, environment }: FileContext,
-  { file, fields, load, isExact, isComplete }: FileRead,
+  { file, fields, load, isExact, isComplete, isNeeded }: FileRead,
+  options: ReadOptions,
   longKeys: Map<number, string>,
 ): AsyncGenerator<FileBatch, void, undefined> {
   const { missing = null, isStrict = false } = load ?? {};
@@ -146,6 +147,8 @@ async function* jsonBatches(
     isComplete,
     isExact,
     longKeys,
+    file: options,
+    convertsDates: load === undefined ? isNeeded : undefined,
     environment,
   });
   try {

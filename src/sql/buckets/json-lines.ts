@@ -1,8 +1,11 @@
 /** JSON lines as rows: each line is an object, whose members are converted as by `json_populate_record`. */
+import { isTimeType } from "../../formats/text/column-types.ts";
+import { UnclearError } from "../../formats/text/file-options.ts";
+import { JsonFile as FileOfJson } from "../../formats/text/json-file.ts";
 import { LineReader } from "../../formats/text/line-reader.ts";
 import { LONG_WORK } from "../budget/budget.ts";
 import { type JsonFile, valueOfJson } from "../functions/json-records.ts";
-import { type JsonSlice, jsonSlices, kindOfJson } from "../functions/json-slices.ts";
+import { type JsonSlice, jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";
 import { jsonType } from "../values/json-types.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
@@ -10,9 +13,18 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
+import type { CsvOptions } from "./csv-files.ts";
 import { checkExactJson } from "./exact-text.ts";
 import { TRUNCATING } from "./nanoseconds.ts";
-import { type FileBatch, type FileField, located, malformed, RecordPump, unlistedColumn } from "./record-pump.ts";
+import {
+  type FileBatch,
+  type FileField,
+  located,
+  malformed,
+  RecordPump,
+  unclearValue,
+  unlistedColumn,
+} from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
 const LINE_BYTES_MAX = 16 * 1024 * 1024;
@@ -35,16 +47,40 @@ export interface JsonLinesOptions {
   readonly hasEndMarker?: boolean;
   /** By the position of a field: the member whose truncated name it has. The files of one scan share it. */
   readonly longKeys?: Map<number, string>;
+  /** Set for a file, which may also be one array, or have another encoding. */
+  readonly file?: JsonFileOptions;
+  /** For each field, whether its dates may be in other styles than ISO 8601. COPY reads those by `DateStyle`. */
+  readonly convertsDates?: readonly boolean[] | undefined;
   readonly environment: SqlEnvironment;
 }
 
-export const linePump = (label: string, { budget }: SqlEnvironment): RecordPump<string> =>
-  new RecordPump({
-    open: (range, sink) => new LineReader(range, LINE_BYTES_MAX, sink),
+/** The bytes in which a file's dates must show their order. */
+const HEAD_BYTES = 64 * 1024;
+
+export type JsonFileOptions = Pick<CsvOptions, "encoding" | "dateFormat">;
+
+/** Without `file`, the lines come from a client. `onOpen` gets the reader of a file. */
+export function linePump(
+  label: string,
+  { budget }: SqlEnvironment,
+  file?: JsonFileOptions,
+  onOpen?: (reader: FileOfJson) => void,
+): RecordPump<string> {
+  let reader: FileOfJson | undefined;
+  const limits = { recordBytesMax: LINE_BYTES_MAX, headBytes: HEAD_BYTES };
+  return new RecordPump({
+    open(range, sink) {
+      if (file === undefined) return new LineReader(range, LINE_BYTES_MAX, sink);
+      const { encoding, dateFormat } = file;
+      reader = new FileOfJson(range, sink, { ...limits, encoding, dateFormat });
+      onOpen?.(reader);
+      return reader;
+    },
     recordBytesMax: LINE_BYTES_MAX,
     budget,
-    whereOf: (line) => `${label}, line ${line}`,
+    whereOf: (line) => `${label}, ${reader?.isArray === true ? "element" : "line"} ${line}`,
   });
+}
 
 /** Calls `read` with the members of a line, within the statement's CPU budget. Fails with 22P02 or 22P04. */
 export function withMembers<T>(
@@ -68,11 +104,14 @@ export class JsonLines {
   readonly #hasLongName: boolean;
   readonly #longKeys: Map<number, string>;
   readonly #file: JsonFile;
+  /** For each field, whether it has dates to convert. */
+  readonly #hasDates: readonly boolean[];
+  #reader: FileOfJson | undefined;
   #isEnded = false;
 
   constructor(options: JsonLinesOptions) {
     this.#options = options;
-    this.#pump = linePump(options.label, options.environment);
+    this.#pump = linePump(options.label, options.environment, options.file, (reader) => void (this.#reader = reader));
     this.#longKeys = options.longKeys ?? new Map<number, string>();
     const { fields } = options;
     // An exact name takes precedence over one that differs in case.
@@ -80,19 +119,23 @@ export class JsonLines {
       ...fields.map(({ name }, i) => [name.toLowerCase(), i] as const),
       ...fields.map(({ name }, i) => [name, i] as const),
     ]);
+    this.#hasDates = fields.map(
+      ({ type }) => options.convertsDates !== undefined && isTimeType((type.base ?? type).name),
+    );
     this.#file = options.truncatesTimes === true ? TRUNCATING : {};
     this.#hasLongName = fields.some(({ name }) => nameOfText(`${name}1234`) !== `${name}1234`);
   }
 
   /** Returns the rows that these bytes complete. Undefined: the input has ended. Blank lines are skipped. */
   push(bytes: Uint8Array | undefined): FileBatch {
-    const { label, environment, hasEndMarker = false } = this.#options;
-    const first = this.#pump.count + 1;
+    const { environment, hasEndMarker = false } = this.#options;
+    const pump = this.#pump;
     const rows: SqlRow[] = [];
     const numbers: number[] = [];
-    for (const [i, line] of this.#pump.push(bytes).entries()) {
+    for (const [i, line] of pump.push(bytes).entries()) {
       if (line.trim() === "") continue;
-      const where = `${label}, line ${first + i}`;
+      const number = pump.lines[i] ?? 0;
+      const where = pump.whereOf(number);
       if (this.#isEnded) throw malformed("it follows the end marker", where, "Remove the line that has only \\.");
       this.#isEnded = hasEndMarker && line.trim() === "\\.";
       if (this.#isEnded) continue;
@@ -101,9 +144,9 @@ export class JsonLines {
       } catch (error) {
         throw located(error, where);
       }
-      numbers.push(first + i);
+      numbers.push(number);
     }
-    return { rows, whereOf: (index) => `${label}, line ${numbers[index]}` };
+    return { rows, whereOf: (index) => pump.whereOf(numbers[index] ?? 0) };
   }
 
   close(): void {
@@ -128,13 +171,24 @@ export class JsonLines {
       if (earlier !== key && earlier === field.name) continue;
       keys[at] = key;
       try {
-        row[at] = valueOfJson(text, field, environment, null, this.#file);
-        if (isExact === true) checkExactJson(text, row[at], field, environment);
+        const json = this.#hasDates[at] === true ? this.#withIsoDate(text, at) : text;
+        row[at] = valueOfJson(json, field, environment, null, this.#file);
+        if (isExact === true) checkExactJson(json, row[at], field, environment);
       } catch (error) {
+        if (error instanceof UnclearError) throw unclearValue(error, `${where}, column ${field.name}`, field.name);
         throw located(error, `${where}, column ${field.name}`);
       }
     }
     return row;
+  }
+
+  #withIsoDate(json: string, at: number): string {
+    const style = this.#reader?.style;
+    if (style === undefined || !json.startsWith('"') || style.isPlainDate(json.slice(1))) return json;
+    // An ambiguous date is no error in a column that the statement does not use.
+    if (this.#options.convertsDates?.[at] !== true) return "null";
+    const date = style.date(unquoteJson(json) ?? "");
+    return date === undefined ? json : JSON.stringify(date);
   }
 
   #positionOf(key: string): number | undefined {

@@ -1,5 +1,6 @@
 /** Feeds the bytes of a text file to one of the readers of `formats/`, and charges the incomplete record. */
 import type { Operator } from "../../formats/conditions.ts";
+import { type OptionName, type Spelling, UnclearError } from "../../formats/text/file-options.ts";
 import { type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import type { Budget } from "../budget/budget.ts";
 import { SqlError } from "../sql-error.ts";
@@ -60,8 +61,8 @@ export interface PumpOptions<R> {
   readonly open: (range: Range, sink: RecordSink<R>) => RecordReader;
   readonly recordBytesMax: number;
   readonly budget: Budget;
-  /** The position of the record with this number, from 1. */
-  readonly whereOf: (number: number) => string;
+  /** The position of a line, from 1. Unless the reader counts lines, each record is one. */
+  readonly whereOf: (line: number) => string;
 }
 
 export class RecordPump<R> {
@@ -71,31 +72,49 @@ export class RecordPump<R> {
   #heldBytes = 0;
   /** The number of records so far. */
   count = 0;
+  /** The line of each record that `push` has returned last. */
+  lines: number[] = [];
 
   constructor(options: PumpOptions<R>) {
     this.#options = options;
     this.#reader = options.open(WHOLE_FILE, {
       record: (record) => {
         this.#records.push(record);
+        this.lines.push(this.#line);
         this.count++;
       },
       bad: (reason) => {
-        throw malformed(reason, options.whereOf(this.count + 1));
+        throw malformed(reason, options.whereOf(this.#line));
       },
     });
+  }
+
+  whereOf(line: number): string {
+    return this.#options.whereOf(line);
+  }
+
+  get #line(): number {
+    return this.#reader.lineNumber ?? this.count + 1;
   }
 
   /** Returns the records that these bytes complete. Undefined: the file has ended. */
   push(bytes: Uint8Array | undefined): readonly R[] {
     const { budget, recordBytesMax, whereOf } = this.#options;
-    if (bytes === undefined) this.#reader.end();
-    else this.#reader.push(bytes);
+    this.lines = [];
+    try {
+      if (bytes === undefined) this.#reader.end();
+      else this.#reader.push(bytes);
+    } catch (error) {
+      if (!(error instanceof UnclearError)) throw error;
+      const where = whereOf(error.line ?? this.#line);
+      throw new SqlError("22P04", error.message, { where, hint: `${error.advice(spellForSql)}.` });
+    }
     const records = this.#records;
     this.#records = [];
     if (bytes === undefined || records.length > 0) this.close();
     else if (this.#heldBytes > recordBytesMax) {
       const hint = "Check that the file has this format, and that each quote is closed.";
-      const where = whereOf(this.count + 1);
+      const where = whereOf(this.#line);
       throw new SqlError("54000", `a record is longer than ${recordBytesMax} bytes`, { where, hint });
     } else {
       budget.hold(bytes.length);
@@ -109,6 +128,25 @@ export class RecordPump<R> {
     this.#heldBytes = 0;
   }
 }
+
+const OPTION_NAMES: Readonly<Partial<Record<OptionName, string>>> = {
+  delimiter: "delim",
+  decimalSeparator: "decimal_separator",
+  dateFormat: "dateformat",
+  nullTexts: "nullstr",
+  textColumns: "text_columns",
+  skipTotals: "skip_totals",
+};
+
+export const spellForSql: Spelling = (option, value) =>
+  `${OPTION_NAMES[option] ?? option} => ${typeof value === "string" ? `'${value.replaceAll("'", "''").replace(/^\t$/, "\\t")}'` : value}`;
+
+/** text-file/no-guess */
+export const unclearValue = ({ message, advice }: UnclearError, where: string, column: string): SqlError =>
+  new SqlError("22018", message, {
+    where,
+    hint: `${advice(spellForSql)}, or pass ${spellForSql("textColumns", column)} if the column is text.`,
+  });
 
 export const malformed = (reason: string, where: string, hint = "Correct the file, and retry."): SqlError =>
   new SqlError("22P04", `malformed record: ${reason}`, { where, hint });

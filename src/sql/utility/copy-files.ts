@@ -85,6 +85,7 @@ export async function writeFile(
 export async function* textChunks(
   { environment, pause }: FileContext,
   next: () => Promise<readonly (string | LongLine)[] | undefined>,
+  encode: (text: string) => Uint8Array = utf8,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let text = "";
   for (let lines = await next(); lines !== undefined; lines = await next()) {
@@ -93,14 +94,14 @@ export async function* textChunks(
         if (piece === "") await pause();
         for (text += piece; text.length >= CHUNK_CHARACTERS; ) {
           const end = CHUNK_CHARACTERS - Number(/[\ud800-\udbff]/.test(text.charAt(CHUNK_CHARACTERS - 1)));
-          yield utf8(text.slice(0, end));
+          yield encode(text.slice(0, end));
           text = text.slice(end);
         }
       }
     }
     if (environment.budget.isDue) await pause();
   }
-  yield utf8(text);
+  yield encode(text);
 }
 
 export function parquetCodecOf(name: string | undefined): ParquetWriterOptions["codec"] {

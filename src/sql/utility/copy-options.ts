@@ -7,6 +7,7 @@ import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
+import { type CopyEncoding, copyEncodingOf } from "./copy-encoding.ts";
 import type { CopyFormat } from "./copy-fields.ts";
 import { formatOfName, parquetCodecOf } from "./copy-files.ts";
 
@@ -15,6 +16,7 @@ export interface CopyOptions extends CopyFormat {
   readonly records: "json" | "parquet" | undefined;
   /** Neither an option nor the suffix of the path has chosen the format. */
   readonly isDefault: boolean;
+  readonly encoding: CopyEncoding | undefined;
   readonly codec: ParquetWriterOptions["codec"];
 }
 
@@ -98,9 +100,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
       throw new SqlError("42601", `cannot specify ${name.toUpperCase()} in ${records.toUpperCase()} mode`);
   }
   if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
-  const encoding = text("encoding");
-  if (encoding !== undefined && !/^(utf-?8|sql_ascii)$/i.test(encoding))
-    throw notSupported(`COPY with the encoding ${encoding}`);
+  const encoding = copyEncodingOf(text("encoding") ?? "UTF8");
   const single = (name: string, fallback: string): string => {
     const value = text(name) ?? fallback;
     if (value.length !== 1 || value > "\x7f")
@@ -114,6 +114,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
   const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
   return {
     records,
+    encoding,
     isDefault: kind === "text" && !given.has("format"),
     codec: parquetCodecOf(text("compression")),
     isCsv,

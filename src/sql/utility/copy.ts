@@ -26,6 +26,7 @@ import { LongInput } from "../values/long-input.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { binaryCopyIn } from "./copy-binary.ts";
+import { inputConverter } from "./copy-encoding.ts";
 import { checkText } from "./copy-files.ts";
 import { CopyParser } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
@@ -110,22 +111,6 @@ async function finishLoad({ session, loader }: Load): Promise<string> {
 const fieldsOf = ({ columns, types }: TableLoader): readonly FileField[] =>
   types.map((type, i) => ({ name: columns[i]?.name ?? "", type, typmod: columns[i]?.typmod ?? -1 }));
 
-/** Excel begins CSV files with it. */
-const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
-
-/** The mark may span chunks, because a compressed frame can end at any byte. */
-async function* withoutByteOrderMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  const head: number[] = [];
-  for await (const chunk of chunks) {
-    const taken = chunk.subarray(0, BYTE_ORDER_MARK.length - head.length);
-    head.push(...taken);
-    const isComplete = taken.length > 0 && head.length === BYTE_ORDER_MARK.length;
-    if (isComplete && head.some((byte, i) => byte !== BYTE_ORDER_MARK[i])) yield Uint8Array.from(head);
-    yield chunk.subarray(taken.length);
-  }
-  if (head.length < BYTE_ORDER_MARK.length) yield Uint8Array.from(head);
-}
-
 async function loadFiles(load: Load, files: Files): Promise<void> {
   const { loader, format, isStrict } = load;
   const label = `COPY ${loader.table.name}`;
@@ -147,9 +132,8 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
     if (format.isDefault) checkText(found);
     const ofFiles = { ...load, format: { ...format, hasNoEndMarker: format.isCsv } };
     for (const file of found) {
-      const input = textInput(ofFiles, `${label}, ${urlOf(file)}`);
-      const chunks = files.buckets.contents(file);
-      for await (const chunk of format.isCsv ? withoutByteOrderMark(chunks) : chunks) {
+      const input = textInput(ofFiles, `${label}, ${urlOf(file)}`, format.isCsv);
+      for await (const chunk of files.buckets.contents(file)) {
         if (chunk.length === 0) await files.pause();
         for (let at = 0; at < chunk.length; at += LINES_BYTES) {
           await input.write(new Uint8Array(chunk.subarray(at, at + LINES_BYTES))); // the chunk is reused
@@ -183,12 +167,13 @@ function jsonInput({ session, loader, isStrict }: Load, label: string): CopyInpu
   };
 }
 
-function textInput({ session, loader, format }: Load, label: string): CopyInput {
+/** `isCsvFile`: it may begin with a byte order mark, as those of Excel do. */
+function textInput({ session, loader, format }: Load, label: string, isCsvFile = false): CopyInput {
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
   const parser = new CopyParser(format, names, types);
-  const decoder = new Utf8Decoder();
+  const decoder = new Utf8Decoder(isCsvFile);
   const whereOf = (line: number): string => `${label}, line ${line + 1}`;
   const pending = new PendingInput(session.budget);
   /** `bytes` is undefined at the end of the input. */
@@ -258,7 +243,19 @@ function textInput({ session, loader, format }: Load, label: string): CopyInput 
       await add(bytes.subarray(from, at));
     }
   };
-  return { write, end: () => add(undefined), close: () => pending.charge(0) };
+  const convert = format.encoding === undefined ? undefined : inputConverter(format.encoding);
+  const writeEncoded = async (bytes: Uint8Array): Promise<void> => {
+    for (let at = 0; convert !== undefined && at < bytes.length; at += LINES_BYTES) {
+      const { converted, error } = convert(bytes.subarray(at, at + LINES_BYTES));
+      await write(converted);
+      if (error !== undefined) throw error.with({ where: whereOf(parser.line) });
+    }
+  };
+  return {
+    write: convert === undefined ? write : writeEncoded,
+    end: () => add(undefined),
+    close: () => pending.charge(0),
+  };
 }
 
 /** The offset after a line break near the middle, or 0 if there is only one line. */

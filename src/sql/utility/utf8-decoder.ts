@@ -1,9 +1,15 @@
 /** Decodes UTF-8 that arrives in chunks of any size. An incomplete character is buffered until its rest arrives. */
-import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES, textOfFile } from "../../base/bytes.ts";
 import { textOfBytes } from "../values/text-types.ts";
 
 export class Utf8Decoder {
   #rest: Uint8Array = EMPTY_BYTES;
+  #startsFile: boolean;
+
+  /** `isFile`: a byte order mark is not part of the text. */
+  constructor(isFile = false) {
+    this.#startsFile = isFile;
+  }
 
   /** False while a character is incomplete. */
   get isEmpty(): boolean {
@@ -17,7 +23,9 @@ export class Utf8Decoder {
     const end = chunk === undefined ? bytes.length : completeCharacters(bytes);
     const text = textOfBytes(bytes.subarray(0, end));
     this.#rest = chunk === undefined ? EMPTY_BYTES : bytes.slice(end);
-    return text;
+    if (!this.#startsFile || end === 0) return text;
+    this.#startsFile = false;
+    return textOfFile(bytes.subarray(0, end)) ?? text;
   }
 }
 

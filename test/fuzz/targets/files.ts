@@ -7,10 +7,10 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { unpackBzip2 } from "../../../src/formats/bzip2.ts";
 import { parquetCodecs } from "../../../src/formats/parquet/parquet.ts";
 import { fileOf, opened, sampleColumns, sampleRows } from "../../../src/formats/testing/parquet-files.ts";
-import { CsvReader } from "../../../src/formats/text/csv-reader.ts";
-import { jsonLinesReader } from "../../../src/formats/text/json-lines.ts";
-import { type RecordReader, WHOLE_FILE } from "../../../src/formats/text/record-reader.ts";
-import { type Encoding, encodings, Transcoder } from "../../../src/formats/text/transcode.ts";
+import { type Encoding, encodings } from "../../../src/formats/text/encoding.ts";
+import { type RecordReader, type RecordSink, WHOLE_FILE } from "../../../src/formats/text/record-reader.ts";
+import { csv } from "../../../src/mapreduce/formats/csv.ts";
+import { jsonl } from "../../../src/mapreduce/formats/jsonl.ts";
 import { mutateBytes, mutateText } from "../lib/mutate.ts";
 import { outcomeOfParser, type Probe, type Target } from "../lib/target.ts";
 
@@ -105,10 +105,7 @@ const JSONL = '{"id":1,"a":[1.5e3,null,{"__proto__":"é\\u00e9\\n"}]}\r\n\n"😀
 
 const exact = (_: string, value: unknown): unknown => (typeof value === "bigint" ? `${value}n` : value);
 
-function recordsOf(
-  open: (sink: Parameters<typeof jsonLinesReader>[2]) => RecordReader,
-  pieces: readonly Uint8Array[],
-): string[] {
+function recordsOf(open: (sink: RecordSink<unknown>) => RecordReader, pieces: readonly Uint8Array[]): string[] {
   const records: string[] = [];
   // An oversized row counts once for each line of the part that was retained.
   const bad = (): unknown => records.at(-1) === "bad" || records.push("bad");
@@ -118,19 +115,12 @@ function recordsOf(
   return records;
 }
 
-/** UTF-16 is converted before it reaches a reader. */
-function narrowed(encoding: Encoding, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
-  const transcoder = new Transcoder(encoding);
-  return encoding.startsWith("utf-16") ? [...pieces.map((piece) => transcoder.push(piece)), transcoder.end()] : pieces;
-}
-
-function readerOf(random: Prng, isCsv: boolean, given: Encoding): Parameters<typeof recordsOf>[0] {
-  const encoding = given.startsWith("utf-16") ? "utf-8" : given;
-  const recordBytesMax = random.pick([30, 100_000, 100_000]);
-  if (!isCsv) return (sink) => jsonLinesReader(WHOLE_FILE, recordBytesMax, sink, encoding);
-  const flags = { header: random.chance(0.5), isEmptyNull: random.chance(0.5), quotedNewlines: random.chance(0.7) };
-  const options = { path: "sample.csv", head: new Uint8Array(0), separator: random.pick([",", ",", "ë"]), ...flags };
-  return (sink) => new CsvReader(WHOLE_FILE, sink, { ...options, recordBytesMax, encoding });
+function readerOf(random: Prng, isCsv: boolean, encoding: Encoding): Parameters<typeof recordsOf>[0] {
+  const options = { path: "sample", head: new Uint8Array(0), recordBytesMax: random.pick([30, 100_000, 100_000]) };
+  const separator = random.pick([{}, { separator: "," }, { separator: encoding.startsWith("utf") ? "ë" : ";" }]);
+  const flags = { header: random.chance(0.5), raw: random.chance(0.3), quotedNewlines: random.chance(0.7) };
+  const { format } = isCsv ? csv([], { ...flags, ...separator, encoding }) : jsonl([], { encoding });
+  return (sink) => format.open(WHOLE_FILE, sink, options);
 }
 
 /** The records must also be the same for any division of the file into pieces. */
@@ -153,8 +143,8 @@ export const text: Target = (probe) =>
       probe.sending(Buffer.concat([Buffer.from(`${encoding} in pieces of ${size}: `), bytes]));
       let records: readonly string[] = [];
       const outcome = await outcomeOfParser(["JOB_FAILED"], () => {
-        records = recordsOf(open, narrowed(encoding, [bytes]));
-        const other = recordsOf(open, narrowed(encoding, pieces));
+        records = recordsOf(open, [bytes]);
+        const other = recordsOf(open, pieces);
         if (other.join() !== records.join())
           throw new Error(`the records depend on the pieces: ${records.join()} or ${other.join()}`);
       });
@@ -165,7 +155,10 @@ export const text: Target = (probe) =>
       };
     },
     check: () => {
-      const records = recordsOf((sink) => jsonLinesReader(WHOLE_FILE, 1_000, sink), [Buffer.from("[1]\n")]);
+      const records = recordsOf(
+        (sink) => jsonl().format.open(WHOLE_FILE, sink, { path: "", head: new Uint8Array(0), recordBytesMax: 1_000 }),
+        [Buffer.from("[1]\n")],
+      );
       return records.join() === "[1]" ? Promise.resolve() : Promise.reject(new Error(`read ${records.join()}`));
     },
     close: () => Promise.resolve(),

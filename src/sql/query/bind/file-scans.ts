@@ -3,6 +3,8 @@
  * is synchronous. `execution/file-columns.ts` has added one if the statement had none.
  */
 import type { FuncCall, Node, RangeFunction } from "@pgsql/types";
+import { encodingNamed, encodings } from "../../../formats/text/encoding.ts";
+import { datePattern } from "../../../formats/text/value-styles.ts";
 import { fileRows, type ReadOptions } from "../../buckets/file-rows.ts";
 import { LIST_HINT } from "../../buckets/infer-columns.ts";
 import { type FileFormat, fileContext, fileFormats, pathOf } from "../../buckets/sql-buckets.ts";
@@ -38,8 +40,11 @@ export function fileCallOf(
 }
 
 const OWN_OPTIONS: Readonly<Record<FileFormat, readonly string[]>> = {
-  csv: ["header", "by_name", "delim", "all_varchar"],
-  json: ["complete"],
+  csv: [
+    ...["header", "by_name", "delim", "skip", "skip_totals", "encoding"],
+    ...["decimal_separator", "dateformat", "nullstr", "text_columns", "all_varchar"],
+  ],
+  json: ["complete", "encoding", "dateformat", "text_columns"],
   parquet: ["complete", "union_by_name"],
 };
 
@@ -55,13 +60,19 @@ export function fileOptionsOf({
       hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
     });
   const given = new Map<string, string>();
+  const lists = new Map<string, readonly string[]>();
   for (const arg of node.args?.slice(1) ?? []) {
     const [option, value] = optionOf(arg);
-    const text = constantText(value);
-    if (option === undefined || text === undefined) throw invalid("an option must be written as name => constant");
+    const isList = option === "nullstr" || option === "text_columns";
+    const items = (isList ? as(value, "A_ArrayExpr")?.elements : undefined) ?? [value];
+    const texts = items.flatMap((item) => constantText(item) ?? []);
+    const [text] = texts;
+    if (option === undefined || text === undefined || texts.length < items.length)
+      throw invalid("an option must be written as name => constant");
     if (!known.includes(option)) throw invalid(`there is no option "${option}"`);
     if (given.has(option)) throw invalid(`the option "${option}" is given twice`);
     given.set(option, text);
+    lists.set(option, texts);
   }
   const flag = (option: string): boolean | undefined => {
     const text = given.get(option);
@@ -75,9 +86,24 @@ export function fileOptionsOf({
     throw invalid("the delimiter must be one ASCII character, and not a quote or a line break");
   const isByName = flag("by_name");
   if (isByName === true && flag("header") === false) throw invalid('the option "by_name" needs a header');
+  const [skip, decimalSeparator, dateFormat] = ["skip", "decimal_separator", "dateformat"].map((one) => given.get(one));
+  if (skip !== undefined && !/^\d{1,9}$/.test(skip)) throw invalid('the option "skip" must be a number of lines');
+  if (decimalSeparator !== undefined && decimalSeparator !== "." && decimalSeparator !== ",")
+    throw invalid("the decimal separator must be a point or a comma");
+  if (dateFormat !== undefined && datePattern(dateFormat) === undefined)
+    throw invalid("the date format must have %d, %m or %b, and %Y or %y, as in %d/%m/%Y");
+  const encoding = encodingNamed(given.get("encoding") ?? "utf-8");
+  if (encoding === undefined) throw invalid(`the encoding must be one of ${encodings.join(", ")}`);
   return {
     format,
     delimiter,
+    skip: skip === undefined ? undefined : Number(skip),
+    skipTotals: flag("skip_totals"),
+    encoding,
+    decimalSeparator,
+    dateFormat,
+    nullTexts: lists.get("nullstr"),
+    textColumns: lists.get("text_columns"),
     header: isByName === true ? true : flag("header"),
     isByName,
     hasFilename: flag("filename"),
@@ -135,6 +161,11 @@ export function fileScan(binding: Binding, scope: NameScope, range: RangeFunctio
   const fields = definedFields(binding, range.coldeflist);
   const repeated = fields.find((field, i) => fields.findIndex((other) => other.name === field.name) !== i);
   if (repeated !== undefined) throw new SqlError("42701", `column name "${repeated.name}" specified more than once`);
+  const notText = options.textColumns?.find(
+    (one) => !fields.some(({ name, type }) => name === one && type.name === "text"),
+  );
+  if (notText !== undefined)
+    throw new SqlError("22023", `${name}: the column definition list has no column "${notText}" of type text`);
   // The files may have other columns next time, and worker threads cannot read them.
   binding.isReusable = false;
   if (binding.context.reuse !== undefined) binding.context.reuse.isPossible = false;
