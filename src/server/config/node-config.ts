@@ -168,7 +168,7 @@ export function parseNodeConfig(
 
 /** Reads a `.json`, `.ts` or `.js` file. A module exports the configuration as `config` or as its default. */
 export async function readConfigFile(file: string): Promise<NodeConfigFile> {
-  const extension = path.extname(file);
+  const extension = path.extname(file).toLowerCase();
   let content: unknown;
   if (extension === ".json") {
     let text: string | undefined;
