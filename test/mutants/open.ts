@@ -42,6 +42,14 @@ export const openMutants: readonly Mutant[] = [
     why: "the second half of an interrupted transaction commits on the next owner",
   },
   {
+    name: "token-replaces-named-user",
+    engine: "unit",
+    invariant: "cluster-pg/named-user",
+    test: "src/client/sql/cluster-pg.test.ts",
+    edits: [{ file: "src/client/sql/cluster-pg.ts", find: ' || read.parameters.get("user") !== user', replace: "" }],
+    why: "a pool for a restricted role has the permissions of the client's token",
+  },
+  {
     name: "failed-copy-source-commits",
     engine: "unit",
     invariant: "sql-copy/all-or-nothing",

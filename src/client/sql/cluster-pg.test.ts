@@ -78,6 +78,14 @@ test("all connections leave a node without a quorum, and a login skips it", asyn
   expect([await other.ask(), a.statements, b.statements]).toEqual(["B", 3, 2]);
 });
 
+test("cluster-pg/named-user: the token is not sent for another user", async () => {
+  const { a, cluster } = await rig();
+  const client = new pg.Client({ ...cluster.config(), user: "tenant" });
+  await client.connect();
+  await client.end();
+  expect(a.startups).toEqual([expect.not.stringContaining("secret")]);
+});
+
 test("a rejected login is final, and a closed client opens no connection", async () => {
   const { a, b, cluster, ask } = await rig();
   a.state = "denying";

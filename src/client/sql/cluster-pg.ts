@@ -2,6 +2,9 @@
  * The connections of `connect().pgConfig()`: each goes to the first node that accepts it, with the client's TLS
  * settings and credentials. Connections leave a node that hangs or has no quorum.
  * Source  PostgreSQL's documentation, sections 55.2.1 (start-up) and 55.2.10 (SSL).
+ *
+ * cluster-pg/named-user. A pool that names another user logs in as that user, without the client's token. The node
+ *     would prefer the token, and so skip the row-level security of the role that the application has asked for.
  */
 import { once } from "node:events";
 import { connect, isIP, type Socket } from "node:net";
@@ -9,7 +12,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { NodeClock } from "../../host/node-clock.ts";
-import { TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
+import { readStartup, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS } from "../http/hang-probe.ts";
 import { HttpTransport } from "../http/transport.ts";
@@ -54,7 +57,7 @@ export class ClusterPg {
 
   async #dial(startup: Buffer, socket: FailoverSocket, closed: AbortSignal): Promise<Line> {
     if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot connect: close() was called");
-    const { credentials } = this.#login;
+    const { credentials, user } = this.#login;
     const urls = this.#endpoints.inOrder();
     let failure: unknown;
     /** The best response so far is that of a node that cannot serve the client now. */
@@ -62,7 +65,7 @@ export class ClusterPg {
     for (const url of urls) {
       closed.throwIfAborted();
       try {
-        const greeted = await greet(url, withToken(startup, tokenOf(credentials)), credentials, closed);
+        const greeted = await greet(url, withToken(startup, user, tokenOf(credentials)), credentials, closed);
         refused?.stream.destroy();
         if (!greeted.isUnavailable) {
           this.#endpoints.prefer(url);
@@ -107,8 +110,10 @@ export class ClusterPg {
 }
 
 /** `pg` has no option for parameters of other servers. A CancelRequest has none. */
-function withToken(startup: Buffer, token: string | undefined): Buffer {
-  if (token === undefined || startup.readUInt16BE(4) !== PROTOCOL_MAJOR) return startup;
+function withToken(startup: Buffer, user: string, token: string | undefined): Buffer {
+  if (token === undefined) return startup;
+  const read = readStartup(startup);
+  if (read.type !== "start" || read.parameters.get("user") !== user) return startup; // cluster-pg/named-user
   const message = Buffer.concat([startup.subarray(0, -1), Buffer.from(`${TOKEN_PARAMETER}\0${token}\0\0`)]);
   message.writeUInt32BE(message.length);
   return message;
