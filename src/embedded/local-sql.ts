@@ -35,7 +35,7 @@ export function localSqlSessions(server: SqlServer): SqlSessions {
 
 class Listener implements SqlListener {
   inbox: NotificationInbox | undefined;
-  readonly notice = ignore;
+  readonly notice: SqlListener["notice"] = ({ severity, message }) => this.inbox?.notice(severity, message);
   readonly setting = ignore;
   readonly notification: SqlListener["notification"] = (notification) => this.inbox?.push(notification);
   readonly terminated = (error: SqlError): void => this.inbox?.fail(error);

@@ -21,6 +21,11 @@ export class NotificationInbox {
     this.#arrived?.resolve();
   }
 
+  /** A listening session runs no statements, so a warning means that its node has missed some (notify/no-loss). */
+  notice(severity: string | undefined, message: string | undefined): void {
+    if (severity === "WARNING") this.fail(new SqlError("01000", message ?? ""));
+  }
+
   fail(error: Error): void {
     this.#failure ??= error;
     this.#arrived?.resolve();

@@ -176,6 +176,7 @@ export class PgSession {
 
   deliverTo(inbox: NotificationInbox): void {
     this.#client.on("notification", ({ channel, payload = "" }) => inbox.push({ channel, payload }));
+    this.#client.on("notice", ({ severity, message }) => inbox.notice(severity, message));
     this.#client.on("error", (cause) => inbox.fail(connectionLost(cause)));
     if (this.#isLost) inbox.fail(connectionLost(undefined));
   }
