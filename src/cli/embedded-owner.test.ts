@@ -18,6 +18,8 @@ test("a command finds the project's embedded node, and is its administrator over
   await using app = await open(`file:${data}`);
   const created = await startCli(["user", "create", "anna"], { cwd: src, input: "" }).done;
   expect(created, created.stderr).toMatchObject({ code: 0 });
+  const status = await startCli(["status"], { cwd: src, input: "" }).done;
+  expect(status.stdout).toContain("leader");
 
   const { urls, source, credentials } = resolveEndpoints({}, {}, src);
   expect([urls, source]).toEqual([app.endpoints.map((url) => url.replace("http:", "https:")), "the embedded node"]);
@@ -26,6 +28,9 @@ test("a command finds the project's embedded node, and is its administrator over
   const pool = new pg.Pool(remote.pgConfig());
   onTestFinished(() => pool.end());
   expect((await pool.query("select 1 from pg_roles where rolname = 'anna'")).rowCount).toBe(1);
+
+  const stranger = new pg.Client({ ...remote.pgConfig(), database: "missing" });
+  await expect(stranger.connect()).rejects.toMatchObject({ code: "3D000" });
 
   expect(resolveEndpoints({}, { ALTHING_URL: "file:../data" }, src).urls).toEqual(urls);
   expect(resolveEndpoints({}, { ALTHING_URL: "a:1,b:2" }, src).urls).toEqual(["http://a:1", "http://b:2"]);

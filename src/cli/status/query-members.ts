@@ -60,8 +60,11 @@ async function membersOf(client: GrpcClient, signal: AbortSignal): Promise<Membe
   if (response.members.length === 0)
     throw new CliFailure("unhealthy", `Cannot show the status: ${client.endpoint} knows no members`);
   const secured = (url: string): string => memberUrl(client.endpoint, url);
-  const members = response.members.map((member) => ({ ...member, clientUrls: member.clientUrls.map(secured) }));
-  return { members, reportedBy: response.header?.memberId ?? 0n };
+  const reportedBy = response.header?.memberId ?? 0n;
+  // An embedded node on a free port announces no URL.
+  const urlsOf = ({ id, clientUrls }: Member): string[] =>
+    clientUrls.length === 0 && id === reportedBy ? [client.endpoint] : clientUrls.map(secured);
+  return { members: response.members.map((member) => ({ ...member, clientUrls: urlsOf(member) })), reportedBy };
 }
 
 async function queryAll(
