@@ -31,7 +31,7 @@ import { notify } from "./base/notify.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
-import { subscribeSagas } from "./client/sagas/subscribe-sagas.ts";
+import { subscribersByNode, subscribeSagas } from "./client/sagas/subscribe-sagas.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import type { Sql } from "./database/sql-api.ts";
@@ -206,7 +206,9 @@ async function open(
   checkNamespace(namespace, typeof source === "string");
   const onOverflowed = (saga: string, reason: string): void =>
     onEvent({ type: "subscription-overflowed", saga, reason });
-  await subscribeSagas(sagas, { source, address: addressOf(source, namespace), namespace, signal, onOverflowed });
+  const subscribe = (some: typeof sagas, until?: AbortSignal): Promise<void> =>
+    subscribeSagas(some, { source, address: addressOf(source, namespace), namespace, signal: until, onOverflowed });
+  await subscribe(sagas, signal);
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
@@ -231,16 +233,20 @@ async function open(
     calendar: cronCalendar,
     services,
   };
-  const engine = new SagaEngine(ports, {
-    sagas,
-    maxRuns,
-    evictAfterMs,
-    retentionMs,
-    shutdownTimeoutMs,
-    onEvent,
-    queues,
-    schedules,
-  });
+  const engine = new SagaEngine(
+    ports,
+    {
+      sagas,
+      maxRuns,
+      evictAfterMs,
+      retentionMs,
+      shutdownTimeoutMs,
+      onEvent,
+      queues,
+      schedules,
+    },
+    subscribe,
+  );
   try {
     await engine.open(signal);
     signal?.throwIfAborted(); // the caller has given up, and would never close the engine
@@ -281,7 +287,7 @@ async function journalOf(
 ): Promise<Journal> {
   if (typeof source !== "string") {
     const db = internalDatabase(source.db);
-    const address = isEmbedded(source) ? undefined : addressOf(source, namespace);
+    const address = subscribersByNode.has(source) || isEmbedded(source) ? undefined : addressOf(source, namespace);
     if (address === undefined || "postgres" in address) return new DatabaseJournal(db, home, namespace);
     const { NodeJournal } = await import("./client/sagas/node-journal.ts");
     return new NodeJournal(db, { ...address, isWorker });
@@ -334,7 +340,7 @@ function warn(event: SagaEvent): void {
   if (event.type === "subscription-overflowed")
     process.emitWarning(`No event starts the saga ${event.saga}: ${event.reason}`, "AlthingSaga");
   if (event.type === "saga-redefined") {
-    const next = "its runs execute the registered one; after a reload, close the engine and open a new one";
+    const next = "its runs execute the registered one; after a reload, call engine.register(sagas)";
     process.emitWarning(
       `The saga ${event.saga}, version ${event.version}, has two definitions: ${next}`,
       "AlthingSaga",

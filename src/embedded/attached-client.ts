@@ -21,7 +21,7 @@ import type { SqlService } from "../client/sql/sql-service.ts";
 import type { CallLink } from "../database/remote/remote-transactions.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { abortable } from "../ports/deadline.ts";
-import type { Attachment } from "./attachment.ts";
+import type { Attachment, Work } from "./attachment.ts";
 import type { PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
@@ -104,12 +104,11 @@ class Owner implements PortCaller<NodeCallName> {
   }
 
   /** attach/waits-for-owner. A handover waits until the caller has called the returned function. */
-  async hold(signal?: AbortSignal): Promise<readonly [Attachment, () => void]> {
-    while (this.#attachment.isLeaving) {
-      this.closing.throwIfAborted();
+  async hold(signal?: AbortSignal, work: Work = "call"): Promise<readonly [Attachment, () => void]> {
+    for (this.closing.throwIfAborted(); !this.#attachment.accepts(work); this.closing.throwIfAborted()) {
       await (signal === undefined ? this.#attachAgain() : abortable(this.#attachAgain(), signal));
     }
-    return [this.#attachment, this.#attachment.hold()];
+    return [this.#attachment, this.#attachment.hold(work)];
   }
 
   readonly call: PortCaller<NodeCallName>["call"] = async (name, given, options) => {
@@ -195,8 +194,9 @@ function sqlOver(owner: Owner): SqlService {
   };
   return {
     open: async (options = {}) => {
+      const isNested = (options.enclosing?.length ?? 0) > 0; // the outer transaction waits for it
       for (;;) {
-        const [attachment, release] = await owner.hold(options.signal);
+        const [attachment, release] = await owner.hold(options.signal, isNested ? "call" : "session");
         const outer = (options.enclosing ?? []).flatMap((own) => sessions.get(own) ?? []);
         const enclosing = outer.filter((it) => it.attachment === attachment).map(({ number }) => number);
         try {
@@ -238,14 +238,14 @@ function sqlOver(owner: Owner): SqlService {
 function pgDial(owner: Owner): Dial {
   let connections = 0;
   return async (startup, socket, closed) => {
-    let [attachment, release] = await owner.hold(closed);
+    let [attachment, release] = await owner.hold(closed, "session");
     const stream = new PgSocket(pgClient(attachment.port), ++connections).on("error", () => undefined);
     stream.write(startup);
     attachment.pgSockets.add(socket);
     if (attachment.isLeaving) socket.retire();
     stream.once("close", () => attachment.pgSockets.delete(socket));
     const onActivity = (isBusy: boolean): void => {
-      if (isBusy) release = attachment.hold();
+      if (isBusy) release = attachment.hold("session");
       else release();
     };
     return { stream, onActivity };

@@ -24,6 +24,8 @@ import { WatchClient } from "./watch-calls.ts";
 /** Another program may have taken the port of a node that has died, and stay silent. */
 const HANDSHAKE_MS = 5_000;
 
+export type Work = "call" | "session";
+
 export class Attachment {
   readonly ticket: Ticket;
   readonly port: CallClient<NodeCallName>;
@@ -35,6 +37,8 @@ export class Attachment {
   readonly #left = new Deferred<void>();
   readonly #closed = new Deferred<void>();
   #holds = 0;
+  /** The holds of SQL sessions and of busy `pg` connections. */
+  #sessionHolds = 0;
   #isLeaving = false;
 
   /** Undefined: the node of this ticket does not respond. */
@@ -64,9 +68,13 @@ export class Attachment {
     socket.on("end", () => this.disconnect()).on("close", () => this.disconnect());
   }
 
-  /** New work must go to the next attachment. */
   get isLeaving(): boolean {
     return this.#isLeaving;
+  }
+
+  /** A transaction that is finishing may still need other calls, such as the write of a file. */
+  accepts(work: Work): boolean {
+    return !this.#isLeaving || (work === "call" && this.#sessionHolds > 0 && !this.#socket.destroyed);
   }
 
   get left(): Promise<void> {
@@ -78,12 +86,16 @@ export class Attachment {
   }
 
   /** `leave` waits until the returned function is called. Further calls of it do nothing. */
-  hold(): () => void {
+  hold(work: Work = "call"): () => void {
     let isHeld = true;
+    const sessions = Number(work === "session");
     this.#holds++;
+    this.#sessionHolds += sessions;
     return () => {
-      if (isHeld) this.#holds--;
+      if (!isHeld) return;
       isHeld = false;
+      this.#holds--;
+      this.#sessionHolds -= sessions;
       if (this.#isLeaving && this.#holds === 0) this.disconnect();
     };
   }

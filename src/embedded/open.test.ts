@@ -70,7 +70,8 @@ describe.each([
     const ingest = saga("ingest", { on: { bucket: "uploads" } }, (ctx, { key }: FileEvent) =>
       ctx.step("see", () => seen.push(key)),
     );
-    await using _engine = await openEngine(app, { sagas: [ingest] });
+    await using engine = await openEngine(app, { sagas: [saga("ingest", () => Promise.resolve())] });
+    await engine.register([ingest]); // subscribes it
     await app.files.write("uploads/report", "text");
     await vi.waitFor(() => expect(seen).toEqual(["report"]), PATIENT);
   });

@@ -9,18 +9,19 @@
  * it has closed. So only one of them starts a thread, and the others know that they may wait, however long a recovery
  * takes. A node of `start()` or `althing node` does not take it.
  */
-import { existsSync, mkdirSync, realpathSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, realpathSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import { lockFile } from "../host/lock-file.ts";
+import { PRIVATE_MODE } from "../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../host/system-error.ts";
 import { sleep } from "../ports/clock.ts";
 import type { DiskLock } from "../ports/disk.ts";
 import { Attachment } from "./attachment.ts";
 import { type EmbeddedNode, ticketsByNode } from "./embedded-node.ts";
 import type { OpenedNode } from "./node-handlers.ts";
-import { readOwnerFile, type Ticket } from "../client/owner-file.ts";
+import { OWNER_FILE, readOwnerFile, type Ticket } from "../client/owner-file.ts";
 import { buildOf } from "./socket-port.ts";
 
 const OPEN_LOCK = ".open";
@@ -51,7 +52,7 @@ export class SharedDirectory {
   /** Only one client at a time starts or closes the node. */
   #lastChange: Promise<unknown> = Promise.resolve();
 
-  /** Creates the directory if it is missing. The caller must call `leave`. Fails with DISK_FAILED. */
+  /** Creates the directory if it is missing. The caller must call `leave`. Fails as `prepare` does. */
   static enter(path: string): SharedDirectory {
     const dir = prepare(path);
     const directory = directories.get(dir) ?? new SharedDirectory(dir);
@@ -158,16 +159,30 @@ export class SharedDirectory {
   }
 }
 
-/** Returns the real path, so that two names of one directory share their node. */
+/** Returns the real path, so that two names of a directory share their node. Fails with DISK_FAILED, DATA_LOCKED. */
 function prepare(path: string): string {
   try {
     // The directory has secrets. Tools that scan a project, such as Tailwind, follow this file too.
     if (mkdirSync(path, { recursive: true, mode: 0o700 }) !== undefined) writeFileSync(join(path, ".gitignore"), "*\n");
+    // Root could read the directory, but its takeover would leave files that the directory's user cannot open.
+    const owner = statSync(join(path, OWNER_FILE), { throwIfNoEntry: false });
+    if (owner !== undefined && owner.uid !== (process.geteuid?.() ?? owner.uid))
+      throw new AlthingError("DATA_LOCKED", `Cannot open ${path}: its node belongs to another user; run as that user`);
+    createLockFile(join(path, OPEN_LOCK));
     return realpathSync(path);
   } catch (cause) {
     if (!hasErrno(cause)) throw cause;
     throw new AlthingError("DISK_FAILED", `Cannot use the data directory ${path}: ${systemErrorText(cause)}`, {
       cause,
     });
+  }
+}
+
+/** Another user who can read the file could lock it. An existing one stays unopened (lock-file/single-descriptor). */
+function createLockFile(path: string): void {
+  try {
+    writeFileSync(path, "", { flag: "wx", mode: PRIVATE_MODE });
+  } catch (error) {
+    if (!hasErrno(error) || error.code !== "EEXIST") throw error;
   }
 }

@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, open, start } from "../althing.ts";
+import { openEngine, saga } from "../saga.ts";
 import { Attachment } from "./attachment.ts";
 import { OWNER_FILE, readOwnerFile, type Ticket } from "../client/owner-file.ts";
 
@@ -87,6 +88,9 @@ test("shared-directory/one-owner: after kill -9 of the owner, no acknowledged wr
   await app.sql.listen("news", (payload) => seen.push(payload), { onReconnect: () => seen.push("reconnected") });
   const changes = await app.kv.watch("key");
   const change = changes.next();
+  const review = saga("review", (ctx) => ctx.signal("approved"));
+  await using engine = await openEngine(app, { sagas: [review], onEvent: () => undefined });
+  const run = await engine.start(review, null);
   const load = writers(app, pool);
 
   const interrupted = app.sql.transaction(async (sql) => {
@@ -104,6 +108,8 @@ test("shared-directory/one-owner: after kill -9 of the owner, no acknowledged wr
   for (const error of await load.stopAndCheck()) expect(error).toMatchObject({ retry: "unsafe" });
   expect([...(await app.sql`select n from log where n < 0`)]).toEqual([]);
   expect([readOwnerFile(dir)?.pid, app.endpoints]).toEqual([process.pid, [endpoint]]);
+  await run.signal("approved", "yes");
+  expect(await run.result()).toBe("yes");
   await app.kv.put("key", "after");
   expect((await change).value).toMatchObject({ value: "after" });
   await changes.return();
@@ -131,10 +137,11 @@ test("attach/orderly-handover: no call fails when the owner closes, and clients 
   const load = writers(app, pool);
   await load.progress();
   let closed: Promise<void> | undefined;
-  await second.sql.transaction(async (sql) => {
+  await second.files.createBucket("bucket");
+  await second.sql.transaction(async (tx) => {
     closed = node.close();
     await sleep(100);
-    await sql`select 1`;
+    await second.files.write("bucket/late", "kept", { tx });
   });
   await closed;
   await load.progress();
@@ -142,7 +149,7 @@ test("attach/orderly-handover: no call fails when the owner closes, and clients 
   const ticket = readOwnerFile(dir);
   await app.close();
   await pool.end();
-  await second.kv.put("still", "open");
+  expect(await second.files.text("bucket/late")).toBe("kept");
   expect(readOwnerFile(dir)).toEqual(ticket);
   await second.close();
   expect(existsSync(join(dir, OWNER_FILE))).toBe(false);
@@ -170,4 +177,7 @@ test("attach/both-prove: neither a client nor a server without the secrets gets 
 
   chmodSync(join(dir, OWNER_FILE), 0o644); // owner-file/own-user-only
   expect(readOwnerFile(dir)).toBeUndefined();
+  const otherUser = vi.spyOn(process, "geteuid").mockReturnValue((process.geteuid?.() ?? 0) + 1);
+  onTestFinished(() => otherUser.mockRestore());
+  await expect(open(`file:${dir}`)).rejects.toThrow("belongs to another user");
 });

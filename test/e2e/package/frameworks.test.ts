@@ -80,6 +80,10 @@ async function failure({ done }: RunningCli): Promise<string> {
 
 const NEXT = "node_modules/next/dist/bin/next";
 const NEXT_FILES = ["next.config.ts", "lib/backend.ts", "app/notes/route.ts"];
+const PRERENDERED = `import { open } from "althing";
+  const app = await open(process.env.ALTHING_URL ?? "file:data");
+  export const dynamic = "force-static";
+  export const GET = async () => Response.json(await app.sql.query("select max(words) from notes"));`;
 
 /** Starts a server of the Next.js application. */
 async function serve(script: string, args: readonly string[], env: Readonly<Record<string, string>>) {
@@ -110,11 +114,14 @@ test("Next.js: next dev with edits, then a standalone build on a directory and o
   }, PATIENT);
   const query = ["sql", "-c", "select max(words) from notes"];
   expect(await succeeds(run("node_modules/althing/bin/althing.js", query))).toContain("200");
+
+  // The workers of the build attach to the development server.
+  await write("lib/backend.ts", source);
+  await write("app/built/route.ts", PRERENDERED);
+  await succeeds(run(NEXT, ["build"], { NODE_ENV: "production" }));
+  expect(await readFile(join(directory, ".next/server/app/built.body"), "utf8")).toBe('[{"max":200}]');
   await stop(dev.server);
   expect((await dev.server.done).stderr).not.toMatch(/Warning|Error/);
-
-  await write("lib/backend.ts", source);
-  await succeeds(run(NEXT, ["build"], { NODE_ENV: "production" }));
   const deployed = await mkdtemp(join(tmpdir(), "althing-standalone-")); // without the project's node_modules above it
   onTestFinished(() => rm(deployed, { recursive: true }));
   await cp(join(directory, ".next/standalone"), deployed, { recursive: true, verbatimSymlinks: true });
