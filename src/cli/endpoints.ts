@@ -17,7 +17,6 @@ import { isLoopback } from "../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "./context.ts";
 import { embeddedConnection, findEmbeddedDirectory } from "./embedded-owner.ts";
 import { CliFailure } from "./failure.ts";
-import { s3AccessOf } from "./s3-access.ts";
 
 export type EndpointSource =
   | "--endpoints"
@@ -108,8 +107,10 @@ function accessKeyFor(
   const { AWS_ACCESS_KEY_ID: id = "", AWS_SECRET_ACCESS_KEY: secret = "" } = env;
   if (id === "") return undefined;
   const isLocal = urls.every((url) => isLoopback(new URL(url).hostname));
-  const isForeign =
-    !/^AL\w{18}$/.test(id) || namesOtherServer(s3AccessOf(env).endpoint, [...urls, ...(profile?.endpoints ?? [])]);
+  const s3Endpoint = [env["AWS_ENDPOINT_URL_S3"], env["AWS_ENDPOINT_URL"]].find(
+    (url) => url !== undefined && url !== "",
+  );
+  const isForeign = !/^AL\w{18}$/.test(id) || namesOtherServer(s3Endpoint, [...urls, ...(profile?.endpoints ?? [])]);
   if (isLocal && (isForeign || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
   if (secret !== "") return { id, secret };
   throw new CliFailure("usage", "Cannot use AWS_ACCESS_KEY_ID: set AWS_SECRET_ACCESS_KEY too, or unset both");

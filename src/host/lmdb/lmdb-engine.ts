@@ -14,7 +14,7 @@
  *     each write, and a client that reads slowly may keep snapshots open for long.
  */
 import { mkdirSync, statSync } from "node:fs";
-import { open, rename, rm } from "node:fs/promises";
+import { rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -29,6 +29,7 @@ import {
   partOf,
 } from "../../storage/engine/engine.ts";
 import { diskError } from "../disk-error.ts";
+import { open } from "../open-file.ts";
 import { syncDirectory } from "../sync-directory.ts";
 import { packInSlices } from "./lmdb-batch.ts";
 import { lmdbError } from "./lmdb-error.ts";
