@@ -6,7 +6,6 @@
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
-import type { LocalTablet } from "./local/local-tablet.ts";
 import type { DrawRequest, LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "./tablet-protocol.ts";
 
 /**
@@ -63,8 +62,6 @@ export interface TabletLink {
    * synchronously; with undefined if the caller has to get its timestamp from the oracle. Absent: no fast path.
    */
   readFresh?(requests: readonly ReadRequest[], done: (read: FreshRead | undefined) => void): boolean;
-  /** The leader of the key's tablet, if it is in this process. Absent: there are no local transactions. */
-  localTablet?(key: Uint8Array): LocalTablet | undefined;
   /** Acquires a free lock synchronously from a leader in this process. Undefined: nothing was done, use `send`. */
   lockNow?(key: Uint8Array, request: LockingRequest): TabletResponse | undefined;
   /** Draws tickets synchronously from a leader in this process. Undefined: use `send`. */

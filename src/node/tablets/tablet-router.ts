@@ -21,7 +21,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import { firstKeyOf } from "../../txn/gateway/first-reads.ts";
-import type { LocalTablet } from "../../txn/local/local-tablet.ts";
+import type { LocalLink, LocalTablet } from "../../txn/local/local-tablet.ts";
 import type { FreshRead, Routing, TabletLink } from "../../txn/tablet-link.ts";
 import type {
   DrawRequest,
@@ -80,7 +80,7 @@ const noop = (): void => undefined;
 
 type Done = (response: TabletResponse) => void;
 
-export class TabletRouter implements TabletLink {
+export class TabletRouter implements TabletLink, LocalLink {
   readonly #options: TabletRouterOptions;
   /** The last known leader of each tablet. */
   readonly #leaders = new Map<GroupId, NodeId>();

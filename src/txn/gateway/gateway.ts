@@ -25,7 +25,7 @@ import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
-import type { LocalTablet } from "../local/local-tablet.ts";
+import type { LocalLink, LocalTablet } from "../local/local-tablet.ts";
 import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";
@@ -73,7 +73,7 @@ export interface TimestampSource {
 export interface GatewayOptions {
   /** A number for this run of the process, unique in the cluster, below 2^40 (`transaction-id.ts`). */
   readonly process: number;
-  readonly link: TabletLink;
+  readonly link: TabletLink & LocalLink;
   readonly timestamps: TimestampSource;
   readonly clock: Clock;
   readonly transaction?: Partial<Omit<TransactionOptions, "level">>;

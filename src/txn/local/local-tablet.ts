@@ -40,6 +40,12 @@ import type {
 } from "../tablet-protocol.ts";
 import { LocalCommit } from "./local-commit.ts";
 
+/** An addition to a `TabletLink`. */
+export interface LocalLink {
+  /** The leader of the key's tablet, if it is in this process. Absent: there are no local transactions. */
+  localTablet?(key: Uint8Array): LocalTablet | undefined;
+}
+
 /** The duties of the leader's driver (`leader-events.ts`) for local transactions. */
 export interface LocalDriver {
   readonly proofs: LocalProofs;
