@@ -74,6 +74,12 @@ export const localTransactionMutants: readonly Mutant[] = [
     "the general executor repeats a statement, whose writes then count twice",
   ),
   mutant(
+    "snapshot-older-than-local-lock",
+    "local-txn/snapshot-after-locks",
+    ["local/local-transaction.ts", "isNewer || (isLate && grant > 0);", "isNewer;"],
+    "a parent is deleted although it has just got a child",
+  ),
+  mutant(
     "newer-row-locked-locally",
     "local-txn/locked-snapshot",
     ["local/local-transaction.ts", 'return isNewer ? "general" : this.read(key);', "return this.read(key);"],

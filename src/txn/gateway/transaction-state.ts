@@ -298,6 +298,12 @@ export class TransactionState {
     return held.some((own) => own !== undefined && strengthsConflict(own, strength));
   }
 
+  /** True if a lock of the key, in use or spare, is at least this strong. */
+  holds(key: Uint8Array, strength: LockStrength): boolean {
+    const spare = this.#spare?.get(keyName(key));
+    return this.locks.covers(key, strength) || (spare !== undefined && strengthCovers(spare.strength, strength));
+  }
+
   get spareKeys(): readonly Uint8Array[] {
     return this.#spare === undefined ? NO_KEYS : [...this.#spare.values()].map(({ key }) => key);
   }

@@ -130,6 +130,24 @@ describe("a local transaction", () => {
     expect(add(callsOf(transaction), "a", 1)).toBe("general");
   });
 
+  test("local-txn/snapshot-after-locks: a row that is locked after a wait gets a newer snapshot", async () => {
+    const { link, begin, set, delayNext } = rig();
+    await set({ parent: 1 });
+    const release = delayNext();
+    const writer = localOf(begin());
+    add(writer, "parent", 1);
+    const committed = commit(writer);
+    const local = localOf(begin());
+    expect(local.read(utf8("parent"))).toBe("written");
+    const waited = wait(local);
+    const child = set({ child: 1 });
+    release(undefined);
+    await link.until(Promise.all([committed, waited, child]));
+    expect(local.lockRow(utf8("parent"), "update")).toBe("written");
+    expect(await wait(local)).toBe("ready");
+    expect([text(local.lockRow(utf8("parent"), "update")), text(local.read(utf8("child")))]).toEqual(["2", "1"]);
+  });
+
   test("SERIALIZABLE validates its local reads and scans", async () => {
     for (const key of ["a", "ab"]) {
       const { link, begin, set } = rig();

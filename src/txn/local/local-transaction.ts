@@ -10,6 +10,8 @@
  *     are gone. So the general steps can run it from its start.
  * local-txn/locked-snapshot. A statement that has a snapshot never continues with a row that is newer. READ COMMITTED
  *     keeps the lock and runs the statement again, and the higher levels leave it.
+ * local-txn/snapshot-after-locks. At READ COMMITTED, a snapshot has every commit of the transactions that held a row
+ *     before the statement locked it. So a statement that deletes a parent sees all its children.
  */
 import type { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
@@ -222,6 +224,8 @@ export class LocalTransaction implements LocalCalls {
       const needsNoLock = rule === (own.value === undefined ? "row" : "reserve");
       if (needsNoLock || state.locks.covers(key, strength)) return own.value;
     }
+    // local-txn/snapshot-after-locks: others may have locked the row since the snapshot of the last wait.
+    const isLate = this.#snapshot !== undefined && !this.#isSnapshotNew && !state.holds(key, strength);
     const found = tablet.lock(state, key, strength, own === undefined ? rule : "key");
     if (found === "locked") this.#blockedOn = { type: "lock", keys: [key], strength };
     if (typeof found === "string") return found;
@@ -236,7 +240,8 @@ export class LocalTransaction implements LocalCalls {
     // local-txn/locked-snapshot. The higher levels read, because only that raises the timestamp cache.
     const isNewer = this.#snapshot !== undefined && seen > this.#snapshot;
     if (!this.#isReadCommitted) return isNewer ? "general" : this.read(key);
-    if (isNewer && rule === "row" && (strength !== "key-share" || value === undefined)) return this.#outdated();
+    const isOutdated = isNewer || (isLate && grant > 0);
+    if (isOutdated && rule === "row" && (strength !== "key-share" || value === undefined)) return this.#outdated();
     if (own !== undefined) return own.value;
     if (value !== undefined || rule !== "row") return value;
     const missing = this.read(key); // locked-read/existing-rows
