@@ -90,7 +90,8 @@ describe.each([
   { name: "Yarn 1", spec: "yarn@1", command: "yarn", files: {} },
   { name: "Yarn 4", spec: "@yarnpkg/cli-dist@4", command: "yarn", files: { "yarn.lock": "" } },
 ])("$name", ({ spec, command, files }) => {
-  test.each(["the tarball", "a Git URL"])(
+  // Yarn 1 builds a Git dependency without its lock file, and Yarn 4 rejects this one.
+  test.each(command === "yarn" ? ["the tarball"] : ["the tarball", "a Git URL"])(
     "installs %s, which works from an ES module, from CommonJS and as a command",
     async (source) => {
       const manager = await download(spec, command);
