@@ -64,7 +64,7 @@ test("leaders gather at the oracle, follow it, and spread without flapping when 
 
 test("oracle-mover/cooldown: the leaders follow the clients, whose transactions do not fail", async () => {
   const tuning = { controller: { followWorkPerSecond: 20 } };
-  await story({ tuning, durationMs: 52_000, network: steadyNetwork }, async (client) => {
+  await story({ tuning, durationMs: 44_000, network: steadyNetwork }, async (client) => {
     const run = async (node: number, work: (session: SqlSession) => Promise<unknown>): Promise<void> => {
       expect((await inSession(client, work, { node, timeoutMs: 60_000 })).end).toBe("committed");
     };
@@ -89,11 +89,11 @@ test("oracle-mover/cooldown: the leaders follow the clients, whose transactions 
     );
     const [oracle] = await roles();
     const [near, far] = [1, 2, 3].filter((node) => node !== oracle) as [number, number]; // two of three
-    await write(near, 14_000);
+    await write(near, 8_000);
     expect(await roles()).toEqual([near, near]);
-    await write(far, STAYS_MS - 14_000);
+    await write(far, STAYS_MS - 8_000);
     expect(await roles()).toEqual([near, near]);
-    await write(far, 12_000);
+    await write(far, 10_000);
     expect(await roles()).toEqual([far, far]);
     await run(far, async (session) => expect(await rowsOf(session, "select n from t")).toEqual([[commits]]));
   });

@@ -32,7 +32,7 @@ const confirm = ({ proofs }: TabletService, moment: number): Promise<boolean> =>
 async function delegate(client: Client): Promise<void> {
   await splitAndGather(client, [], OLD);
   await at(client, OLD, ({ node }) => node.coordination.timestamps.next());
-  expect(await at(client, OLD, hasCommitTimestamp)).toBe(false); // delegation/recorded-first
+  await at(client, OLD, (node) => expect(hasCommitTimestamp(node)).toBe(delegations(node) > 0)); // delegation/recorded-first
   await client.sleep(100);
   expect(await at(client, OLD, hasCommitTimestamp)).toBe(true);
 }

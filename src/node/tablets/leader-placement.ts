@@ -111,6 +111,11 @@ export class LeaderPlacement {
     }
   }
 
+  /** True if another node leads the oracle, and has had nearly all of the work in the last window. */
+  get hasOracleClients(): boolean {
+    return this.#main !== undefined && this.#main.node === this.oracleNode;
+  }
+
   /** leader-placement/shed-for-gain: the part of a tablet's `work` that would be for other nodes if `leader` led it. */
   remoteWorkAt(leader: NodeId, work: number): number {
     return Math.round(work * (1 - (this.#shares.get(leader) ?? 0)));

@@ -23,6 +23,8 @@
  *     row locks would move (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split
  *     until the tablet has 16 times its size (design/transactions.md#row-locks). The remaining locks move through the
  *     log (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
+ * tablet-control/follow-at-once. When the oracle has moved to the clients, their tablets follow without a drain, and
+ *     pass their locks through the log. Until then every statement pays for two round trips.
  * tablet-control/split-to-spread. A split turns commits into two-phase commits. That is a gain only if the parts can
  *     move to other nodes. So while every node holds the tablet, it is split only at `replicaBytesMax`, never by load.
  *     A split by size separates tables before it divides one.
@@ -43,6 +45,7 @@
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
 import type { PeerStatus } from "../../consensus/contract/core.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
@@ -99,6 +102,7 @@ export interface TabletControllerOptions extends Omit<MergeDriverOptions, "clock
   readonly ports: Ports;
   /** The cluster's nodes with their data directories and addresses: the members of the meta group. */
   readonly nodes: () => readonly Member[];
+  readonly features: FeatureGates;
   readonly load: TabletLoad;
   readonly placement: LeaderPlacement;
   readonly limits: TabletControllerLimits;
@@ -134,6 +138,8 @@ export class TabletController {
   #leadsSinceMs: number | undefined;
   /** The leadership has not moved since this replica was opened, so a first move to the oracle need not wait. */
   #isFirstLeader = true;
+  /** tablet-control/follow-at-once */
+  #followsClients = false;
   #declinedMs = Number.NEGATIVE_INFINITY;
   /** tablet-control/drain-locks */
   readonly #beforeTransfer: LockDrain;
@@ -169,12 +175,21 @@ export class TabletController {
     this.#schedule(CHECK_MS);
   }
 
+  /** The leader of a tablet in use follows the oracle without waiting for its next check. */
+  oracleMoved(): void {
+    const { load, placement, replica, features } = this.#options;
+    if (!replica.group.isReadyLeader || !load.isUsedBySql || load.work.last === 0) return;
+    this.#followsClients = placement.hasOracleClients && features.isActive("safe-defaults");
+    this.scheduleReconcile();
+  }
+
   /** Called when the directory or the group has changed. */
   scheduleReconcile(): void {
     const { group } = this.#options.replica;
     if (!group.isReadyLeader) {
       if (group.leader !== undefined && !group.isLeader) this.#isFirstLeader = false;
       this.#leadsSinceMs = undefined;
+      this.#followsClients = false;
       this.#beforeTransfer.forget();
       this.#forgetSplit();
       return;
@@ -334,7 +349,9 @@ export class TabletController {
     this.#lastPreferred = preferred;
     if (preferred === replica.group.nodeId) this.#beforeTransfer.forget();
     if (!hasChanged || preferred === undefined || preferred === replica.group.nodeId) return false;
-    const mustWait = !(this.#isFirstLeader && load.isUsedBySql && preferred === placement.oracleNode);
+    const isToOracle = load.isUsedBySql && preferred === placement.oracleNode;
+    const isAtOnce = isToOracle && this.#followsClients; // tablet-control/follow-at-once
+    const mustWait = !isAtOnce && !(isToOracle && this.#isFirstLeader);
     if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
     if (!(await this.#mayLead(preferred))) return false;
     const work = placement.remoteWorkAt(preferred, load.work.last);
@@ -343,12 +360,13 @@ export class TabletController {
       this.#declinedMs = ports.clock.monotonicMs();
       return false;
     }
-    const verdict = this.#beforeTransfer.step(); // tablet-control/drain-locks
+    const verdict = isAtOnce ? "proceed" : this.#beforeTransfer.step(); // tablet-control/drain-locks
     if (verdict === "draining") this.#lastPreferred = undefined;
     if (verdict !== "proceed") return verdict === "draining";
     // If the other node does not take over, the transfer is retried later.
     this.#leadsSinceMs = ports.clock.monotonicMs();
     this.#isFirstLeader = false;
+    this.#followsClients = false;
     await this.#transferLeader(preferred);
     return false;
   }

@@ -274,9 +274,8 @@ export class TabletService {
     return new LockDrain(this.server, this.#shared.ports.clock).closeIfFree();
   }
 
-  /** The leader of a tablet in use follows the oracle without waiting for its next check. */
   oracleMoved(): void {
-    if (this.load.isUsedBySql && this.load.work.last > 0) this.#controller.scheduleReconcile();
+    this.#controller.oracleMoved();
   }
 
   directoryChanged(): void {
