@@ -26,7 +26,7 @@ export type EntryPart = CommandBatch | OpenSession;
 
 const TAG_COMMANDS = 1;
 const TAG_OPEN = 2;
-/** Parts stay in memory until their log is trimmed. The blocks are small, because an idle group retains its last ones. */
+/** Small blocks, because an idle group retains its last parts, and so their blocks. */
 const slab = new Slab(4 * 1024);
 
 export function encodePart(part: EntryPart): Uint8Array {

@@ -128,7 +128,7 @@ function timestampLoad(): Load & { readonly valid: Record<"read" | "commit", num
     valid,
     step: async (client) => {
       const kind = steps++ % 3 === 0 ? "read" : "commit";
-      const call = await client.call(client.anyNode(), (node) => take(node, kind));
+      const call = await client.call(client.anyNode(), (node) => take(node as KeyspaceNode, kind)); // of this scenario
       if (call.type === "response") client.progress();
       return call.type === "response" ? "committed" : "aborted";
     },

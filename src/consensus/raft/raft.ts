@@ -205,7 +205,8 @@ export class Raft implements ConsensusCore {
         replica.abstains = false;
         break;
       case "trim":
-        if (replica.state.type === "leader") this.#replicator.releaseBatch(replica.state); // or it would need a snapshot
+        // A lazy follower would otherwise need a snapshot.
+        if (replica.state.type === "leader") this.#replicator.releaseBatch(replica.state);
         replica.log.trim(input.start);
         break;
       case "installed":

@@ -158,8 +158,8 @@ class FakeWal implements SlotLog {
     if (this.error !== undefined) throw this.error;
   }
 
-  whenDurable(done: FlushCallback): void {
-    void this.flush().then(() => done(undefined), done);
+  whenDurable(flushed: FlushCallback): void {
+    void this.flush().then(() => flushed(undefined), flushed);
   }
 
   trim(_: unknown, upTo: LogIndex): void {
