@@ -234,7 +234,7 @@ class NodeFile implements DiskFile {
     buffers: readonly Uint8Array[],
     offset: number,
     mayBlock: boolean,
-    done: (error: unknown) => void,
+    ended: (error: unknown) => void,
   ): void {
     this.#check();
     const { failure, throttledUntilMs } = this.#health;
@@ -242,16 +242,16 @@ class NodeFile implements DiskFile {
     for (const buffer of buffers) length += buffer.length;
     const isQuick = failure === undefined && length <= SYNC_WRITE_BYTES_MAX && performance.now() >= throttledUntilMs;
     try {
-      if (isQuick && this.#writeSync(buffers, offset) === length) return this.#syncThen(mayBlock, done);
+      if (isQuick && this.#writeSync(buffers, offset) === length) return this.#syncThen(mayBlock, ended);
     } catch (error) {
-      return void Promise.resolve(this.#writeFailed(error)).then(done);
+      return void Promise.resolve(this.#writeFailed(error)).then(ended);
     }
     void this.write(buffers, offset)
       .then(() => this.sync())
-      .then(() => done(undefined), done);
+      .then(() => ended(undefined), ended);
   }
 
-  #syncThen(mayBlock: boolean, done: (error: unknown) => void): void {
+  #syncThen(mayBlock: boolean, ended: (error: unknown) => void): void {
     const lone = mayBlock ? (this.#loneSyncs ??= new LoneSyncs()) : undefined;
     const startMs = performance.now();
     if (lone?.mayBlock(startMs) === true) {
@@ -262,14 +262,14 @@ class NodeFile implements DiskFile {
         failure = latch(this.#health, `sync ${this.path}`, error);
       }
       lone.blocked(startMs, performance.now());
-      return void Promise.resolve(failure).then(done);
+      return void Promise.resolve(failure).then(ended);
     }
     const idleMs = lone === undefined ? 0 : performance.nodeTiming.idleTime;
     this.#inProgress++;
     fdatasync(this.#fd, (error) => {
       this.#done();
       lone?.pooled(startMs, performance.now(), performance.nodeTiming.idleTime - idleMs);
-      done(error === null ? undefined : latch(this.#health, `sync ${this.path}`, error));
+      ended(error === null ? undefined : latch(this.#health, `sync ${this.path}`, error));
     });
   }
 
