@@ -150,12 +150,13 @@ function proposedAtOnce(row: SqlRow, siteOf: SiteOf, execution: ChangeExecution)
 /** As `findConflict`, for a point program. Returns the key of the row. */
 function conflictAtOnce(proposed: ProposedRow, execution: ChangeExecution): Uint8Array | undefined {
   const reads = execution.point ?? stopProgram();
-  const { keys, rowOf } = conflictKeys(proposed, false, execution);
+  const conflicts = conflictKeys(proposed, false, execution);
+  const { keys } = conflicts;
   // lock-order/on-conflict: no key stays reserved if a later one exists, or is waited for.
   const existing = keys.length > 1 ? reads.get(keys).findIndex((value) => value !== undefined) : -1;
   for (let at = Math.max(0, existing); at < keys.length; at++) {
     const value = reads.reserve(keys[at] as Uint8Array, at === 0); // in bounds
-    if (value !== undefined) return rowOf(at, value);
+    if (value !== undefined) return conflicts.rowOf(at, value);
     if (existing >= 0) stopProgram();
   }
   return undefined;
