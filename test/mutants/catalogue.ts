@@ -38,6 +38,7 @@ import { openMutants } from "./open.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
 import { plannerMutants } from "./planner.ts";
+import { pointProgramMutants } from "./point-programs.ts";
 import { preparedTransactionMutants } from "./prepared-transactions.ts";
 import { raftElections } from "./raft-elections.ts";
 import { raftLog } from "./raft-log.ts";
@@ -77,6 +78,7 @@ export const mutants: readonly Mutant[] = [
   ...txnMutants,
   ...largeTransactionMutants,
   ...localTransactionMutants,
+  ...pointProgramMutants,
   ...preparedTransactionMutants,
   ...readMutants,
   ...lockAndBatchMutants,
