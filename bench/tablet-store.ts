@@ -1,6 +1,7 @@
 /**
  * How fast one tablet reads and writes versions on one core: `node bench/tablet-store.ts [keys] [folder]`. Keys have 26
- * bytes, values 100. It reads from memory, from LMDB, and from both. Rates are per second of this thread's CPU time.
+ * bytes, values 100. It reads from the memtable, from segments, and from both. Rates are per second of this
+ * thread's CPU time.
  */
 
 import { mkdtempSync, rmSync } from "node:fs";
@@ -10,6 +11,7 @@ import { groupId } from "../src/base/ids.ts";
 import { SLICE_UNITS } from "../src/base/slices.ts";
 import { TIMESTAMP_MAX, timestamp } from "../src/base/timestamp.ts";
 import { LmdbEngine } from "../src/host/lmdb/lmdb-engine.ts";
+import { memoryBudget } from "../src/host/memory-budget.ts";
 import { nodeKernels } from "../src/host/node-kernels.ts";
 import { EVERY_KEY } from "../src/keyspace/key-range.ts";
 import { SharedEngine } from "../src/keyspace/shared-engine.ts";
@@ -37,6 +39,7 @@ const keyOf = (i: number): Uint8Array =>
   encoder.encode(`bench/table/row/${String((i * 7_919) % KEYS).padStart(10, "0")}`);
 const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
 const sorted = Array.from({ length: KEYS }, (_, i) => encoder.encode(`bench/table/row/${String(i).padStart(10, "0")}`));
+const absent = keys.slice(0, 100_000).map((key) => Uint8Array.of(...key, 0));
 const value = new Uint8Array(100).fill(0x61);
 
 /** The CPU time of this thread in milliseconds, so that other work on the machine does not count. */
@@ -51,7 +54,7 @@ function report(what: string, count: number, startMs: number): void {
 }
 
 const folder = process.argv[3] ?? mkdtempSync(join(tmpdir(), "althing-bench-"));
-const engine = await LmdbEngine.open(folder);
+const engine = await LmdbEngine.open(folder, { cacheBytes: memoryBudget(0).totalBytes / 16 });
 try {
   const share = new SharedEngine(engine);
   const store = new TabletStore({
@@ -77,9 +80,8 @@ try {
   };
   const get = (list: readonly Uint8Array[], what: string): void => {
     const start = cpuMs();
-    let found = 0;
-    for (const key of list) if (store.get(key, TIMESTAMP_MAX) !== undefined) found++;
-    report(what, found, start);
+    for (const key of list) store.get(key, TIMESTAMP_MAX);
+    report(what, list.length, start);
   };
   const scan = (reverse: boolean, what: string): void => {
     const start = cpuMs();
@@ -100,7 +102,7 @@ try {
     put(part, "  put, random keys");
     put(part, "  put, the same keys again");
     get(part, "  get from memory");
-    scan(false, `  rows of scans of ${SCANNED}, memory over LMDB`);
+    scan(false, `  rows of scans of ${SCANNED}, memory over disk`);
     await checkpoint(`  checkpoint of ${2 * MEMTABLE_KEYS} versions`);
     put(sorted.slice(0, MEMTABLE_KEYS), "  put, keys in order");
     await checkpoint(`  checkpoint of ${MEMTABLE_KEYS} versions`);
@@ -108,9 +110,11 @@ try {
       put(keys, "  put, all keys");
       await checkpoint(`  checkpoint of ${KEYS} versions`);
     }
-    get(keys, "  get from LMDB");
-    scan(false, `  rows of scans of ${SCANNED}, LMDB`);
-    scan(true, `  rows of scans of ${SCANNED} backwards, LMDB`);
+    while (await store.gcStep());
+    get(keys, "  get from disk");
+    get(absent, "  get of absent keys");
+    scan(false, `  rows of scans of ${SCANNED}, disk`);
+    scan(true, `  rows of scans of ${SCANNED} backwards, disk`);
     const start = cpuMs();
     for (const key of keys) store.changed({ from: key, to: undefined }, timestamp(now), TIMESTAMP_MAX);
     report("  changed() where nothing did", KEYS, start);

@@ -1,152 +1,260 @@
 /**
- * The changes of a tablet since its last checkpoint, in memory: the versions of each key, newest first, and the rows of
- * transactions.
+ * The versions that a tablet has received since its last checkpoint. Keys and values are copied into chunks of bytes,
+ * and everything else is in typed arrays, so a row is no object for the garbage collector. A version is a number from
+ * 1 on, and 0 means none.
+ * Source  the memtable of Chang et al. 2006 (Bigtable), section 5.3; jump pointers: Myers 1983, "An applicative
+ *         random-access stack".
  *
- * memtable/newer-hides-older. A row in a newer memtable hides the same row in an older memtable and in the engine.
- *     Versions do not hide each other: each counts, by its timestamp.
- * memtable/newest-below. No version below a memtable, in an older one or in the engine, is later than its
- *     `newestBelow`. So a read that has found a version from `newestBelow` or later can skip the lower layers.
+ * memtable/append-only. A version never changes, and neither do its links to the older versions of its key. So the
+ *     number of versions at some moment names the content at that moment (`MemtableView`).
+ *
+ * A hot counter has tens of thousands of versions between two checkpoints, and a backup reads one that is deep in the
+ * chain. So each version also has a jump pointer to a deeper one, and a search takes O(log n) steps. By their depth:
+ *     older   7→6→5→4→3→2→1→0
+ *     jump    7→0   6→3   5→4   4→3   3→0   2→1   1→0
  */
 import { EMPTY_BYTES } from "../base/bytes.ts";
-import { Slab } from "../base/slab.ts";
-import { TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
-import type { EngineWrite } from "../storage/engine/engine.ts";
-import { SortedLayer } from "./sorted-layer.ts";
-import { storeVersion } from "./stored-version.ts";
-import type { RowSpace, Version } from "./tablet-state.ts";
-import { type VersionEntry, withVersion } from "./version-chain.ts";
+import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
+import { doubled, KeyIndex } from "./key-index.ts";
+import type { KeyRange } from "./key-range.ts";
+import { RowKind } from "./runs/block.ts";
+import { hashKey } from "./runs/key-filter.ts";
+import type { KeyRows } from "./runs/row-merge.ts";
+import type { Version } from "./tablet-state.ts";
 
-/** Memory that a row takes in addition to its key and value. */
-const ROW_BYTES = 96;
+/** The fields of a version. Its value is `chunks[CHUNK][START, END)`. A deletion has the chunk -1. */
+const CHUNK = 0;
+const START = 1;
+const END = 2;
+const OLDER = 3;
+const JUMP = 4;
+const DEPTH = 5;
+/** The newest version of the key before this one was put. */
+const BEFORE = 6;
+const FIELDS = 8;
 
-export interface RowEntry {
-  readonly name: string;
-  readonly key: Uint8Array;
-  /** undefined: the row was removed. */
-  readonly bytes: Uint8Array | undefined;
-}
+/** A value that a reader retains keeps only its chunk in memory. */
+const CHUNK_BYTES = 64 * 1024;
+/** The memory of a key or a version in addition to its bytes. */
+const OVERHEAD_BYTES = 48;
+const EVERY_VERSION = 0x3fff_ffff;
 
-/** The read interface of a memtable. The result of `Memtable.view()` is immutable. */
+/** The first `count` versions of a memtable (memtable/append-only). */
 export interface MemtableView {
-  readonly versions: SortedLayer<VersionEntry>;
-  readonly intents: SortedLayer<RowEntry>;
-  readonly records: SortedLayer<RowEntry>;
-  readonly rejections: SortedLayer<RowEntry>;
-  readonly newest: Timestamp;
-  readonly newestBelow: Timestamp;
-  /** Incremented by each write, so that an open scan notices that the memtable has changed. */
-  readonly changes: number;
+  readonly table: Memtable;
+  readonly count: number;
 }
 
-export class Memtable implements MemtableView {
-  readonly versions: SortedLayer<VersionEntry> = new SortedLayer<VersionEntry>();
-  readonly intents: SortedLayer<RowEntry> = new SortedLayer<RowEntry>();
-  readonly records: SortedLayer<RowEntry> = new SortedLayer<RowEntry>();
-  readonly rejections: SortedLayer<RowEntry> = new SortedLayer<RowEntry>();
-  readonly newestBelow: Timestamp;
-  /** Other writes for the same checkpoint: heads and rows of tablets that were split off, and tombstones. */
-  readonly extras: EngineWrite[] = [];
-  /** Allocated by the first write, so that an idle tablet needs no memory for it. */
-  #slab: Slab | undefined;
-  #newest: Timestamp = TIMESTAMP_ZERO;
-  #bytes = 0;
-  #changes = 0;
+// All indexes into the arrays below are versions or chunks that this class has made.
+export class Memtable {
+  readonly #chunks: Uint8Array[] = [EMPTY_BYTES];
+  /** The value of a key is its newest version. */
+  readonly keys: KeyIndex = new KeyIndex(this.#chunks);
+  /** Shows later versions too. */
+  readonly live: MemtableView = { table: this, count: EVERY_VERSION };
+  count = 0;
+  /** `TIMESTAMP_ZERO`: it has no version. */
+  newest: Timestamp = TIMESTAMP_ZERO;
+  /** The size of the keys, timestamps and values of all versions. */
+  dataBytes = 0;
+  memoryBytes = 0;
+  #fields: Int32Array = new Int32Array(2 * FIELDS);
+  #timestamps: Float64Array = new Float64Array(2);
+  /** The chunk that small values are appended to. */
+  #chunk = 0;
+  #used = 0;
+  /** Where `#append` has put its bytes. */
+  #start = 0;
 
-  constructor(newestBelow: Timestamp) {
-    this.newestBelow = newestBelow;
+  /** Replaces a version with the same timestamp. The bytes are copied. */
+  put(key: Uint8Array, timestamp: Timestamp, value: Uint8Array | undefined): void {
+    const { keys } = this;
+    const hash = hashKey(key, 0, key.length);
+    let found = keys.find(key, hash);
+    if (found === 0) {
+      const chunk = this.#append(key);
+      found = keys.add(key, hash, chunk, this.#start);
+      this.memoryBytes += OVERHEAD_BYTES + key.length;
+    }
+    const length = value === undefined ? 0 : value.length;
+    const chunk = value === undefined ? -1 : this.#append(value);
+    const before = keys.value(found);
+    const below = this.versionAt(before, timestamp - 1);
+    const added = this.#link(below, timestamp, chunk, this.#start, this.#start + length);
+    const newest = below === before ? added : this.#relinkLater(before, added);
+    this.#fields[newest * FIELDS + BEFORE] = before;
+    keys.setValue(found, newest);
+    if (timestamp > this.newest) this.newest = timestamp;
+    this.dataBytes += key.length + TIMESTAMP_BYTES + 1 + length;
+    this.memoryBytes += length;
   }
 
-  /** The latest timestamp in this memtable; `TIMESTAMP_ZERO`: it has no version. */
-  get newest(): Timestamp {
-    return this.#newest;
+  /** Copies the versions that `source` has in `range`. They replace those with the same timestamps. */
+  putAll(source: Memtable, range: KeyRange): void {
+    for (const cursor = new MemtableCursor(source.live, range, false); cursor.key !== undefined; cursor.next()) {
+      const versions: number[] = [];
+      for (let version = cursor.newest; version !== 0; version = source.#older(version)) versions.push(version);
+      for (const version of versions.reverse()) {
+        const { timestamp, value } = source.version(version);
+        this.put(cursor.key, timestamp, value);
+      }
+    }
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  get changes(): number {
-    return this.#changes;
-  }
-
-  putVersion(name: string, key: Uint8Array, version: Version): void {
-    const { timestamp } = version;
-    this.#slab ??= new Slab();
-    const stored = storeVersion(version, this.#slab);
-    const before = this.versions.get(name);
-    const storedKey = before === undefined ? this.#copy(key) : before.key;
-    this.versions.put(withVersion(before, { name, key: storedKey, timestamp, stored }));
-    if (timestamp > this.#newest) this.#newest = timestamp;
-    this.#bytes += stored.length + ROW_BYTES + (before === undefined ? key.length : 0);
-    this.#changes++;
-  }
-
-  setRow(space: RowSpace, name: string, key: Uint8Array, bytes: Uint8Array | undefined): void {
-    const copy = bytes === undefined ? undefined : this.#copy(bytes);
-    rowsOf(this, space).put({ name, key: this.#copy(key), bytes: copy });
-    this.#bytes += key.length + ROW_BYTES + (copy === undefined ? 0 : copy.length);
-    this.#changes++;
-  }
-
-  /** Drops this memtable's entry of the row, so that a lower layer's row is visible again, if there is one. */
-  dropRow(space: RowSpace, name: string): void {
-    rowsOf(this, space).delete(name);
-    this.#changes++;
-  }
-
-  /** Returns an immutable view of the current content. */
+  /** The current content. Later versions do not affect it. */
   view(): MemtableView {
-    return {
-      versions: this.versions.view(),
-      intents: this.intents.view(),
-      records: this.records.view(),
-      rejections: this.rejections.view(),
-      newest: this.#newest,
-      newestBelow: this.newestBelow,
-      changes: this.#changes,
-    };
+    return { table: this, count: this.count };
   }
 
-  /** Adds the content of the memtable that followed this one: for a checkpoint that could not be written. */
-  withLater(later: Memtable): Memtable {
-    for (const cursor = later.versions.cursor("", undefined); cursor.current !== undefined; cursor.advance()) {
-      let merged = this.versions.get(cursor.current.name);
-      for (const entry of oldestFirst(cursor.current)) merged = withVersion(merged, entry);
-      if (merged !== undefined) this.versions.put(merged);
-    }
-    for (const space of ["intent", "record", "rejection"] as const) {
-      const cursor = rowsOf(later, space).cursor("", undefined);
-      for (; cursor.current !== undefined; cursor.advance()) rowsOf(this, space).put(cursor.current);
-    }
-    for (const write of later.extras) this.extras.push(write);
-    if (later.newest > this.#newest) this.#newest = later.newest;
-    this.#bytes += later.bytes;
-    this.#changes += later.changes;
-    return this;
+  /** The newest version of a key of `keys`, among the first `count` of the memtable. */
+  newestOf(key: number, count: number): number {
+    let version = this.keys.value(key);
+    while (version > count) version = this.#fields[version * FIELDS + BEFORE] as number;
+    return version;
   }
 
-  #copy(bytes: Uint8Array): Uint8Array {
-    if (bytes.length === 0) return EMPTY_BYTES;
-    this.#slab ??= new Slab();
-    const copy = this.#slab.allocate(bytes.length);
-    copy.set(bytes);
-    return copy;
+  /** The first version with a timestamp ≤ `at` in the chain that begins with `newest`. */
+  versionAt(newest: number, at: number): number {
+    const timestamps = this.#timestamps;
+    let version = newest;
+    while (version !== 0 && (timestamps[version] as number) > at) {
+      const jump = this.#fields[version * FIELDS + JUMP] as number;
+      version = jump !== 0 && (timestamps[jump] as number) > at ? jump : this.#older(version);
+    }
+    return version;
+  }
+
+  /** 0 for no version. */
+  timestamp(version: number): Timestamp {
+    return this.#timestamps[version] as Timestamp;
+  }
+
+  /** The value is a view, which must not be modified. */
+  version(version: number): Version {
+    const fields = this.#fields;
+    const at = version * FIELDS;
+    const chunk = fields[at + CHUNK] as number;
+    const value =
+      chunk < 0 ? undefined : (this.#chunks[chunk] as Uint8Array).subarray(fields[at + START], fields[at + END]);
+    return { timestamp: this.timestamp(version), value };
+  }
+
+  /** Adds a version to `rows`, without a copy. */
+  addTo(rows: KeyRows, version: number, rank: number): void {
+    const row = rows.insert(this.timestamp(version), rank);
+    if (row === undefined) return;
+    const fields = this.#fields;
+    const chunk = fields[version * FIELDS + CHUNK] as number;
+    row.kind = chunk < 0 ? RowKind.delete : RowKind.put;
+    row.bytes = chunk < 0 ? EMPTY_BYTES : (this.#chunks[chunk] as Uint8Array);
+    row.start = chunk < 0 ? 0 : (fields[version * FIELDS + START] as number);
+    row.end = chunk < 0 ? 0 : (fields[version * FIELDS + END] as number);
+  }
+
+  #older(version: number): number {
+    return this.#fields[version * FIELDS + OLDER] as number;
+  }
+
+  /** Copies `bytes` to `#start` of the chunk that it returns. */
+  #append(bytes: Uint8Array): number {
+    const chunks = this.#chunks;
+    let chunk = chunks[this.#chunk] as Uint8Array;
+    if (this.#used + bytes.length > chunk.length) {
+      if (bytes.length > CHUNK_BYTES / 8) {
+        this.#start = 0;
+        return chunks.push(new Uint8Array(bytes)) - 1;
+      }
+      chunk = new Uint8Array(Math.min(CHUNK_BYTES, 2 * chunk.length + bytes.length + 1_024));
+      this.#chunk = chunks.push(chunk) - 1;
+      this.#used = 0;
+    }
+    chunk.set(bytes, this.#used);
+    this.#start = this.#used;
+    this.#used += bytes.length;
+    return this.#chunk;
+  }
+
+  /** Returns a new version above `older`. */
+  #link(older: number, timestamp: number, chunk: number, start: number, end: number): number {
+    const version = ++this.count;
+    if (version === this.#timestamps.length) {
+      this.#fields = doubled(this.#fields);
+      const timestamps = new Float64Array(2 * version);
+      timestamps.set(this.#timestamps);
+      this.#timestamps = timestamps;
+    }
+    const fields = this.#fields;
+    const at = version * FIELDS;
+    this.#timestamps[version] = timestamp;
+    this.memoryBytes += OVERHEAD_BYTES;
+    fields[at + CHUNK] = chunk;
+    fields[at + START] = start;
+    fields[at + END] = end;
+    if (older === 0) return version;
+    const near = this.#jump(older);
+    const far = this.#jump(near);
+    const depth = fields[older * FIELDS + DEPTH] as number;
+    const nearDepth = fields[near * FIELDS + DEPTH] as number;
+    fields[at + OLDER] = older;
+    fields[at + JUMP] = depth - nearDepth === nearDepth - (fields[far * FIELDS + DEPTH] as number) ? far : older;
+    fields[at + DEPTH] = depth + 1;
+    return version;
+  }
+
+  /** The oldest version jumps to itself. */
+  #jump(version: number): number {
+    const jump = this.#fields[version * FIELDS + JUMP] as number;
+    return jump === 0 ? version : jump;
+  }
+
+  /** memtable/append-only: links copies of the versions of a chain that are later than `added` above it. */
+  #relinkLater(newest: number, added: number): number {
+    const later: number[] = [];
+    for (let each = newest; this.timestamp(each) > this.timestamp(added); each = this.#older(each)) later.push(each);
+    return later.reduceRight((older, version) => {
+      const [chunk = 0, start = 0, end = 0] = this.#fields.subarray(version * FIELDS);
+      return this.#link(older, this.timestamp(version), chunk, start, end);
+    }, added);
   }
 }
 
-export function rowsOf(memtable: MemtableView, space: RowSpace): SortedLayer<RowEntry> {
-  switch (space) {
-    case "intent":
-      return memtable.intents;
-    case "record":
-      return memtable.records;
-    case "rejection":
-      return memtable.rejections;
-  }
-}
+/** Visits the keys of a view in a range. It starts at the first. */
+export class MemtableCursor {
+  readonly table: Memtable;
+  /** Undefined after the last key. The bytes never change. */
+  key: Uint8Array | undefined;
+  /** The newest version of the key. */
+  newest = 0;
+  readonly #count: number;
+  readonly #isReverse: boolean;
+  /** The first key outside the range. Keys that are added before it meanwhile have no version in the view. */
+  readonly #end: number;
+  #at: number;
 
-function oldestFirst(newest: VersionEntry): VersionEntry[] {
-  const entries: VersionEntry[] = [];
-  for (let entry: VersionEntry | undefined = newest; entry !== undefined; entry = entry.older) entries.push(entry);
-  return entries.reverse();
+  /** `range` is not empty. */
+  constructor({ table, count }: MemtableView, range: KeyRange, isReverse: boolean) {
+    const { keys } = table;
+    const first = keys.lowerBound(range.from);
+    const end = range.to === undefined ? 0 : keys.lowerBound(range.to);
+    this.table = table;
+    this.#count = count;
+    this.#isReverse = isReverse;
+    this.#end = isReverse ? keys.previous(first) : end;
+    this.#at = isReverse ? end : keys.previous(first);
+    this.next();
+  }
+
+  next(): void {
+    const { table } = this;
+    const { keys } = table;
+    do {
+      this.#at = this.#isReverse ? keys.previous(this.#at) : keys.next(this.#at);
+      if (this.#at === this.#end) {
+        this.key = undefined;
+        return;
+      }
+      this.newest = table.newestOf(this.#at, this.#count);
+    } while (this.newest === 0);
+    this.key = keys.bytes(this.#at);
+  }
 }

@@ -1,6 +1,6 @@
 /** The queue of writes, storage ids, range tombstones, and damage. */
 import { expect, test } from "vitest";
-import { utf8 } from "../base/bytes.ts";
+import { equalBytes, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { groupId } from "../base/ids.ts";
 import { TIMESTAMP_MAX, timestamp } from "../base/timestamp.ts";
@@ -10,7 +10,7 @@ import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { EngineWrite } from "../storage/engine/engine.ts";
 import { EVERY_KEY } from "./key-range.ts";
 import { SharedEngine } from "./shared-engine.ts";
-import { headKey, TabletKeys, tombstoneKey } from "./stored-keys.ts";
+import { headKey, segmentKey, tombstoneKey } from "./stored-keys.ts";
 import { TabletStore } from "./tablet-store.ts";
 
 const all = { from: new Uint8Array(0), to: undefined };
@@ -88,8 +88,7 @@ test("SharedEngine.gcStep() deletes the rows of a destroyed tablet in bounded st
   const engine = new MapEngine(nodeKernels);
   let sharedEngine = new SharedEngine(engine);
   const [gone, kept] = [open(sharedEngine, 1), open(sharedEngine, 2)];
-  for (let i = 1; i <= 2_500; i++)
-    gone.putVersion(utf8(`k${i % 1_500}`), { timestamp: timestamp(i), value: utf8("v") });
+  for (let i = 1; i <= 2_500; i++) gone.setRow("intent", utf8(`k${i}`), utf8("v"));
   gone.setRow("record", utf8("r"), utf8("r"));
   kept.putVersion(utf8("k1"), { timestamp: timestamp(1), value: utf8("v") });
   kept.setRow("record", utf8("r"), utf8("r"));
@@ -104,7 +103,7 @@ test("SharedEngine.gcStep() deletes the rows of a destroyed tablet in bounded st
   sharedEngine = new SharedEngine(engine);
   expect(sharedEngine.tablets().map(({ tablet }) => tablet)).toEqual([2]);
   while (await sharedEngine.gcStep());
-  expect([...engine.range(all)]).toHaveLength(3);
+  expect([...engine.range(all)]).toHaveLength(5);
   expect(open(sharedEngine, 2).latest(utf8("k1"))?.timestamp).toBe(1);
 });
 
@@ -115,7 +114,7 @@ test("SharedEngine reports damage once, and each read of it fails", async () => 
   const store = open(sharedEngine);
   store.putVersion(utf8("a"), { timestamp: timestamp(1), value: utf8("a") });
   await store.durable.checkpoint(utf8("m"));
-  engine.isDamaged = (key) => key.at(-1) === 0x61;
+  engine.isDamaged = (key) => equalBytes(key, segmentKey(1));
   for (let i = 0; i < 2; i++) expect(() => store.latest(utf8("a"))).toThrow("checksum");
   expect(() => [...store.scan(EVERY_KEY, { at: TIMESTAMP_MAX })]).toThrow("checksum");
   await expect(store.digest()).rejects.toMatchObject({ code: "DATA_CORRUPT" });
@@ -136,18 +135,4 @@ test("a damaged head or tombstone is DATA_CORRUPT, a newer head is DATA_NEWER", 
     await engine.write([{ type: "put", key, value }]);
     expect(() => new SharedEngine(engine)).toThrow(expect.objectContaining({ code }));
   }
-});
-
-test("a walk over all versions reports an older version without a newest one as damage (tablet-view/newest-in-engine)", async () => {
-  const engine = new MapEngine(nodeKernels);
-  const sharedEngine = new SharedEngine(engine);
-  const store = open(sharedEngine);
-  for (const time of [1, 2]) store.putVersion(utf8("a"), { timestamp: timestamp(time), value: utf8("a") });
-  await store.durable.checkpoint(utf8("m"));
-  store.putVersion(utf8("b"), { timestamp: timestamp(3), value: utf8("b") });
-  store.putVersion(utf8("b"), { timestamp: timestamp(4), value: utf8("b") });
-  await store.durable.checkpoint(utf8("m"));
-  const [head] = sharedEngine.tablets();
-  await engine.write([{ type: "delete", key: new TabletKeys(head?.storageId ?? 0, groupId(1)).newest(utf8("a")) }]);
-  await expect(store.digest()).rejects.toMatchObject({ code: "DATA_CORRUPT" });
 });

@@ -11,8 +11,8 @@
  * shared-engine/damage-has-owners. A row or a segment that fails its checksum is reported with the tablets that use
  *     it. Any other corruption, such as that of the engine's tree or of a head, concerns the whole engine.
  *
- * Example of a range tombstone: this node destroys its replica of tablet 1000, which has 1 GB of rows under storage id
- * 7. Deleting them all in one write would block the other tablets for seconds. Instead
+ * Example of a range tombstone: this node destroys its replica of tablet 1000, which has 100,000 intents under storage
+ * id 7. Deleting them all in one write would block the other tablets for seconds. Instead
  *   1. one small batch deletes the head of tablet 1000 and writes tombstone 3, which names the ranges under id 7;
  *   2. each call of `gcStep` deletes about 1,000 rows of these ranges;
  *   3. when no row is left, the tombstone is deleted.
@@ -24,7 +24,6 @@ import { ByteReader, BytesError, ByteWriter, compareBytes } from "../base/bytes.
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type GroupId, groupId } from "../base/ids.ts";
 import type { Engine, EngineRange, EngineReader, EngineSnapshot, EngineWrite } from "../storage/engine/engine.ts";
-import type { CheckpointBatch } from "./checkpoint-writes.ts";
 import { successor } from "./key-range.ts";
 import { SegmentStore } from "./runs/segment-store.ts";
 import {
@@ -38,7 +37,6 @@ import {
   tombstonesSpan,
 } from "./stored-keys.ts";
 import { decodeHead, type TabletHead } from "./tablet-head.ts";
-import { TabletPieces } from "./tablet-pieces.ts";
 
 /** Waiting batches are merged until they have this many writes. */
 const MERGED_WRITES_MAX = 16_384;
@@ -59,7 +57,7 @@ export interface RangeTombstone {
 
 export class SharedEngine implements EngineReader {
   readonly segments: SegmentStore;
-  /** True while the disk is nearly full (compaction/spares-low-disk). */
+  /** True while the disk is nearly full. Compaction then removes garbage sooner. */
   readonly isSpaceLow: () => boolean;
   /** Returns true if the tablets will be rebuilt and the engine remains in use (shared-engine/damage-has-owners). */
   onTabletDamage: ((tablets: readonly GroupId[], error: AlthingError) => boolean) | undefined;
@@ -77,10 +75,8 @@ export class SharedEngine implements EngineReader {
   /** The durable tombstones, by their numbers. */
   readonly #tombstones = new Map<number, readonly EngineSpan[]>();
   #isCollecting = false;
-  /** Whether there is enough free space to write this many bytes for deleted rows. */
+  /** Whether there is enough free space for a compaction to write this many bytes. */
   readonly #hasSpaceForDeleted: (bytes: number, freesMore?: boolean) => boolean;
-  /** Bytes for deleted rows in the batches that are being written. */
-  #retainedBytes = 0;
 
   /** The caller closes the engine. Nothing else may write to it. Throws DATA_CORRUPT, DATA_NEWER. */
   constructor(
@@ -95,8 +91,8 @@ export class SharedEngine implements EngineReader {
     this.#damaged = damaged;
     const heads = this.tablets();
     this.segments = new SegmentStore(this, heads, engine.cacheBytes);
-    for (const { storageId, more } of heads)
-      this.#lastStorageId = Math.max(this.#lastStorageId, storageId, ...more.map((piece) => piece.storageId));
+    for (const { storageId, pieces = [] } of heads)
+      this.#lastStorageId = Math.max(this.#lastStorageId, storageId, ...pieces.map((piece) => piece.storageId));
     for (const [key, bytes] of engine.range(tombstonesSpan)) {
       const spans = decodeTombstone(bytes);
       const number = nodeKeyNumber(key);
@@ -109,13 +105,14 @@ export class SharedEngine implements EngineReader {
   /** The tablets of which this node has a checkpoint. */
   tablets(): readonly TabletHead[] {
     const heads: TabletHead[] = [];
-    for (const [key, bytes] of this.range(headsSpan)) heads.push(decodeHead(groupId(nodeKeyNumber(key)), bytes));
+    for (const [key, bytes] of [...this.range(headsSpan)])
+      heads.push(decodeHead(groupId(nodeKeyNumber(key)), bytes, this));
     return heads;
   }
 
   head(tablet: GroupId): TabletHead | undefined {
     const bytes = this.get(headKey(tablet));
-    return bytes === undefined ? undefined : decodeHead(tablet, bytes);
+    return bytes === undefined ? undefined : decodeHead(tablet, bytes, this);
   }
 
   /** The caller records the id in a head or a tombstone, no later than in the batch with its first rows. */
@@ -198,7 +195,7 @@ export class SharedEngine implements EngineReader {
     const overlaps = (spans: readonly EngineSpan[]): boolean =>
       spans.some((span) => compareBytes(span.from, to) < 0 && compareBytes(from, span.to) < 0);
     return this.#failed(error, () => {
-      const owners = this.tablets().filter((head) => overlaps(TabletPieces.fromHead(head).spans()));
+      const owners = this.tablets().filter((head) => overlaps([storageSpan(head.storageId)]));
       const isGarbage = [...this.#tombstones.values()].some(overlaps);
       return owners.length > 0 || isGarbage ? owners.map(({ tablet }) => tablet) : undefined;
     });
@@ -260,25 +257,9 @@ export class SharedEngine implements EngineReader {
     return this.#queue.splice(0, end);
   }
 
-  /** Fails with DISK_FULL, before any write, if the copies of deleted rows above the horizon would fill the disk. */
-  async writeCheckpoint({ writes, retainedBytes }: CheckpointBatch): Promise<void> {
-    if (retainedBytes > 0 && !this.#hasSpaceForDeleted(this.#retainedBytes + retainedBytes)) {
-      throw new AlthingError(
-        "DISK_FULL",
-        "Cannot write a checkpoint yet: no space for the old versions of deleted rows",
-      );
-    }
-    this.#retainedBytes += retainedBytes;
-    try {
-      await this.write(writes);
-    } finally {
-      this.#retainedBytes -= retainedBytes;
-    }
-  }
-
   /** Whether a compaction may write this many bytes, before it frees those that they replace. */
   hasSpaceFor(bytes: number, freesMore: boolean): boolean {
-    return this.#hasSpaceForDeleted(this.#retainedBytes + bytes, freesMore);
+    return this.#hasSpaceForDeleted(bytes, freesMore);
   }
 
   // Ranges that no tablet needs any more
@@ -290,9 +271,8 @@ export class SharedEngine implements EngineReader {
   }
 
   /**
-   * A tombstone for everything under a new storage id, written before a snapshot is installed under it. If the
-   * installation does not succeed, the rows are deleted as garbage. If it does, `tombstoneRemoval` removes the
-   * tombstone.
+   * A tombstone for everything under a storage id. One is also written before a snapshot is installed under a new id.
+   * If the installation does not succeed, the rows are deleted as garbage. If it does, `tombstoneRemoval` removes it.
    */
   createStorageTombstone(storageId: number): RangeTombstone {
     return this.createTombstone([storageSpan(storageId)]);

@@ -11,52 +11,50 @@
  * After a crash before step 2, the head still names id 7 with all old rows, and the tombstone causes the rows under id
  * 9 to be deleted. If the snapshot were written over the old rows, such a crash would leave a mixture of both states.
  *
- * The first versions become entries, so a small tablet has no segments. The others, and all provisional runs, become
- * segments. After a crash before step 2 no head lists these, so they are deleted too.
+ * Versions and provisional runs become segments. After a crash before step 2 no head lists these, so they are deleted
+ * too.
  */
-import { EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
-import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { EngineWrite } from "../storage/engine/engine.ts";
 import type { KeyRange } from "./key-range.ts";
-import { RowKind } from "./runs/block.ts";
-import { type CompactionLimits, KEY_VERSIONS_MAX } from "./runs/compaction-limits.ts";
-import { EMPTY_MANIFEST, type Manifest, withRun } from "./runs/manifest.ts";
+import type { CompactionLimits } from "./runs/compaction-limits.ts";
+import { EMPTY_MANIFEST, type Manifest, withParts, withRun } from "./runs/manifest.ts";
 import type { ProvisionalRun } from "./runs/provisional-run.ts";
-import { SegmentSink } from "./runs/segment-sink.ts";
+import type { Segment } from "./runs/segment.ts";
+import { SegmentList } from "./runs/segment-list.ts";
+import { SegmentSink, type SinkOptions } from "./runs/segment-sink.ts";
 import type { SharedEngine } from "./shared-engine.ts";
 import type { TabletKeys } from "./stored-keys.ts";
-import { isOlderDeletion, olderVersionOf, versionBytes } from "./stored-version.ts";
+import { storedRow } from "./stored-version.ts";
 import type { StateRow, TabletSink } from "./tablet-stream.ts";
-import type { VersionRow } from "./tablet-view.ts";
 
 const INSTALL_BYTES = 4 * 1024 * 1024;
 const INSTALL_WRITES = 8_192;
+/** The rows of a run arrive merged, so they are not merged again with each few flushes. */
+const RUN_LEVEL = 2;
 
 export class SnapshotInstallation implements TabletSink {
-  readonly segments: SegmentSink;
+  /** All segments that were written. */
+  readonly pinned: Segment[] = [];
   range: KeyRange = { from: EMPTY_BYTES, to: undefined };
   horizon: Timestamp = TIMESTAMP_ZERO;
   manifest: Manifest = EMPTY_MANIFEST;
-  /** The newest timestamp and the size of the entries. */
-  newest: Timestamp = TIMESTAMP_ZERO;
-  bytes = 0;
   readonly #keys: TabletKeys;
   readonly #engine: SharedEngine;
-  readonly #limits: CompactionLimits;
+  readonly #options: Omit<SinkOptions, "level">;
+  #sink: SegmentSink;
   #writes: EngineWrite[] = [];
   #writeBytes = 0;
-  #key: Uint8Array | undefined;
-  /** The versions of `#key` that may still become rows of a segment. Undefined: they become entries. */
-  #held: VersionRow[] | undefined;
   /** The run whose rows arrive. Undefined: versions arrive. */
   #run: ProvisionalRun | undefined;
 
   constructor(keys: TabletKeys, engine: SharedEngine, kernels: Kernels, limits: CompactionLimits) {
     this.#keys = keys;
     this.#engine = engine;
-    this.#limits = limits;
-    this.segments = new SegmentSink(engine.segments, kernels, limits);
+    this.#options = { store: engine.segments, kernels, limits };
+    this.#sink = new SegmentSink({ ...this.#options, level: 0 });
   }
 
   async begin(range: KeyRange, horizon: Timestamp): Promise<void> {
@@ -65,66 +63,35 @@ export class SnapshotInstallation implements TabletSink {
   }
 
   row(row: StateRow): Promise<void> | undefined {
-    if (row.type === "version") this.#version(row);
-    else if (row.type === "run-row") this.segments.add(row.key, row.bytes, row.kind, row.sequence, row.tag);
-    else if (row.type === "run") this.#beginRun(row.run);
-    else this.#put(this.#keys.row(row.type, row.key), row.bytes);
+    const { key } = row;
+    if (row.type === "run") return this.#beginRun(row.run);
+    if (row.type === "version") this.#sink.add(key, key.length, storedRow(row.stored, row.timestamp));
+    else if (row.type === "run-row") {
+      const { kind, tag, sequence: stamp, bytes } = row;
+      this.#sink.add(key, key.length, { kind, tag, stamp, bytes, start: 0, end: bytes.length });
+    } else {
+      this.#writes.push({ type: "put", key: this.#keys.row(row.type, key), value: row.bytes });
+      this.#writeBytes += key.length + row.bytes.length;
+    }
     const isFull = this.#writeBytes > INSTALL_BYTES || this.#writes.length > INSTALL_WRITES;
-    return isFull || this.segments.hasUnsaved ? this.#flush() : undefined;
+    return isFull || this.#sink.hasUnsaved ? this.#flush() : undefined;
   }
 
   /** Called after the last row. */
   finish(): Promise<void> {
-    this.#beginRun(undefined);
-    return this.#flush();
+    return this.#beginRun(undefined);
   }
 
   /** Ends the versions, or the previous run. */
-  #beginRun(next: ProvisionalRun | undefined): void {
-    this.#endKey();
-    const segments = this.segments.take();
-    const run = this.#run;
+  async #beginRun(next: ProvisionalRun | undefined): Promise<void> {
+    const [run, parts] = [this.#run, this.#sink.finish()];
     this.manifest =
-      run === undefined ? { ...this.manifest, committed: segments } : withRun(this.manifest, { ...run, segments });
+      run === undefined
+        ? withParts(this.manifest, parts)
+        : withRun(this.manifest, { ...run, segments: new SegmentList(parts) });
+    await this.#flush();
     this.#run = next;
-  }
-
-  #version(row: VersionRow): void {
-    const isNewest = this.#key === undefined || !equalBytes(this.#key, row.key);
-    if (isNewest) {
-      this.#endKey();
-      this.#key = row.key;
-      if (this.bytes >= this.#limits.foldBytesMin) this.#held = [];
-    }
-    const held = this.#held;
-    if (held === undefined) return this.#entry(row, isNewest);
-    if (held.push(row) <= KEY_VERSIONS_MAX) return;
-    this.#held = undefined;
-    for (const [i, version] of held.entries()) this.#entry(version, i === 0);
-  }
-
-  #endKey(): void {
-    for (const { key, timestamp, stored } of this.#held ?? []) {
-      const { value } = olderVersionOf(stored, timestamp);
-      this.segments.add(key, value, value === undefined ? RowKind.delete : RowKind.put, timestamp, 0);
-    }
-    this.#held = undefined;
-  }
-
-  #entry({ key, timestamp, stored }: VersionRow, isNewest: boolean): void {
-    if (timestamp > this.newest) this.newest = timestamp;
-    this.bytes += versionBytes(key, stored);
-    if (!isNewest || isOlderDeletion(stored)) this.#put(this.#keys.older(key, timestamp), stored);
-    if (!isNewest) return;
-    const value = new Uint8Array(TIMESTAMP_BYTES + stored.length);
-    putTimestamp(value, 0, timestamp);
-    value.set(stored, TIMESTAMP_BYTES);
-    this.#put(this.#keys.newest(key), value);
-  }
-
-  #put(key: Uint8Array, value: Uint8Array): void {
-    this.#writes.push({ type: "put", key, value });
-    this.#writeBytes += key.length + value.length;
+    this.#sink = new SegmentSink({ ...this.#options, level: RUN_LEVEL, isRun: true });
   }
 
   async #flush(): Promise<void> {
@@ -132,6 +99,6 @@ export class SnapshotInstallation implements TabletSink {
     this.#writes = [];
     this.#writeBytes = 0;
     if (writes.length > 0) await this.#engine.write(writes);
-    if (this.segments.hasUnsaved) await this.segments.save();
+    await this.#sink.save(this.pinned);
   }
 }

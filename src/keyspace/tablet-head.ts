@@ -1,13 +1,16 @@
 /**
- * The head of a tablet: the row of the node's engine that says where the rows of this node's replica are. Every
- * checkpoint writes it in the same batch as the rows, so it always describes the last checkpoint.
+ * The head of a tablet: what the node's engine records about the last checkpoint of this node's replica. It is written
+ * in the same batch as the checkpoint's segment. The manifest is a row of its own, because it is large, and the
+ * checkpoints of an idle tablet do not change it.
  */
-import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { GroupId } from "../base/ids.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
+import type { EngineReader, EngineWrite } from "../storage/engine/engine.ts";
 import { decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
 import { encodeManifest, type Manifest, segmentsOf } from "./runs/manifest.ts";
+import { headKey, manifestKey } from "./stored-keys.ts";
 
 /** Keys from `from` up to the next piece, or to the tablet's end, are stored under this storage id. */
 export interface PieceHead {
@@ -17,16 +20,11 @@ export interface PieceHead {
 
 export interface TabletHead {
   readonly tablet: GroupId;
-  /** The storage id of the first piece. */
   readonly storageId: number;
-  /** The pieces that came with merges, in key order. */
-  readonly more: readonly PieceHead[];
+  /** Set if the tablet has format 14 (`format-14.ts`): its pieces after the first, in key order. */
+  readonly pieces?: readonly PieceHead[];
   readonly range: KeyRange;
   readonly horizon: Timestamp;
-  /** No version of this tablet in the engine is later. */
-  readonly newest: Timestamp;
-  /** An estimate, without the segments. */
-  readonly sizeBytes: number;
   /** The encoded manifest (`runs/manifest.ts`), and the ids of the segments in it. */
   readonly manifest: Uint8Array;
   readonly segments: readonly number[];
@@ -34,7 +32,8 @@ export interface TabletHead {
   readonly meta: Uint8Array;
 }
 
-const VERSION = 3;
+const VERSION = 4;
+const VERSION_OF_FORMAT_14 = 3;
 
 /** The fields of a head that describe `manifest`. */
 export function headSegments(manifest: Manifest): Pick<TabletHead, "manifest" | "segments"> {
@@ -43,18 +42,23 @@ export function headSegments(manifest: Manifest): Pick<TabletHead, "manifest" | 
   return { manifest: out.finish(), segments: [...segmentsOf(manifest)].map(({ id }) => id) };
 }
 
-export function encodeHead(head: Omit<TabletHead, "tablet">): Uint8Array {
-  const { storageId, more, range, horizon, newest, sizeBytes, manifest, segments, meta } = head;
-  const out = new ByteWriter(64 + manifest.length + meta.length).u8(VERSION).varint(storageId).varint(more.length);
-  for (const piece of more) out.bytes(piece.from).varint(piece.storageId);
+/** The writes that replace the durable head `before`, if it is known, by `head`. */
+export function headWrites(head: Omit<TabletHead, "pieces">, before?: TabletHead): EngineWrite[] {
+  const { tablet, storageId, range, horizon, manifest, segments, meta } = head;
+  const out = new ByteWriter(64 + meta.length).u8(VERSION).varint(storageId);
   encodeRange(out, range);
-  out.u53(horizon).u53(newest).u53(sizeBytes).bytes(manifest).varint(segments.length);
-  for (const id of segments) out.varint(id);
-  return out.raw(meta).finish();
+  const write: EngineWrite = { type: "put", key: headKey(tablet), value: out.u53(horizon).raw(meta).finish() };
+  if (before !== undefined && equalBytes(before.manifest, manifest)) return [write];
+  const listed = new ByteWriter(16 + manifest.length + 4 * segments.length).bytes(manifest).varint(segments.length);
+  for (const id of segments) listed.varint(id);
+  return [write, { type: "put", key: manifestKey(tablet), value: listed.finish() }];
 }
 
-/** Throws DATA_CORRUPT or DATA_NEWER. */
-export function decodeHead(tablet: GroupId, bytes: Uint8Array): TabletHead {
+export const headRemoval = (tablet: GroupId): EngineWrite[] =>
+  [headKey(tablet), manifestKey(tablet)].map((key) => ({ type: "delete", key }));
+
+/** Reads the manifest from `engine`. Throws DATA_CORRUPT or DATA_NEWER. */
+export function decodeHead(tablet: GroupId, bytes: Uint8Array, engine: Pick<EngineReader, "get">): TabletHead {
   try {
     const input = new ByteReader(bytes);
     const version = input.u8();
@@ -63,20 +67,21 @@ export function decodeHead(tablet: GroupId, bytes: Uint8Array): TabletHead {
         "DATA_NEWER",
         `Cannot open tablet ${tablet}: a newer version of Althing wrote it; start that version`,
       );
-    if (version < VERSION) throw new BytesError("an unknown version");
+    if (version < VERSION_OF_FORMAT_14) throw new BytesError("an unknown version");
     const storageId = input.varint();
-    const more: PieceHead[] = [];
-    for (let left = input.varint(); left > 0; left--)
-      more.push({ from: input.bytes().slice(), storageId: input.varint() });
+    const isOld = version === VERSION_OF_FORMAT_14;
+    const pieces: PieceHead[] = [];
+    for (let left = isOld ? input.varint() : 0; left > 0; left--)
+      pieces.push({ from: input.bytes().slice(), storageId: input.varint() });
     const range = decodeRange(input);
     const horizon = timestamp(input.u53());
-    const newest = timestamp(input.u53());
-    const sizeBytes = input.u53();
-    const manifest = input.bytes().slice();
+    if (isOld) input.raw(16); // the newest timestamp and the size of the versions in the tree
+    const listed = isOld ? input : new ByteReader(engine.get(manifestKey(tablet)) ?? EMPTY_BYTES);
+    const manifest = listed.bytes().slice();
     const segments: number[] = [];
-    for (let left = input.varint(); left > 0; left--) segments.push(input.varint());
+    for (let left = listed.varint(); left > 0; left--) segments.push(listed.varint());
     const meta = input.raw(input.remaining).slice();
-    return { tablet, storageId, more, range, horizon, newest, sizeBytes, manifest, segments, meta };
+    return { tablet, storageId, ...(isOld && { pieces }), range, horizon, manifest, segments, meta };
   } catch (cause) {
     if (!(cause instanceof BytesError)) throw cause;
     throw new AlthingError("DATA_CORRUPT", `Cannot open tablet ${tablet}: its head row in the engine is damaged`, {

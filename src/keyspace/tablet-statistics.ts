@@ -1,16 +1,19 @@
 /** Computes the digest, the size and the middle key of a tablet, from a frozen view and in short steps. */
 import { ByteWriter, compareBytes } from "../base/bytes.ts";
+import { TIMESTAMP_ZERO } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { KeyRange } from "./key-range.ts";
-import { allParts, type Manifest } from "./runs/manifest.ts";
+import { allParts, EMPTY_MANIFEST, type Manifest } from "./runs/manifest.ts";
 import { versionBytes } from "./stored-version.ts";
 import { encodeRow, type StateView, stateRows } from "./tablet-stream.ts";
-import type { ContentView } from "./tablet-view.ts";
+import { TabletView } from "./tablet-view.ts";
 
 /** Bytes and rows between two yields to the event loop. */
 const BATCH_BYTES = 256 * 1024;
 const BATCH_ROWS = 1_024;
 const BATCH_PARTS = 64;
+/** Segments of at most this size are read for a measurement, because their indexes name too few keys. */
+const READ_BYTES_MAX = 1024 * 1024;
 /** The middle is exact to about one part in 256. */
 const SAMPLES_MAX = 512;
 
@@ -65,16 +68,14 @@ interface Sample {
   readonly below: number;
 }
 
-/**
- * Reads all entries of `view`. Of the segments it reads only the indexes. Returns the size of the entries too.
- * Gives up, without a split key, when that exceeds `entryBytesMax`.
- */
-export async function measureOf(
-  view: ContentView,
-  manifest: Manifest,
-  pause: Pause,
-  entryBytesMax: number,
-): Promise<Measure & { readonly entryBytes: number }> {
+/** Reads the memtables, and of large segments only the indexes. Garbage counts until it is removed. */
+export async function measureOf({ range, memtables, manifest: all }: TabletView, pause: Pause): Promise<Measure> {
+  const isSmall = all.committed.bytes <= READ_BYTES_MAX;
+  const view = new TabletView(range, TIMESTAMP_ZERO, memtables, {
+    ...EMPTY_MANIFEST,
+    ...(isSmall && { committed: all.committed }),
+  });
+  const manifest = isSmall ? { ...all, committed: EMPTY_MANIFEST.committed } : all;
   let samples: Sample[] = [];
   let [bytes, spacing, inBatch, pausedAt] = [0, 0, 0, 0];
   let key: Uint8Array | undefined;
@@ -91,17 +92,16 @@ export async function measureOf(
       }
     }
     bytes += versionBytes(row.key, row.stored);
-    if (bytes > entryBytesMax) return { bytes, splitKey: undefined, entryBytes: bytes };
     if (++inBatch < BATCH_ROWS && bytes - pausedAt < BATCH_BYTES) continue;
     [inBatch, pausedAt] = [0, bytes];
     await pause();
   }
-  const entryBytes = bytes;
+  const readBytes = bytes;
   const slices = await segmentSlices(manifest, pause);
   if (slices.length > 0) {
     const bounds = [{ key: view.range.from, below: 0 }, ...samples];
     for (const [i, { key: from, below }] of bounds.entries())
-      slices.push({ from, bytes: (bounds[i + 1]?.below ?? entryBytes) - below });
+      slices.push({ from, bytes: (bounds[i + 1]?.below ?? readBytes) - below });
     [samples, bytes] = [[], 0];
     for (const slice of slices.sort((a, b) => compareBytes(a.from, b.from))) {
       const isNew = compareBytes(slice.from, samples.at(-1)?.key ?? view.range.from) > 0;
@@ -117,7 +117,7 @@ export async function measureOf(
     least = distance;
     splitKey = sample.key;
   }
-  return { bytes, splitKey, entryBytes };
+  return { bytes, splitKey };
 }
 
 /** Divides the segments into about `SAMPLES_MAX` key ranges, or into one per part if there are more. */
@@ -128,7 +128,8 @@ async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: 
   for (const [number, { segment, from, to, bytes }] of parts.entries()) {
     const first = segment.blockOf(from);
     const last = segment.blockOf(to);
-    const blocks = last - first + (last === first || compareBytes(segment.separator(last), to) < 0 ? 1 : 0);
+    const blocks =
+      (last === first || compareBytes(segment.separator(last), to) < 0 ? segment.endOfChain(last) : last) - first;
     const count = Math.min(blocks, Math.ceil((SAMPLES_MAX * bytes) / total));
     for (let i = 0; i < count; i++) {
       // A part may begin at the successor of a key, which can exceed the key size limit. A split must not use that.

@@ -1,66 +1,61 @@
 /**
- * One replica's copy of a tablet. Its changes since the last checkpoint are in memory; everything before is in the
- * storage engine that all tablets of the node share. A commit writes nothing here, because the group's log has it:
- * checkpoints write in large batches.
+ * One replica's copy of a tablet. Its changes since the last checkpoint are in memory. Older versions are in segments,
+ * and the rows of transactions in the engine that all tablets of the node share. A commit writes nothing here, because
+ * the group's log has it: a checkpoint writes the memtable as one segment.
  * Owns    the state, its checkpoints and snapshots; splitting it, merging a neighbour into it, and destroying it.
- * Leaves  the timing of these operations to the group and to the tablet's state machine; the pieces to
- *         `tablet-pieces.ts`, GC to `tablet-gc.ts`, segments to `runs/`.
- * Source  a split without a copy follows Bigtable (Chang et al. 2006, section 5.3), where both halves share their
- *         parent's files. The layout of versions is our own (`stored-keys.ts`).
+ * Leaves  the timing of these operations to the group and to the tablet's state machine; reads to `tablet-view.ts` and
+ *         `transaction-rows.ts`; segments and garbage to `runs/`.
+ * Source  Chang et al. 2006 (Bigtable), section 5.3, where both halves of a split share their parent's files.
  *
- * tablet-store/no-partial-write. No read sees a partial write: a memtable is dropped only after the engine shows what
- *     it contained, and a time-sliced write becomes visible after its last slice.
+ * tablet-store/no-partial-write. No read sees a partial write: a memtable is dropped only together with adding its
+ *     segment, and a time-sliced write becomes visible after its last slice.
  * tablet-store/exact-checkpoint. A checkpoint contains exactly the state at its call, with the group's metadata, in one
  *     atomic write.
- * tablet-store/disjoint-ranges. Tablets that share a storage id have disjoint key ranges, on disk too. The batch that
+ * tablet-store/disjoint-ranges. A parent and its child have disjoint key ranges, on disk too. The batch that
  *     takes the keys of a child from its parent also writes the child's head, and the child is not opened before this
  *     batch is durable (`tablet-split.ts` has an example).
  * tablet-store/old-copy-stays. While a snapshot is installed, the old copy stays complete on disk. The checkpoint that
  *     follows replaces it by the new one (`snapshot-installation.ts` has an example).
- * tablet-store/merged-piece. The keys that come with a merge become a piece under a storage id of its own
- *     (`tablet-piece.ts`). Each key comes with all its versions in one checkpoint, so that what GC has learned about a
- *     key stays true.
+ * tablet-store/own-keys-only. A split removes the child's keys from the memtables and the manifest, also from those of
+ *     a checkpoint in progress when it ends. A merge may bring these keys back without the deletions that hid them.
+ * tablet-store/merged-history. A merge puts all versions of the neighbour into the memtable.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, compareBytes } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { GroupId } from "../base/ids.ts";
-import type { Steps } from "../base/slices.ts";
-import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import { runToEnd, type Steps } from "../base/slices.ts";
+import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import { defaultLimits } from "../config/limits.ts";
 import type { DurableState, MachineSnapshot } from "../group/state-machine.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
-import type { EngineReader } from "../storage/engine/engine.ts";
-import { type CheckpointBatch, checkpointWrites } from "./checkpoint-writes.ts";
+import type { EngineReader, EngineWrite } from "../storage/engine/engine.ts";
 import { type ExportedRange, type ExportRequest, packRange } from "./exported-range.ts";
-import { containsKey, containsRange, isEmptyRange, type KeyRange } from "./key-range.ts";
-import type { MemtableView } from "./memtable.ts";
+import { containsKey, containsRange, EVERY_KEY, intersectRanges, isEmptyRange, type KeyRange } from "./key-range.ts";
+import { Memtable } from "./memtable.ts";
+import { flushSteps } from "./memtable-flush.ts";
 import { type CompactionLimits, compactionLimitsFor } from "./runs/compaction-limits.ts";
-import { LayeredView } from "./runs/layered-view.ts";
 import {
-  affectsVersions,
   bytesOf,
   clippedManifest,
   decodeManifest,
   EMPTY_MANIFEST,
   type Manifest,
-  newestIn,
   segmentsOf,
+  withParts,
 } from "./runs/manifest.ts";
 import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "./runs/provisional-run.ts";
+import { clipped, type SegmentPart } from "./runs/segment-list.ts";
+import type { SegmentHold } from "./runs/segment-store.ts";
 import { TabletCompaction } from "./runs/tablet-compaction.ts";
 import { runCursorOf, stateViewOf, TabletManifests } from "./runs/tablet-manifests.ts";
 import { WriteTurns } from "./runs/write-turns.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
-import { SizeEstimate } from "./size-estimate.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
-import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
-import { versionBytes } from "./stored-version.ts";
-import { TabletGc } from "./tablet-gc.ts";
-import { encodeHead, headSegments } from "./tablet-head.ts";
-import { TabletPiece } from "./tablet-piece.ts";
-import { TabletPieces } from "./tablet-pieces.ts";
+import { STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
+import { storedValue } from "./stored-version.ts";
+import { headRemoval, headSegments, headWrites, type TabletHead } from "./tablet-head.ts";
 import { type PendingSplit, type TabletSplit, writeChild } from "./tablet-split.ts";
 import type { MergeableTablet, MergedRow, RowSpace, Version, VersionScanOptions } from "./tablet-state.ts";
 import { digestSteps, type Measure, measureOf, type TabletDigest } from "./tablet-statistics.ts";
@@ -72,7 +67,11 @@ import {
   type StateView,
   unpackTablet,
 } from "./tablet-stream.ts";
-import type { ContentView } from "./tablet-view.ts";
+import { TabletView } from "./tablet-view.ts";
+import { RowChanges, RowView } from "./transaction-rows.ts";
+
+/** Changed rows that a checkpoint encodes between two yields to the event loop. */
+const SLICE_ROWS = 4_096;
 
 export interface TabletStoreOptions {
   readonly tablet: GroupId;
@@ -83,26 +82,35 @@ export interface TabletStoreOptions {
   readonly clock: Clock;
   /** Default: those for the default `dirtyBytesMax`. */
   readonly compaction?: CompactionLimits | undefined;
+  /** Used instead of the head in the engine (`format-14.ts`). Such a store writes no checkpoint. */
+  readonly converted?: { readonly head: TabletHead; readonly manifest: Manifest };
 }
 
 /** The store can be read and written only while it is `ready`. */
 type Phase = "ready" | "installing" | "destroyed";
 
-/** A snapshot that no checkpoint contains yet. */
-interface Installed {
-  /** Covers the snapshot's own rows until the checkpoint. */
-  readonly tombstone: RangeTombstone;
-  readonly oldSpans: readonly EngineSpan[];
+/** The changes that one checkpoint writes. */
+interface Changes {
+  readonly versions: Memtable;
+  readonly rows: RowChanges;
 }
 
-type LayersOf = (piece: TabletPiece) => readonly MemtableView[];
-
-interface SlicedWrite {
-  view: ContentView;
-  layersOf: LayersOf;
-  /** Releases the segments that its cursors may read. */
-  readonly release: () => void;
+/** The changes of the checkpoint in progress, as far as a split has left them to this tablet. */
+interface Frozen extends Changes {
+  readonly range: KeyRange;
 }
+
+interface Views {
+  readonly versions: TabletView;
+  readonly rows: RowView;
+}
+
+/** Views that later writes do not affect. */
+interface FrozenViews extends Views {
+  readonly hold: SegmentHold;
+}
+
+const noChanges = (): Changes => ({ versions: new Memtable(), rows: new RowChanges() });
 
 export class TabletStore implements MergeableTablet {
   readonly tablet: GroupId;
@@ -110,60 +118,60 @@ export class TabletStore implements MergeableTablet {
   readonly #kernels: Kernels;
   readonly #latin1: (bytes: Uint8Array) => string;
   readonly #pause: () => Promise<void>;
-  readonly #gc: TabletGc;
   readonly #limits: CompactionLimits;
   readonly #manifests: TabletManifests;
   readonly #compaction: TabletCompaction;
   readonly #turns = new WriteTurns();
   #phase: Phase = "ready";
   #horizon: Timestamp;
-  #pieces: TabletPieces;
-  #view: ContentView;
+  #range: KeyRange;
+  #keys: TabletKeys;
+  #live: Changes = noChanges();
+  #frozen: Frozen | undefined;
+  #views: Views;
   /** The state before the time-sliced write in progress. */
-  #sliced: SlicedWrite | undefined;
+  #sliced: FrozenViews | undefined;
   /** The same; set only between its slices. */
-  #before: SlicedWrite | undefined;
-  /** The names of the first key and of the end. */
-  #from = "";
-  #to: string | undefined;
-  #size: SizeEstimate;
-  /** The last checkpoint; `spans` undefined: there is none. */
-  #saved: { readonly horizon: Timestamp; readonly spans: readonly EngineSpan[] | undefined };
+  #before: FrozenViews | undefined;
+  /** Of the last checkpoint; undefined: there is none. */
+  #savedStorageId: number | undefined;
   /** The metadata of the last checkpoint, until the group has loaded it. */
   #meta: Uint8Array | undefined;
-  #installed: Installed | undefined;
+  /** Covers the rows of a snapshot that no checkpoint contains yet. */
+  #installed: RangeTombstone | undefined;
   #splits: PendingSplit[] = [];
   #isDiskFull = false;
   /** Children that this replica has split off and that may not be opened yet. */
   readonly #pendingChildren = new Set<GroupId>();
 
   /** Opens what the engine has of the tablet, or an empty one. Throws DATA_CORRUPT, DATA_NEWER. */
-  constructor({ tablet, range, sharedEngine, kernels, clock, compaction }: TabletStoreOptions) {
+  constructor({ tablet, range, sharedEngine, kernels, clock, compaction, converted }: TabletStoreOptions) {
     assert(!isEmptyRange(range), "a tablet holds some keys");
     this.tablet = tablet;
     this.#engine = sharedEngine;
     this.#kernels = kernels;
     this.#latin1 = (bytes) => kernels.latin1(bytes);
     this.#pause = () => new Promise((resolve) => clock.afterIteration(resolve));
-    this.#gc = new TabletGc(sharedEngine, this.#latin1, compaction?.gcVersions);
-    const head = sharedEngine.head(tablet);
-    const empty = { tablet, range, more: [], horizon: TIMESTAMP_ZERO, newest: TIMESTAMP_ZERO, sizeBytes: 0 };
-    const { horizon, sizeBytes, ...pieces } = head ?? { ...empty, storageId: sharedEngine.newStorageId() };
-    this.#pieces = TabletPieces.fromHead(pieces);
-    this.#horizon = horizon;
-    this.#size = new SizeEstimate(sizeBytes);
-    this.#saved = { horizon, spans: head === undefined ? undefined : this.#pieces.spans() };
+    const head = converted?.head ?? sharedEngine.head(tablet);
+    assert(head?.pieces === undefined, "format-14/converted-first: a tablet is opened after its conversion", {
+      tablet,
+    });
+    this.#range = head?.range ?? range;
+    this.#horizon = head?.horizon ?? TIMESTAMP_ZERO;
+    this.#keys = new TabletKeys(head?.storageId ?? sharedEngine.newStorageId(), tablet);
+    this.#savedStorageId = head?.storageId;
     this.#meta = head?.meta;
     const store = sharedEngine.segments;
     const manifest =
-      head && decodeManifest(new ByteReader(head.manifest), (id, bytes) => store.open(id, bytes, kernels));
+      converted?.manifest ??
+      (head && decodeManifest(new ByteReader(head.manifest), (id, bytes) => store.open(id, bytes, kernels)));
     this.#manifests = new TabletManifests(manifest ?? EMPTY_MANIFEST, {
       store,
       kernels,
-      range: () => this.range,
+      range: () => this.#range,
       horizon: () => this.#horizon,
       requireReady: () => this.#requireReady(),
-      changed: () => this.#renewViews(),
+      changed: () => this.#renewVersions(),
     });
     this.#limits = compaction ?? compactionLimitsFor(defaultLimits.dirtyBytesMax);
     this.#compaction = new TabletCompaction(head && manifest && { head, manifest, generation: 0 }, {
@@ -173,18 +181,14 @@ export class TabletStore implements MergeableTablet {
       kernels,
       limits: this.#limits,
       pause: this.#pause,
-      onFolded: (entryBytes) => {
-        this.#size.add(-entryBytes);
-        this.#gc.restart();
-      },
     });
-    this.#view = this.#newView();
+    this.#views = this.#liveViews();
   }
 
   // Reads and writes
 
   get range(): KeyRange {
-    return this.#view.range;
+    return this.#range;
   }
 
   get horizon(): Timestamp {
@@ -193,12 +197,13 @@ export class TabletStore implements MergeableTablet {
 
   /** An estimate of the size of keys and values, garbage and provisional runs included. */
   get sizeBytes(): number {
-    return this.#size.bytes + bytesOf(this.#manifests.live);
+    return this.#changes.reduce((sum, { versions }) => sum + versions.dataBytes, bytesOf(this.#manifests.live));
   }
 
   /** No version is later. */
   get newest(): Timestamp {
-    return timestamp(Math.max(this.#pieces.head().newest, newestIn(this.#manifests.live)));
+    const stored = this.#manifests.live.committed.newest;
+    return timestamp(Math.max(stored, ...this.#changes.map(({ versions }) => versions.newest)));
   }
 
   /** True if the last checkpoint failed because the disk is full. */
@@ -211,44 +216,37 @@ export class TabletStore implements MergeableTablet {
     return this.#phase === "ready";
   }
 
-  get #visible(): ContentView {
-    return this.#before?.view ?? this.#view;
-  }
-
-  get #visibleManifest(): Manifest {
-    return (this.#before && this.#manifests.beforeWrite) ?? this.#manifests.live;
-  }
-
   get(key: Uint8Array, at: Timestamp): Version | undefined {
-    return this.#visible.get(key, at);
+    return (this.#before ?? this.#views).versions.get(key, at);
   }
 
   latest(key: Uint8Array, from?: Timestamp): Version | undefined {
-    return this.#visible.latest(key, from);
+    return (this.#before ?? this.#views).versions.latest(key, from);
   }
 
   scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
-    return this.#visible.scan(range, options);
+    return (this.#before ?? this.#views).versions.scan(range, options);
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax?: number): Uint8Array | undefined {
-    return this.#visible.changed(range, after, upTo, keysMax);
+    return (this.#before ?? this.#views).versions.changed(range, after, upTo, keysMax);
   }
 
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined {
-    return this.#visible.row(space, key);
+    if (space === "intent") this.#requireOwn(key);
+    return (this.#before ?? this.#views).rows.row(space, key);
   }
 
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]> {
-    return this.#visible.rows(space, range);
+    return (this.#before ?? this.#views).rows.rows(space, range);
   }
 
   get runs(): readonly ProvisionalRun[] {
-    return this.#visibleManifest.runs;
+    return (this.#before ?? this.#views).versions.manifest.runs;
   }
 
   runCursor(owner: string, range: KeyRange, reverse?: boolean): KeyCursor {
-    return runCursorOf(this.#visibleManifest, owner, range, reverse);
+    return runCursorOf((this.#before ?? this.#views).versions.manifest, owner, range, reverse);
   }
 
   addToRun(owner: string, addition: RunAddition): boolean {
@@ -286,24 +284,24 @@ export class TabletStore implements MergeableTablet {
       "tablet-state/above-horizon: nothing is put at or below the horizon",
       version.timestamp,
     );
-    assert(key.length <= STORED_KEY_BYTES_MAX, "a key within the limit", { length: key.length });
-    this.#pieces.at(key).live.putVersion(this.#nameOf(key), key, version);
-    this.#size.add(key.length + TIMESTAMP_BYTES + 1 + (version.value?.length ?? 0));
+    assert(key.length <= STORED_KEY_BYTES_MAX, "a key within the limit", key.length);
+    this.#requireOwn(key);
+    this.#live.versions.put(key, version.timestamp, version.value);
   }
 
   setRow(space: RowSpace, key: Uint8Array, bytes: Uint8Array | undefined): void {
     this.#requireReady();
     const bytesMax = space === "intent" ? STORED_KEY_BYTES_MAX : STORED_NAME_BYTES_MAX;
     assert(key.length <= bytesMax, "a row's name within the limit", { space, length: key.length });
-    const isKeyed = space === "intent";
-    const piece = isKeyed ? this.#pieces.at(key) : this.#pieces.first;
-    const name = isKeyed ? this.#nameOf(key) : this.#latin1(key);
-    if (isKeyed && bytes === undefined) {
+    const { rows } = this.#live;
+    const name = this.#latin1(key);
+    if (space === "intent") this.#requireOwn(key);
+    if (space === "intent" && bytes === undefined) {
       // Most intents are resolved before a checkpoint. Their deletion markers would slow down every scan until then.
-      piece.live.dropRow(space, name);
-      if (this.#view.row(space, key) === undefined) return;
+      rows.drop(space, name);
+      if (this.#views.rows.row(space, key) === undefined) return;
     }
-    piece.live.setRow(space, name, key, bytes);
+    rows.set(space, name, key, bytes);
   }
 
   /**
@@ -312,11 +310,8 @@ export class TabletStore implements MergeableTablet {
    * end them early.
    */
   *asOneWrite<T>(steps: Steps<T>): Steps<T> {
-    const layersOf = this.#frozenLayers();
-    const { live } = this.#manifests;
-    const sliced = { view: this.#viewOf(live, layersOf), layersOf, release: this.#engine.segments.hold() };
+    const sliced = this.#freezeViews(this.#engine);
     this.#sliced = sliced;
-    this.#manifests.beforeWrite = live;
     for (;;) {
       this.#before = undefined;
       const step = steps.next();
@@ -330,69 +325,73 @@ export class TabletStore implements MergeableTablet {
   }
 
   #endSlicedWrite(): void {
-    this.#sliced?.release();
+    this.#sliced?.hold.release();
     this.#sliced = undefined;
     this.#before = undefined;
-    this.#manifests.beforeWrite = undefined;
-  }
-
-  /** Returns immutable views of the current memtables. */
-  #frozenLayers(): LayersOf {
-    const views = new Map(this.#pieces.all.map((piece) => [piece, piece.layers.map((layer) => layer.view())]));
-    return (piece) => views.get(piece) ?? [];
   }
 
   #requireReady(): void {
-    assert(this.#phase === "ready", "a tablet is used while it is ready", { tablet: this.tablet, phase: this.#phase });
+    if (this.#phase !== "ready") assert(false, "a tablet is used while it is ready", [this.tablet, this.#phase]);
   }
 
-  /** The key's name in the memtables. Asserts that the key is this tablet's (tablet-state/within-range). */
-  #nameOf(key: Uint8Array): string {
-    const name = this.#latin1(key);
-    assert(
-      name >= this.#from && (this.#to === undefined || name < this.#to),
-      "tablet-state/within-range: a key of another tablet",
-    );
-    return name;
+  #requireOwn(key: Uint8Array): void {
+    assert(containsKey(this.#range, key), "tablet-state/within-range: a key of another tablet");
   }
 
-  #viewOf(
-    manifest: Manifest,
-    layersOf: LayersOf,
-    engine: EngineReader = this.#engine,
-    horizon = this.#horizon,
-  ): ContentView {
-    const latin1 = this.#latin1;
-    if (!affectsVersions(manifest)) return this.#pieces.view({ horizon, latin1, engine, layersOf });
-    return new LayeredView(this.#pieces.view({ horizon: TIMESTAMP_ZERO, latin1, engine, layersOf }), manifest, horizon);
+  /** The newest first. */
+  get #changes(): readonly Changes[] {
+    return this.#frozen === undefined ? [this.#live] : [this.#live, this.#frozen];
   }
 
-  #newView(): ContentView {
-    const view = this.#viewOf(this.#manifests.live, ({ layers }) => layers);
-    this.#from = this.#latin1(view.range.from);
-    this.#to = view.range.to === undefined ? undefined : this.#latin1(view.range.to);
-    return view;
+  #liveViews(): Views {
+    const changes = this.#changes;
+    const memtables = changes.map(({ versions }) => versions.live);
+    return {
+      versions: new TabletView(this.#range, this.#horizon, memtables, this.#manifests.live),
+      rows: new RowView(
+        changes.map(({ rows }) => rows),
+        this.#engine,
+        this.#keys,
+        this.#latin1,
+      ),
+    };
   }
 
-  #renewViews(): void {
-    this.#view = this.#newView();
-    const { beforeWrite } = this.#manifests;
-    if (this.#sliced && beforeWrite) this.#sliced.view = this.#viewOf(beforeWrite, this.#sliced.layersOf);
+  /** For a change of the manifest or the horizon, after which the cached intents are still valid. */
+  #renewVersions(): void {
+    this.#views = { versions: this.#liveViews().versions, rows: this.#views.rows };
   }
 
-  /** A frozen view of the current state, for reads that span several event-loop iterations. */
-  #freeze(
-    manifest = this.#visibleManifest,
-    horizon?: Timestamp,
-  ): { readonly view: ContentView; readonly close: () => void } {
+  /** `engine` must not show the rows of a checkpoint that begins later. */
+  #freezeViews(engine: EngineReader): FrozenViews {
+    const hold = this.#engine.segments.hold();
+    const changes = this.#changes;
+    const memtables = changes.map(({ versions }) => versions.view());
+    return {
+      versions: new TabletView(this.#range, this.#horizon, memtables, this.#manifests.live),
+      rows: new RowView(
+        changes.map(({ rows }) => rows.view()),
+        engine,
+        this.#keys,
+        this.#latin1,
+      ),
+      hold,
+    };
+  }
+
+  /** A frozen view of the visible state, for reads that span several event-loop iterations. */
+  #freeze(): Views & { readonly close: () => void } {
     this.#requireReady();
     const engine = this.#engine.snapshot();
-    const release = this.#engine.segments.hold();
+    const before = this.#before;
+    const views = before === undefined ? this.#freezeViews(engine) : { ...before, rows: before.rows.on(engine) };
+    // The segments of a time-sliced write's readers may have become unused since it began.
+    const hold = before === undefined ? views.hold : this.#engine.segments.hold(before.hold);
     const close = (): void => {
-      release();
+      hold.release();
       engine.close();
     };
-    return { view: this.#viewOf(manifest, this.#before?.layersOf ?? this.#frozenLayers(), engine, horizon), close };
+    return { ...views, close };
   }
 
   /**
@@ -401,16 +400,15 @@ export class TabletStore implements MergeableTablet {
    * at or below its timestamp.
    */
   exportRange(request: ExportRequest): ExportedRange | undefined {
-    const pieces = this.#pieces; // a snapshot replaces the pieces
-    const isStillValid = (): boolean =>
+    const keys = this.#keys; // a snapshot replaces them
+    const canServe = (): boolean =>
       this.isReady &&
-      this.#pieces === pieces &&
+      this.#keys === keys &&
       (request.history?.after ?? request.at) >= this.#horizon &&
-      containsRange(this.range, request.range);
-    if (!isStillValid()) return undefined;
-    const packed = packRange(pieces.at(request.range.from), this.#manifests.live, request, this.#latin1);
-    const isRewritten = this.#manifests.watchRewrites(packed.range);
-    return { ...packed, isStillValid: () => isStillValid() && !isRewritten() };
+      containsRange(this.#range, request.range);
+    if (!canServe()) return undefined;
+    const { stored, ...packed } = packRange(this.#views.versions, request, this.#kernels);
+    return { ...packed, isStillValid: () => canServe() && stored.every((id) => this.#engine.segments.isUsed(id)) };
   }
 
   // Checkpoints
@@ -426,103 +424,106 @@ export class TabletStore implements MergeableTablet {
     dirtyBytes: () =>
       this.#splits.length > 0
         ? Number.MAX_SAFE_INTEGER
-        : this.#pieces.all.reduce((sum, { bytes }) => sum + bytes, this.#manifests.dirtyBytes),
+        : this.#changes.reduce(
+            (sum, { versions, rows }) => sum + versions.memoryBytes + rows.bytes,
+            this.#manifests.dirtyBytes,
+          ),
     reusableBytes: () => this.#engine.reusableBytes(),
   };
 
   get #isSaving(): boolean {
-    return this.#pieces.first.frozen !== undefined;
+    return this.#frozen !== undefined;
   }
 
   async #checkpoint(meta: Uint8Array): Promise<void> {
     this.#requireReady();
     assert(!this.#isSaving, "one checkpoint at a time");
     assert(this.#before === undefined, "tablet-store/exact-checkpoint: no checkpoint has a part of a write");
-    const splits = this.#splits;
-    const installed = this.#installed;
-    const saved = { horizon: this.#horizon, spans: this.#pieces.spans() };
-    const { range, horizon } = this;
-    const fields = { ...this.#pieces.head(), tablet: this.tablet, range, horizon, sizeBytes: this.#size.bytes, meta };
-    const manifests = this.#manifests;
+    const [engine, manifests, splits, installed] = [this.#engine, this.#manifests, this.#splits, this.#installed];
+    const { tablet, range, horizon } = this;
     const { generation, dirtyBytes } = manifests;
+    const { storageId } = this.#keys;
+    const replaced = this.#savedStorageId === storageId ? undefined : this.#savedStorageId;
+    const oldCopy = replaced === undefined ? undefined : engine.createStorageTombstone(replaced);
+    const encoding = this.#encodeChanges(this.#views.versions, this.#live.rows);
     manifests.saving = manifests.live;
     const turn = this.#turns.enter(); // compaction/excludes-checkpoints
-    const oldCopy = installed === undefined ? undefined : this.#engine.createTombstone(installed.oldSpans);
-    const detached = this.#pieces.takeDetached();
-    const pieces = [...this.#pieces.all, ...detached];
-    const frozen = pieces.map((piece) => ({
-      memtable: piece.freeze(),
-      keys: piece.keys,
-      range: detached.includes(piece) ? undefined : piece.range,
-    }));
+    this.#frozen = { ...this.#live, range };
+    this.#live = noChanges();
     this.#splits = [];
-    this.#view = this.#newView();
-    const batch: CheckpointBatch = { writes: [], retainedBytes: 0, removedBytes: 0 };
-    if (turn.ready !== undefined) await turn.ready;
-    const manifest = manifests.saving;
-    manifests.saving = undefined;
-    const head = { ...fields, ...headSegments(manifest) };
-    const segments = new Set(
-      [manifest, ...splits.flatMap((split) => split.manifest ?? [])].flatMap((m) => [...segmentsOf(m)]),
-    );
+    this.#views = this.#liveViews();
     try {
-      const { writes } = batch;
-      const port = { engine: this.#engine, pause: this.#pause, horizon, segments: manifest.committed };
-      for (const { memtable, ...piece } of frozen) await checkpointWrites(batch, memtable, { ...piece, ...port });
-      head.sizeBytes = Math.max(0, head.sizeBytes - batch.removedBytes);
-      for (const write of this.#engine.segments.writesOf(segments)) writes.push(write);
-      writes.push({ type: "put", key: headKey(this.tablet), value: encodeHead(head) });
-      if (installed !== undefined && oldCopy !== undefined) {
-        writes.push(this.#engine.tombstoneRemoval(installed.tombstone));
-        for (const write of oldCopy.writes) writes.push(write);
-      }
-      await this.#engine.writeCheckpoint(batch);
+      let step = encoding.next();
+      for (; step.done !== true; step = encoding.next()) await this.#pause();
+      const { parts, writes } = step.value;
+      if (turn.ready !== undefined) await turn.ready;
+      const manifest = withParts(manifests.saving, parts);
+      const head = { tablet, storageId, range, horizon, meta, ...headSegments(manifest) };
+      const listed = [manifest, ...splits.flatMap(({ child }) => child?.manifest ?? [])];
+      const segments = new Set(listed.flatMap((each) => [...segmentsOf(each)]));
+      await engine.write([
+        ...writes,
+        ...splits.flatMap((split) => split.writes),
+        ...engine.segments.writesOf(segments),
+        ...headWrites(head, this.#compaction.saved?.head),
+        ...(installed === undefined ? [] : [engine.tombstoneRemoval(installed)]),
+        ...(oldCopy?.writes ?? []),
+      ]);
+      engine.segments.markSaved(segments);
+      engine.segments.setUsed(tablet, head.segments);
+      for (const { tablet: id, child } of splits)
+        if (child) engine.segments.setUsed(id, headSegments(child.manifest).segments);
+      this.#compaction.saved = { head, manifest, generation };
+      // tablet-store/no-partial-write, tablet-store/own-keys-only
+      const own = this.#frozen.range;
+      manifests.live = withParts(
+        manifests.live,
+        parts.flatMap((part) => clipped(part, own)),
+      );
     } catch (error) {
       this.#isDiskFull = hasCode(error, "DISK_FULL");
-      for (const piece of pieces) piece.unfreeze({ isSaved: false });
-      this.#pieces.restoreDetached(detached);
+      const { versions, rows } = this.#frozen;
+      versions.putAll(this.#live.versions, EVERY_KEY);
+      rows.putAll(this.#live.rows);
+      this.#live = { versions, rows };
       this.#splits = [...splits, ...this.#splits];
-      this.#view = this.#newView();
       throw error;
     } finally {
+      manifests.saving = undefined;
+      this.#frozen = undefined;
+      this.#views = this.#liveViews();
       turn.leave();
     }
-    const store = this.#engine.segments;
-    store.markSaved(segments);
-    store.setUsed(this.tablet, head.segments);
-    for (const split of splits) if (split.manifest) store.setUsed(split.tablet, headSegments(split.manifest).segments);
     manifests.unpin();
     manifests.dirtyBytes -= dirtyBytes;
-    this.#compaction.saved = { head, manifest, generation };
-    if (dirtyBytes > 0) store.onWork?.();
-    // tablet-store/no-partial-write: the batch is visible in the engine before the memtables are dropped.
-    for (const piece of pieces) piece.unfreeze({ isSaved: true });
-    if (this.#sliced !== undefined) {
-      // Its readers drop them too. Otherwise they would find rows there whose deletions a fold has removed since.
-      const { layersOf } = this.#sliced;
-      this.#sliced.layersOf = (piece) => layersOf(piece).slice(0, pieces.includes(piece) ? -1 : undefined);
-    }
-    this.#renewViews();
-    this.#saved = saved;
+    if (dirtyBytes > 0) engine.segments.onWork?.();
+    this.#savedStorageId = storageId;
+    this.#installed = undefined;
     this.#isDiskFull = false;
-    this.#size.add(-batch.removedBytes);
-    if (oldCopy !== undefined) {
-      this.#engine.scheduleDeletion(oldCopy);
-      this.#installed = undefined;
+    if (oldCopy !== undefined) engine.scheduleDeletion(oldCopy);
+    for (const { tablet: id, child } of splits) {
+      this.#pendingChildren.delete(id);
+      child?.onDurable();
     }
-    for (const { tablet, tombstone, onDurable } of splits) {
-      if (tombstone !== undefined) this.#engine.scheduleDeletion(tombstone);
-      this.#pendingChildren.delete(tablet);
-      onDurable?.();
-    }
+  }
+
+  *#encodeChanges(view: TabletView, rows: RowChanges): Steps<{ parts: readonly SegmentPart[]; writes: EngineWrite[] }> {
+    const parts = yield* this.#flushSteps(view, view.range);
+    const writes: EngineWrite[] = [];
+    for (const write of rows.writes(this.#keys)) if (writes.push(write) % SLICE_ROWS === 0) yield;
+    return { parts, writes };
+  }
+
+  #flushSteps(view: TabletView, range: KeyRange): Steps<readonly SegmentPart[]> {
+    return flushSteps(view, range, { store: this.#engine.segments, kernels: this.#kernels, limits: this.#limits });
   }
 
   // Snapshots
 
   /** The replicated state as it is now. The caller closes it. Throws GROUP_OVERLOADED if too many are open. */
   freezeState(): { readonly state: StateView; readonly close: () => void } {
-    const { view, close } = this.#freeze();
-    return { state: stateViewOf(view, this.#visibleManifest), close };
+    const { versions, rows, close } = this.#freeze();
+    return { state: stateViewOf(versions, rows), close };
   }
 
   /** A frozen state. The caller closes it. */
@@ -538,32 +539,31 @@ export class TabletStore implements MergeableTablet {
     await this.#stopCompaction();
     const engine = this.#engine;
     // No checkpoint contains the earlier snapshot, and this one replaces it.
-    if (this.#installed !== undefined) engine.scheduleDeletion(this.#installed.tombstone);
+    if (this.#installed !== undefined) engine.scheduleDeletion(this.#installed);
     const keys = new TabletKeys(engine.newStorageId(), this.tablet);
     const tombstone = engine.createStorageTombstone(keys.storageId);
     await engine.write(tombstone.writes);
-    const oldSpans = this.#installed?.oldSpans ?? this.#saved.spans ?? [];
     const install = new SnapshotInstallation(keys, engine, this.#kernels, this.#limits);
     try {
       await decodeTablet(chunks, install, this.#kernels);
       await install.finish();
     } catch (error) {
-      engine.segments.unpin(install.segments.pinned);
+      engine.segments.unpin(install.pinned);
       engine.scheduleDeletion(tombstone);
       throw error;
     }
-    this.#installed = { tombstone, oldSpans };
-    this.#pieces = new TabletPieces(new TabletPiece(keys, install.range, install.newest));
+    this.#installed = tombstone;
+    this.#keys = keys;
+    this.#range = install.range;
     this.#horizon = install.horizon;
-    this.#size = new SizeEstimate(install.bytes);
+    this.#live = noChanges();
     this.#splits = [];
     this.#pendingChildren.clear();
-    this.#gc.reset();
-    this.#saved = { horizon: TIMESTAMP_ZERO, spans: this.#saved.spans };
     this.#phase = "ready";
     this.#manifests.unpin();
-    this.#manifests.keepPinned(install.segments.pinned);
+    this.#manifests.keepPinned(install.pinned);
     this.#manifests.replace(install.manifest);
+    this.#views = this.#liveViews();
   }
 
   /** Abandons a compaction step, and waits for it if it is writing a head. Also abandons a time-sliced write. */
@@ -595,41 +595,47 @@ export class TabletStore implements MergeableTablet {
     assert(containsKey(this.range, at) && compareBytes(at, from) > 0, "a tablet is split between its keys");
     assert(tablet !== this.tablet, "a child has another id than its parent", { tablet });
     const range: KeyRange = { from: at.slice(), to };
-    const pending = writeChild(child, this, {
-      engine: this.#engine,
-      pieces: this.#pieces,
-      range,
-      sizeBytes: this.#size.split(),
-      manifest: clippedManifest(this.#manifests.live, range),
-    });
-    this.#gc.restart(); // a write of the current step precedes all writes of the child
+    const own: KeyRange = { from, to: range.from };
+    const manifestOf = (): Manifest =>
+      withParts(clippedManifest(this.#manifests.live, range), runToEnd(this.#flushSteps(this.#views.versions, range)));
+    const pending = writeChild(child, this, { engine: this.#engine, range, manifestOf });
     this.#splits.push(pending);
-    if (pending.onDurable !== undefined) this.#pendingChildren.add(tablet);
-    this.#manifests.noteRewrite(range); // a merge may bring these keys back, in another piece
-    this.#manifests.replace(clippedManifest(this.#manifests.live, { from, to: range.from }));
+    if (pending.child !== undefined) this.#pendingChildren.add(tablet);
+    // tablet-store/own-keys-only
+    this.#range = own;
+    this.#live = withinRange(this.#live, own);
+    if (this.#frozen !== undefined) {
+      const range = intersectRanges(this.#frozen.range, own) ?? own; // both begin at `from`
+      this.#frozen = { ...withinRange(this.#frozen, own), range };
+    }
+    this.#manifests.replace(clippedManifest(this.#manifests.live, own));
   }
 
   contentBytes(bytesMax: number): number {
-    return contentBytesOf(stateViewOf(this.#view, this.#manifests.live), bytesMax);
+    return contentBytesOf(stateViewOf(this.#views.versions, this.#views.rows), bytesMax);
   }
 
   pack(): Uint8Array {
-    return packTablet(stateViewOf(this.#view, this.#manifests.live), this.#kernels);
+    return packTablet(stateViewOf(this.#views.versions, this.#views.rows), this.#kernels);
   }
 
-  /** tablet-store/merged-piece */
+  /** tablet-store/merged-history */
   mergeRight(packed: Uint8Array): readonly MergedRow[] | undefined {
     this.#requireReady();
     const content = unpackTablet(packed, this.#kernels);
     const { to } = this.range;
     if (content === undefined || content.horizon !== this.#horizon) return undefined;
     if (to === undefined || compareBytes(to, content.range.from) !== 0) return undefined;
-    const keys = new TabletKeys(this.#engine.newStorageId(), this.tablet);
-    const piece = new TabletPiece(keys, content.range, TIMESTAMP_ZERO);
-    const others = piece.fill(content.rows, this.#latin1);
-    for (const row of content.rows) if (row.type === "version") this.#size.add(versionBytes(row.key, row.stored));
-    this.#pieces.append(piece);
-    this.#view = this.#newView();
+    this.#range = { from: this.#range.from, to: content.range.to };
+    this.#renewVersions();
+    const others: MergedRow[] = [];
+    // The oldest version of a key first, because a memtable copies the links of later ones.
+    for (const row of content.rows.toReversed())
+      if (row.type === "version") this.#live.versions.put(row.key, row.timestamp, storedValue(row.stored));
+    for (const row of content.rows) {
+      if (row.type === "intent") this.setRow("intent", row.key, row.bytes);
+      else if (row.type !== "version") others.push({ space: row.type, key: row.key, bytes: row.bytes });
+    }
     return others;
   }
 
@@ -638,13 +644,13 @@ export class TabletStore implements MergeableTablet {
     assert(!this.#isSaving, "a tablet is not destroyed during a checkpoint");
     this.#phase = "destroyed";
     await this.#stopCompaction();
-    const { spans } = this.#saved;
+    const storageId = this.#savedStorageId;
     const installed = this.#installed;
     this.#installed = undefined;
-    if (installed !== undefined) this.#engine.scheduleDeletion(installed.tombstone);
-    if (spans === undefined) return this.#manifests.unpin();
-    const tombstone = this.#engine.createTombstone(installed?.oldSpans ?? spans);
-    await this.#engine.write([{ type: "delete", key: headKey(this.tablet) }, ...tombstone.writes]);
+    if (installed !== undefined) this.#engine.scheduleDeletion(installed);
+    if (storageId === undefined) return this.#manifests.unpin();
+    const tombstone = this.#engine.createStorageTombstone(storageId);
+    await this.#engine.write([...headRemoval(this.tablet), ...tombstone.writes]);
     this.#engine.scheduleDeletion(tombstone);
     this.#engine.segments.setUsed(this.tablet, []);
     this.#manifests.unpin();
@@ -656,21 +662,13 @@ export class TabletStore implements MergeableTablet {
     this.#requireReady();
     if (horizon <= this.#horizon) return;
     this.#horizon = horizon;
-    this.#view = this.#newView();
+    this.#renewVersions();
   }
 
-  /** One bounded step of compaction or GC. Returns true if there is more to do now. One call at a time. */
+  /** One bounded step of compaction. Returns true if there may be more to do now. One call at a time. */
   async gcStep(): Promise<boolean> {
     this.#requireReady();
-    const compacting = this.#compaction.step();
-    if (compacting !== undefined && (await compacting)) return this.#phase === "ready";
-    if (this.#phase !== "ready") return false;
-    const { committed } = this.#compaction.saved?.manifest ?? EMPTY_MANIFEST;
-    const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);
-    this.#size.add(-removedBytes);
-    const bytesMax = !hasMore && this.#phase === "ready" ? this.#size.beginCheck() : undefined;
-    if (bytesMax !== undefined) await this.#measure(EMPTY_MANIFEST, bytesMax);
-    return hasMore && this.#phase === "ready";
+    return (await this.#compaction.step()) && this.isReady;
   }
 
   // Statistics
@@ -688,22 +686,20 @@ export class TabletStore implements MergeableTablet {
     }
   }
 
-  /** Measures the content and finds its middle key. Corrects `sizeBytes`. */
-  measure(): Promise<Measure> {
-    return this.#measure(this.#visibleManifest, Number.POSITIVE_INFINITY);
-  }
-
-  async #measure(manifest: Manifest, entryBytesMax: number): Promise<Measure> {
-    const { view, close } = this.#freeze(EMPTY_MANIFEST, TIMESTAMP_ZERO); // garbage counts until it is removed
-    const correct = this.#size.beginMeasurement(entryBytesMax);
-    const isWhole = this.#before === undefined; // the view omits the time-sliced write in progress
-    const { generation } = this.#manifests;
+  /** Measures the content and finds its middle key. */
+  async measure(): Promise<Measure> {
+    const { versions, close } = this.#freeze();
     try {
-      const { entryBytes, ...measure } = await measureOf(view, manifest, this.#pause, entryBytesMax);
-      if (isWhole && this.#phase === "ready" && this.#manifests.generation === generation) correct(entryBytes);
-      return measure;
+      return await measureOf(versions, this.#pause);
     } finally {
       close();
     }
   }
+}
+
+/** The same changes, with only the versions in `range`. */
+function withinRange({ versions: all, rows }: Changes, range: KeyRange): Changes {
+  const versions = new Memtable();
+  versions.putAll(all, range);
+  return { versions, rows };
 }

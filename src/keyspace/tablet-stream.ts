@@ -23,7 +23,8 @@ import type { CursorRow, ProvisionalRun, RunReader } from "./runs/provisional-ru
 import { STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX } from "./stored-keys.ts";
 import { checkFlag } from "./stored-version.ts";
 import type { RowSpace } from "./tablet-state.ts";
-import type { ContentView, VersionRow } from "./tablet-view.ts";
+import type { TabletView, VersionRow } from "./tablet-view.ts";
+import { ROW_SPACES as spaces, type RowView } from "./transaction-rows.ts";
 
 const MAGIC = 0x3130_4241_5454_4c41n; // "ALTTAB01", little-endian
 const CHUNK_BYTES = 256 * 1024;
@@ -31,7 +32,6 @@ const CHUNK_BYTES = 256 * 1024;
 const BODY_BYTES_MAX = 256 * 1024 * 1024;
 const END = 0;
 const VERSION = 1;
-const spaces: readonly RowSpace[] = ["intent", "record", "rejection"];
 const rowKinds: readonly RowKind[] = Object.values(RowKind);
 const RUN = 5;
 const RUN_ROW = 6;
@@ -39,7 +39,7 @@ const RUN_ROW = 6;
 const SKIPPED_KEYS_MAX = 1_024;
 
 /** The replicated state of a tablet. */
-export type StateView = Pick<ContentView, "range" | "horizon" | "versions" | "rows"> & RunReader;
+export type StateView = Pick<TabletView, "range" | "horizon" | "versions"> & Pick<RowView, "rows"> & RunReader;
 
 export interface RunRow {
   readonly key: Uint8Array;
@@ -256,7 +256,7 @@ function decodeRow(kind: number, bytes: Uint8Array): StateRow {
     if (key.length > STORED_KEY_BYTES_MAX) throw new BytesError("a key is too long");
     const at = input.u53();
     const stored = input.raw(input.remaining);
-    checkFlag(stored, 0);
+    checkFlag(stored);
     return { type: "version", key, timestamp: timestamp(at), stored };
   }
   if (kind === RUN) {

@@ -6,24 +6,21 @@
  * version-export/complete. The pages of a range have every version in (after, at], deletions included. With `withBase`
  *     they also have the value that each key has at `after`.
  * version-export/bounded. A page ends after a bounded amount of work, even between two versions of one key.
- * version-export/skips-unchanged. Without `withBase`, neither segments nor entries are read if they have no version
+ * version-export/skips-unchanged. Without `withBase`, a segment or a memtable is not read if it has no version
  *     after `after`.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
 import { markExclusive } from "../base/exclusive-memory.ts";
-import { INSPECT_UNITS, ROW_UNITS, type SliceMeter } from "../base/slices.ts";
+import { INSPECT_UNITS, type SliceMeter } from "../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
-import type { EngineReader } from "../storage/engine/engine.ts";
 import type { ReaderWork, ReaderWorks } from "../storage/engine/reader-work.ts";
 import { type OpenedRange, openExportedRange } from "./exported-range.ts";
 import { rangesOverlap } from "./key-range.ts";
 import { RowKind } from "./runs/block.ts";
-import type { CursorRow } from "./runs/provisional-run.ts";
-import { RowMerge } from "./runs/row-merge.ts";
+import { clearedUpTo } from "./runs/manifest.ts";
 import { SegmentWriter } from "./runs/segment-writer.ts";
-import { clearedUpTo } from "./runs/version-merge.ts";
-import type { Version } from "./tablet-state.ts";
+import { VersionMerge } from "./runs/version-merge.ts";
 
 /** A place in the order of versions, which is by key and then newest first: before the versions up to `upTo`. */
 export interface VersionPosition {
@@ -67,7 +64,7 @@ export const exportVersions: ReaderWork = function* ([head = EMPTY_BYTES, export
   const { kernels, meter } = context;
   const input = new ByteReader(head);
   const limits = { upTo: timestamp(input.u53()), pageBytes: input.varint() };
-  const opened = openExportedRange(new ByteReader(exported), withCopies(context.rows), kernels);
+  const opened = openExportedRange(new ByteReader(exported), context.rows, kernels);
   const { segment, rows, more } = yield* new PageWriter(opened, limits, kernels).write(meter);
   const out = new ByteWriter().varint(rows);
   yield (more === undefined ? out.u8(0) : out.u8(1).bytes(more.key).u53(more.upTo)).finish();
@@ -75,19 +72,7 @@ export const exportVersions: ReaderWork = function* ([head = EMPTY_BYTES, export
   yield segment;
 };
 
-/** A view caches the results of `get`, and a reader thread overwrites them with its next read. */
-const withCopies = (engine: EngineReader): EngineReader => ({
-  get: (key) => {
-    const value = engine.get(key);
-    return value && new Uint8Array(value);
-  },
-  range: (range) => engine.range(range),
-  readPart: (...part) => engine.readPart(...part),
-});
-
 export const versionExportWorks: ReaderWorks = { [VERSION_EXPORT]: exportVersions };
-
-type Entry = readonly [key: Uint8Array, newest: Version];
 
 class PageWriter {
   readonly #source: OpenedRange;
@@ -95,7 +80,7 @@ class PageWriter {
   readonly #after: Timestamp;
   readonly #withBase: boolean;
   readonly #hasCleared: boolean;
-  readonly #stored: RowMerge;
+  readonly #merge: VersionMerge;
   readonly #out: SegmentWriter;
   #units = 0;
 
@@ -106,34 +91,20 @@ class PageWriter {
     this.#after = history?.after ?? at;
     this.#withBase = history?.withBase ?? true;
     this.#hasCleared = manifest.cleared.some((cleared) => rangesOverlap(cleared, range));
-    this.#stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true });
+    this.#merge = new VersionMerge([], manifest.committed.layersIn(range), range, { isTransient: true });
     this.#out = new SegmentWriter({ kernels, capacity: limits.pageBytes + (limits.pageBytes >> 3) });
   }
 
   *write(meter: SliceMeter): Generator<undefined, VersionPage, void> {
-    const { range, at, entries, mayHaveEntries } = this.#source;
-    const stored = this.#stored;
-    const scan = (mayHaveEntries ? entries.scan(range, { at, withDeleted: true }) : [])[Symbol.iterator]();
+    const { range, at } = this.#source;
+    const merge = this.#merge;
     let more: VersionPosition | undefined;
-    try {
-      let next = scan.next();
-      for (let isFirst = true; more === undefined && (stored.isValid || next.done !== true); isFirst = false) {
-        const order = next.done === true ? -1 : stored.isValid ? stored.compareWith(next.value[0]) : 1;
-        const entry = order >= 0 && next.done !== true ? next.value : undefined;
-        if (!isFirst && this.#isFull) {
-          more = startOfKey(entry?.[0] ?? stored.key());
-          break;
-        }
-        const before = this.#units;
-        const isContinued = isFirst && equalBytes(entry?.[0] ?? stored.key(), range.from);
-        const upTo = isContinued ? Math.min(at, this.#limits.upTo) : at;
-        more = this.#addKey(entry, order <= 0 ? stored.count : 0, upTo);
-        if (order <= 0) stored.next();
-        if (order >= 0) next = scan.next();
-        if (meter.spend(this.#units - before)) yield;
-      }
-    } finally {
-      scan.return?.();
+    for (let isFirst = true; more === undefined && merge.next(); isFirst = false) {
+      const before = this.#units;
+      const isContinued = isFirst && equalBytes(merge.key(), range.from);
+      if (!isFirst && this.#isFull) more = startOfKey(merge.key());
+      else more = this.#addKey(isContinued ? Math.min(at, this.#limits.upTo) : at);
+      if (meter.spend(this.#units - before)) yield;
     }
     const { rows } = this.#out;
     return { segment: rows === 0 ? EMPTY_BYTES : this.#out.finish(), rows, more };
@@ -144,30 +115,21 @@ class PageWriter {
     return this.#out.bytes >= pageBytes || this.#units >= UNITS_PER_BYTE * pageBytes;
   }
 
-  /** Adds the versions of one key, from its entries and `count` rows of segments. Returns where a full page ended. */
-  #addKey(entry: Entry | undefined, count: number, upTo: number): VersionPosition | undefined {
-    const [out, stored, after] = [this.#out, this.#stored, this.#after];
-    const key = entry === undefined ? stored.keyBytes : entry[0];
-    const length = entry === undefined ? stored.keyLength : key.length;
-    let version = entry?.[1];
-    this.#units += entry === undefined ? INSPECT_UNITS : ROW_UNITS;
-    for (let i = 0, bound = upTo; ; ) {
-      while (i < count && (stored.rows[i] as CursorRow).stamp > bound) i++; // below `count`
-      if (version !== undefined && version.timestamp > bound) {
-        version = this.#source.entries.get(key, timestamp(bound));
-        this.#units += ROW_UNITS;
-      }
-      const candidate = i < count ? stored.rows[i] : undefined;
-      // layered-view/newest-wins
-      const row = candidate !== undefined && candidate.stamp > (version?.timestamp ?? 0) ? candidate : undefined;
-      const stamp = row?.stamp ?? version?.timestamp ?? 0;
-      const isPut = row === undefined ? version?.value !== undefined : row.kind === RowKind.put;
-      if (stamp <= after && !(this.#withBase && isPut && !this.#isCleared(key, length, stamp))) return undefined;
+  /** Adds the versions of the current key. Returns where a full page ended. */
+  #addKey(upTo: number): VersionPosition | undefined {
+    const [out, merge, after] = [this.#out, this.#merge, this.#after];
+    const { keyBytes: key, keyLength: length } = merge;
+    for (let bound = upTo; ; ) {
+      this.#units += INSPECT_UNITS;
+      const row = merge.rowAt(bound);
+      if (row === undefined) return undefined;
+      const { kind, stamp } = row;
+      if (stamp <= after && !(this.#withBase && kind === RowKind.put && !this.#isCleared(key, length, stamp)))
+        return undefined;
       if (bound < upTo && this.#isFull) return { key: key.slice(0, length), upTo: timestamp(bound) };
       out.addKey(key, 0, length);
-      if (row !== undefined) out.addValue(row.bytes, row.start, row.end);
-      else if (version?.value !== undefined) out.addValue(version.value, 0, version.value.length);
-      out.endRow(isPut ? RowKind.put : RowKind.delete, stamp);
+      out.addValue(row.bytes, row.start, row.end);
+      out.endRow(kind, stamp);
       if (stamp <= after) return undefined;
       bound = stamp - 1;
     }

@@ -5,7 +5,7 @@ import { AlthingError } from "../base/errors.ts";
 import { logIndex, nodeId } from "../base/ids.ts";
 import { FakeDisk, fakeRandom } from "../sim/testing/fake-ports.ts";
 import {
-  DATA_FORMAT,
+  DIRECTORY_FORMAT,
   type Identity,
   markJoined,
   openDataDirectory,
@@ -121,7 +121,7 @@ describe("openDataDirectory()", () => {
     for (const text of [
       "null",
       "[]",
-      `{"format":${DATA_FORMAT}}`,
+      `{"format":${DIRECTORY_FORMAT}}`,
       '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}',
     ]) {
       disk.files.set("identity", utf8(text));
@@ -129,7 +129,7 @@ describe("openDataDirectory()", () => {
     }
     disk.files.set(
       "identity",
-      utf8(fromUtf8(whole).replace(`"format": ${DATA_FORMAT}`, `"format": ${DATA_FORMAT + 1}`)),
+      utf8(fromUtf8(whole).replace(`"format": ${DIRECTORY_FORMAT}`, `"format": ${DIRECTORY_FORMAT + 1}`)),
     );
     expect(await code(open(disk))).toBe("DATA_NEWER");
   });

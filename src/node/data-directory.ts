@@ -18,6 +18,9 @@
  * data-directory/format-checked-first. A directory of another format, or of a cluster version that this build does not
  *     support, is rejected before anything in it is written, even the lock files.
  *
+ * data-directory/format-raised-first. A node writes the current format into the identity before it opens anything else,
+ *     so that an older build rejects the directory before it meets a file that it cannot read.
+ *
  * Example for data-directory/new-incarnation: node 3 votes for node 1 in term 5, and then its log is lost, but not its
  * identity file. If it came back with its old identity and an empty log, it could vote for node 2 in term 5 as well,
  * and the term would have two leaders.
@@ -37,8 +40,10 @@ import type { Random } from "../ports/random.ts";
 import { SALT_BOUND } from "../storage/wal/record-header.ts";
 import { isTransientDiskError, readSmallFile, replaceFile } from "./small-files.ts";
 
-/** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
+/** The format of rows, backups, disks of blobs, and directories without tablets. Earlier ones were never released. */
 export const DATA_FORMAT = 14;
+/** The format of a directory that may have tablets: their versions are in segments (`keyspace/format-14.ts`). */
+export const DIRECTORY_FORMAT = 15;
 /** The next step for a data directory or a backup of format 2. */
 export const FORMAT_2_ADVICE = "copy the data as docs/guide/data-format-2.md in the package describes";
 const FILE = "identity";
@@ -152,6 +157,8 @@ export async function openDataDirectory(
     if (stored !== undefined) {
       const why = mismatchOf(stored, owner);
       if (why !== undefined) throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory: ${why}`);
+      // data-directory/format-raised-first
+      if ((await readFormat(ports.disk)) !== formatOf(stored)) await writeIdentity(ports.disk, stored);
       return { identity: stored, lock };
     }
     const identity: Identity = {
@@ -234,13 +241,14 @@ async function lockDirectory(disk: Disk, supported?: VersionRange): Promise<Disk
 
 /** Fails with DATA_OLDER or DATA_NEWER unless this version can use a data directory of that format. */
 export function checkDataFormat(format: number): void {
-  if (format === DATA_FORMAT) return;
+  if (format === DATA_FORMAT || format === DIRECTORY_FORMAT) return;
   const exporting = format === 2 ? FORMAT_2_ADVICE : "export the data with that build, or use an empty directory";
   const [code, writer, next] =
-    format > DATA_FORMAT
+    format > DIRECTORY_FORMAT
       ? (["DATA_NEWER", "a newer version", "start the newer version"] as const)
       : (["DATA_OLDER", "a pre-release build", exporting] as const);
-  const why = `format ${format} was written by ${writer}, and this version supports only format ${DATA_FORMAT}`;
+  const supported = `formats ${DATA_FORMAT} and ${DIRECTORY_FORMAT}`;
+  const why = `format ${format} was written by ${writer}, and this version supports only ${supported}`;
   throw new AlthingError(code, `Cannot use the data directory: ${why}; nothing was changed; ${next}`);
 }
 
@@ -256,6 +264,15 @@ export function checkDataVersion(
 async function readIdentity(disk: Disk, supported?: VersionRange): Promise<Identity | undefined> {
   const bytes = await readSmallFile(disk, FILE, FILE_BYTES_MAX);
   return bytes && parseIdentity(fromUtf8(bytes), supported);
+}
+
+const formatOf = ({ acceptor, programGroup }: Identity): number =>
+  acceptor === true || programGroup === true ? DATA_FORMAT : DIRECTORY_FORMAT;
+
+/** For a directory whose identity is known to be valid. */
+async function readFormat(disk: Disk): Promise<unknown> {
+  const bytes = await readSmallFile(disk, FILE, FILE_BYTES_MAX);
+  return bytes && (JSON.parse(fromUtf8(bytes)) as { readonly format: unknown }).format; // it was parsed
 }
 
 function parseIdentity(text: string, supported?: VersionRange): Identity {
@@ -359,5 +376,5 @@ async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     clusterVersion: identity.clusterVersion,
     createdForVersion: identity.createdForVersion,
   };
-  await replaceFile(disk, FILE, utf8(`${JSON.stringify({ format: DATA_FORMAT, ...fields }, null, 2)}\n`));
+  await replaceFile(disk, FILE, utf8(`${JSON.stringify({ format: formatOf(identity), ...fields }, null, 2)}\n`));
 }

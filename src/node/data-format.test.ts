@@ -14,7 +14,13 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { openNodeDisk } from "../host/node-disk.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
-import { checkDataFormat, DATA_FORMAT, openDataDirectory, openStoppedDirectory } from "./data-directory.ts";
+import {
+  checkDataFormat,
+  DATA_FORMAT,
+  DIRECTORY_FORMAT,
+  openDataDirectory,
+  openStoppedDirectory,
+} from "./data-directory.ts";
 
 const owner = { nodeId: 1, cluster: "althing", consensus: "raft" } as const;
 
@@ -35,7 +41,7 @@ test.each([
   [1, "DATA_OLDER"],
   [2, "DATA_OLDER"],
   [3, "DATA_OLDER"],
-  [DATA_FORMAT + 1, "DATA_NEWER"],
+  [DIRECTORY_FORMAT + 1, "DATA_NEWER"],
 ])("data-directory/format-checked-first: format %i fails with %s, and nothing changes", async (format, code) => {
   writeFileSync(join(dir, "identity"), JSON.stringify({ format, ...owner, incarnation: 4, joined: true }));
   writeFileSync(join(dir, "lock.owner"), "process 7 on a host that crashed\n");
@@ -44,11 +50,25 @@ test.each([
   const before = contents();
   const disk = await openNodeDisk(dir);
   const message = expect.stringMatching(
-    `format ${format} was written by .* format ${DATA_FORMAT}; nothing was changed`,
+    `format ${format} was written by .* formats ${DATA_FORMAT} and ${DIRECTORY_FORMAT}; nothing was changed`,
   );
   await expect(openDataDirectory({ disk, random: fakeRandom() }, owner)).rejects.toMatchObject({ code, message });
   await expect(openStoppedDirectory(disk)).rejects.toMatchObject({ code, message });
   expect(contents()).toEqual(before);
+});
+
+test.each([
+  ["a node", {}, DIRECTORY_FORMAT],
+  ["an acceptor", { acceptor: true }, DATA_FORMAT],
+] as const)("data-directory/format-raised-first: %s of format 14 with %o gets format %i", async (_, role, format) => {
+  const identity = { format: DATA_FORMAT, ...owner, ...role, incarnation: 4, walSalt: 1, joined: true };
+  const stored = (): unknown => JSON.parse(readFileSync(join(dir, "identity"), "utf8"));
+  writeFileSync(join(dir, "identity"), JSON.stringify(identity));
+  const disk = await openNodeDisk(dir);
+  await (await openStoppedDirectory(disk))?.lock.close();
+  expect(stored()).toEqual(identity);
+  await (await openDataDirectory({ disk, random: fakeRandom() }, { ...owner, ...role })).lock.close();
+  expect(stored()).toEqual({ ...identity, format });
 });
 
 test("checkDataFormat() names the guide for format 2, and not for other formats", () => {

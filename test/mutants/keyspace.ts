@@ -5,55 +5,30 @@
 import type { Mutant } from "./mutant.ts";
 
 const store = "src/keyspace/tablet-store.ts";
-const view = "src/keyspace/tablet-view.ts";
-const garbage = "src/keyspace/gc-pass.ts";
-const gaps = "src/keyspace/stored-gaps.ts";
+const rows = "src/keyspace/transaction-rows.ts";
 const stream = "src/keyspace/tablet-stream.ts";
 const storeTest = "src/keyspace/tablet-store.test.ts";
+const compactionTest = "src/keyspace/runs/tablet-compaction.test.ts";
+const conversionTest = "src/keyspace/format-14.test.ts";
 
 export const keyspaceMutants: readonly Mutant[] = [
   {
     name: "layer-dropped-before-it-is-written",
-    engine: "txn",
+    engine: "unit",
     invariant: "tablet-store/no-partial-write",
+    test: storeTest,
     edits: [
-      {
-        file: store,
-        find: "await this.#engine.writeCheckpoint(batch);",
-        replace:
-          "const written = this.#engine.writeCheckpoint(batch);\n      for (const piece of pieces) piece.unfreeze({ isSaved: true });\n      this.#view = this.#newView();\n      await written;",
-      },
+      { file: store, find: "? [this.#live] : [this.#live, this.#frozen];", replace: "? [this.#live] : [this.#live];" },
     ],
     why: "rows are invisible while a checkpoint writes them",
   },
   {
-    name: "garbage-up-to-the-present-horizon",
-    engine: "unit",
-    test: "src/keyspace/tablet-store.test.ts",
-    invariant: "gc-pass/checkpoint-horizon",
-    edits: [
-      {
-        file: store,
-        find: "await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);",
-        replace: "await this.#gc.step(this.#pieces.all, this.#horizon, committed);",
-      },
-    ],
-    why: "versions are removed that commands read again after a crash",
-  },
-  {
-    name: "deletion-removed-under-a-checkpoint",
-    engine: "txn",
-    invariant: "gc-pass/marker-last",
-    edits: [{ file: garbage, find: "if (port.isBeingWritten(run.key)) return;", replace: "" }],
-    why: "a removal deletes what the checkpoint writes under the same key",
-  },
-  {
     name: "removed-row-shows-through",
     engine: "txn",
-    invariant: "memtable/newer-hides-older",
+    invariant: "transaction-rows/newer-hides-older",
     edits: [
       {
-        file: view,
+        file: rows,
         find: "if (entry !== undefined) return entry.bytes;",
         replace: "if (entry?.bytes !== undefined) return entry.bytes;",
       },
@@ -63,15 +38,10 @@ export const keyspaceMutants: readonly Mutant[] = [
   {
     name: "older-layer-overrides",
     engine: "unit",
-    invariant: "tablet-view/newer-replaces",
-    test: "src/keyspace/tablet-view.test.ts",
+    invariant: "tablet-view/newest-wins",
+    test: storeTest,
     edits: [
-      {
-        file: view,
-        find: "const entry = versionAt(layer.versions.get(name), at);\n      if (entry !== undefined && (best === undefined || entry.timestamp > best.timestamp)) best = entry;",
-        replace:
-          "const entry = versionAt(layer.versions.get(name), at);\n      if (entry !== undefined && (best === undefined || entry.timestamp >= best.timestamp)) best = entry;",
-      },
+      { file: "src/keyspace/runs/version-merge.ts", find: "MEMTABLE_RANK - i", replace: "MEMTABLE_RANK - 9 + i" },
     ],
     why: "during a checkpoint a key has the value that was put in its place before",
   },
@@ -84,7 +54,7 @@ export const keyspaceMutants: readonly Mutant[] = [
         file: store,
         find: "    this.#splits.push(pending);",
         replace:
-          "    this.#splits.push({ ...pending, onDurable: () => undefined });\n    void Promise.resolve().then(child.onDurable);",
+          "    this.#splits.push({ ...pending, child: pending.child && { ...pending.child, onDurable: () => undefined } });\n    void Promise.resolve().then(child.onDurable);",
       },
     ],
     why: "after a crash its keys are still its parent's, and what it had written is gone",
@@ -98,7 +68,7 @@ export const keyspaceMutants: readonly Mutant[] = [
         file: store,
         find: "const install = new SnapshotInstallation(",
         replace:
-          "const early = engine.createTombstone(oldSpans);\n    await engine.write(early.writes);\n    engine.scheduleDeletion(early);\n    const install = new SnapshotInstallation(",
+          "const early = engine.createStorageTombstone(this.#keys.storageId);\n    await engine.write(early.writes);\n    engine.scheduleDeletion(early);\n    const install = new SnapshotInstallation(",
       },
     ],
     why: "a crash before the checkpoint leaves neither the old copy nor the new one",
@@ -106,7 +76,7 @@ export const keyspaceMutants: readonly Mutant[] = [
   {
     name: "taken-over-without-its-history",
     engine: "txn",
-    invariant: "tablet-store/merged-piece",
+    invariant: "tablet-store/merged-history",
     edits: [
       {
         file: stream,
@@ -120,44 +90,116 @@ export const keyspaceMutants: readonly Mutant[] = [
   {
     name: "segment-marker-collected",
     engine: "unit",
-    invariant: "layered-view/markers-hide",
-    test: "src/keyspace/runs/tablet-compaction.test.ts",
-    edits: [{ file: "src/keyspace/gc-pass.ts", find: " || port.isInSegments(run.key)", replace: "" }],
-    why: "GC removes a deletion, and the row in a segment is visible again",
+    invariant: "tablet-view/markers-hide",
+    test: compactionTest,
+    edits: [{ file: "src/keyspace/runs/compaction-step.ts", find: "(part) => !isInput(part)", replace: "() => false" }],
+    why: "a fold of the newer levels drops a deletion, and the row in an older one is visible again",
   },
   {
     name: "segment-marker-not-checkpointed",
     engine: "unit",
-    invariant: "layered-view/markers-hide",
-    test: "src/keyspace/runs/tablet-compaction.test.ts",
-    edits: [
-      { file: "src/keyspace/checkpoint-writes.ts", find: "if (hasVersion(segments, key)) return false;", replace: "" },
-    ],
+    invariant: "tablet-view/markers-hide",
+    test: compactionTest,
+    edits: [{ file: "src/keyspace/memtable-flush.ts", find: "others: committed.layers", replace: "others: []" }],
     why: "a checkpoint omits a deletion below the horizon, and the row in a segment is visible again",
   },
   {
-    name: "fold-drops-marker-over-entry",
+    name: "checkpoint-below-its-predecessors",
     engine: "unit",
-    invariant: "compaction/entries-last",
-    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    invariant: "manifest/levels",
+    test: storeTest,
+    edits: [{ file: "src/keyspace/memtable-flush.ts", find: "committed.topLevel + 1", replace: "0" }],
+    why: "of two versions with one timestamp the earlier write counts",
+  },
+  {
+    name: "child-keys-stay-in-a-checkpoint",
+    engine: "unit",
+    invariant: "tablet-store/own-keys-only",
+    test: storeTest,
+    edits: [{ file: store, find: "const own = this.#frozen.range;", replace: "const own = this.#range;" }],
+    why: "a merge revives a row that the child has deleted",
+  },
+  {
+    name: "child-keys-stay-in-the-memtable",
+    engine: "unit",
+    invariant: "tablet-store/own-keys-only",
+    test: storeTest,
+    edits: [{ file: store, find: "this.#live = withinRange(this.#live, own);", replace: "" }],
+    why: "a merge revives a row that the child has deleted",
+  },
+  {
+    name: "view-shows-later-versions",
+    engine: "unit",
+    invariant: "memtable/append-only",
+    test: "src/keyspace/memtable.test.ts",
+    edits: [{ file: "src/keyspace/memtable.ts", find: "count: this.count }", replace: "count: EVERY_VERSION }" }],
+    why: "a snapshot has writes from after its log position",
+  },
+  {
+    name: "filter-omits-first-keys",
+    engine: "unit",
+    invariant: "key-filter/no-false-negative",
+    test: compactionTest,
+    edits: [
+      {
+        file: "src/keyspace/runs/segment-writer.ts",
+        find: "this.#hashes?.push(",
+        replace: "if (this.#count > 0) this.#hashes?.push(",
+      },
+    ],
+    why: "a lookup misses the first key of each block",
+  },
+  {
+    name: "history-merged-whole",
+    engine: "unit",
+    invariant: "compaction/bounded-history",
+    test: compactionTest,
     edits: [
       {
         file: "src/keyspace/runs/compaction-step.ts",
-        find: "keepsMarkersOverEntries: true",
-        replace: "keepsMarkersOverEntries: false",
+        find: "keyBytesMax: context.limits.keyBytesMax",
+        replace: "keyBytesMax: Infinity",
       },
     ],
-    why: "a deleted row is visible until the folded entries are deleted",
+    why: "a step holds the whole history of a hot key in memory",
+  },
+  {
+    name: "converted-below-old-segments",
+    engine: "unit",
+    invariant: "format-14/tree-above-segments",
+    test: conversionTest,
+    edits: [{ file: "src/keyspace/format-14.ts", find: "({ ...part, level: 0 })", replace: "part" }],
+    why: "a converted tablet has the value that a later write had replaced",
+  },
+  {
+    name: "old-rows-released-after-the-head",
+    engine: "unit",
+    invariant: "format-14/head-last",
+    test: conversionTest,
+    edits: [
+      {
+        file: "src/keyspace/format-14.ts",
+        find: "await shared.write([...writes, ...tombstone.writes]);",
+        replace: "await shared.write(writes);\n  await shared.write(tombstone.writes);",
+      },
+    ],
+    why: "a crash leaves the old rows on the disk for good",
+  },
+  {
+    name: "format-not-raised",
+    engine: "unit",
+    invariant: "data-directory/format-raised-first",
+    test: "src/node/data-format.test.ts",
+    edits: [{ file: "src/node/data-directory.ts", find: "!== formatOf(stored))", replace: "=== 0)" }],
+    why: "an older build opens a converted directory",
   },
   {
     name: "fold-beside-checkpoint",
     engine: "unit",
     invariant: "compaction/excludes-checkpoints",
-    test: "src/keyspace/runs/tablet-compaction.test.ts",
-    edits: [
-      { file: "src/keyspace/tablet-store.ts", find: "if (turn.ready !== undefined) await turn.ready;", replace: "" },
-    ],
-    why: "a fold deletes the version that a checkpoint has just written",
+    test: storeTest,
+    edits: [{ file: "src/keyspace/runs/tablet-compaction.ts", find: "await turn.ready;", replace: "" }],
+    why: "a fold replaces the head that a checkpoint has just written",
   },
   {
     name: "fold-across-split",
@@ -165,7 +207,7 @@ export const keyspaceMutants: readonly Mutant[] = [
     invariant: "compaction/same-generation",
     test: "src/keyspace/runs/tablet-compaction.test.ts",
     edits: [{ file: "src/keyspace/runs/tablet-manifests.ts", find: "    this.generation++;\n", replace: "" }],
-    why: "the child of a split lacks the rows that were folded meanwhile",
+    why: "the parent of a split has rows of the child again",
   },
   {
     name: "fold-with-current-horizon",
@@ -176,7 +218,7 @@ export const keyspaceMutants: readonly Mutant[] = [
       {
         file: "src/keyspace/runs/tablet-compaction.ts",
         find: "horizon: head.horizon }",
-        replace: "horizon: head.newest }",
+        replace: "horizon: (head.horizon + 20) as Timestamp }",
       },
     ],
     why: "a fold drops versions that commands read again after a crash",
@@ -199,8 +241,8 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/keyspace/tablet-store.ts",
-        find: "if (split.manifest) store.setUsed",
-        replace: "if (split.manifest && false) store.setUsed",
+        find: "if (child) engine.segments.setUsed",
+        replace: "if (child && false) engine.segments.setUsed",
       },
     ],
     why: "a segment is deleted with the parent of a split, although the child uses it",
@@ -238,9 +280,7 @@ export const keyspaceMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "manifest/cleared-range",
     test: "src/keyspace/runs/tablet-compaction.test.ts",
-    edits: [
-      { file: "src/keyspace/runs/version-merge.ts", find: "return range.upTo;", replace: "return TIMESTAMP_ZERO;" },
-    ],
+    edits: [{ file: "src/keyspace/runs/manifest.ts", find: "return range.upTo;", replace: "return TIMESTAMP_ZERO;" }],
     why: "the rows of a dropped table stay",
   },
   {
@@ -248,39 +288,17 @@ export const keyspaceMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "handed-range/revalidated",
     test: "src/keyspace/runs/tablet-compaction.test.ts",
-    edits: [{ file: "src/keyspace/tablet-store.ts", find: " && !isRewritten()", replace: "" }],
-    why: "a reader thread misses the rows that were folded while it ran",
-  },
-  {
-    name: "gap-outlives-its-view",
-    engine: "unit",
-    invariant: "tablet-view/cached-gaps",
-    test: storeTest,
-    edits: [
-      {
-        file: view,
-        find: "this.#gaps = new StoredGaps(",
-        replace: "this.#gaps = (keys as TabletKeys & { gaps?: StoredGaps }).gaps ??= new StoredGaps(",
-      },
-    ],
-    why: "a row that a checkpoint has written into a gap is invisible",
-  },
-  {
-    name: "gap-covers-the-next-key",
-    engine: "unit",
-    invariant: "tablet-view/cached-gaps",
-    test: storeTest,
-    edits: [{ file: gaps, find: "(to !== undefined && to <= gap.before)", replace: "to !== undefined" }],
-    why: "a scan that begins in a gap misses the stored rows after it",
+    edits: [{ file: "src/keyspace/tablet-store.ts", find: "this.#engine.segments.isUsed(id)", replace: "id > 0" }],
+    why: "a reader thread reports a segment that was folded while it ran as corrupt",
   },
   {
     name: "cached-intents-truncated",
     engine: "unit",
-    invariant: "tablet-view/cached-intents",
+    invariant: "transaction-rows/cached-intents",
     test: storeTest,
     edits: [
       {
-        file: view,
+        file: rows,
         find: "if (bytesLeft < 0) return",
         replace: "if (bytesLeft < 0 && cached.count > 0) break;\n        if (bytesLeft < 0) return",
       },
@@ -290,21 +308,21 @@ export const keyspaceMutants: readonly Mutant[] = [
   {
     name: "stored-intent-without-marker",
     engine: "unit",
-    invariant: "memtable/newer-hides-older",
+    invariant: "transaction-rows/newer-hides-older",
     test: storeTest,
-    edits: [{ file: store, find: "if (this.#view.row(space, key) === undefined) return;", replace: "return;" }],
+    edits: [{ file: store, find: "if (this.#views.rows.row(space, key) === undefined) return;", replace: "return;" }],
     why: "an intent that a checkpoint has stored is never resolved",
   },
   {
     name: "frozen-intent-without-marker",
     engine: "unit",
-    invariant: "memtable/newer-hides-older",
+    invariant: "transaction-rows/newer-hides-older",
     test: storeTest,
     edits: [
       {
         file: store,
-        find: "if (this.#view.row(space, key) === undefined) return;",
-        replace: "if (this.#engine.get(piece.keys.row(space, key)) === undefined) return;",
+        find: "if (this.#views.rows.row(space, key) === undefined) return;",
+        replace: "if (this.#engine.get(this.#keys.row(space, key)) === undefined) return;",
       },
     ],
     why: "an intent that is resolved while a checkpoint writes it reappears",

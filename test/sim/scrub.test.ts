@@ -14,8 +14,8 @@ import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { isJoint, isVoter } from "../../src/consensus/contract/configuration.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
-import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
-import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
+import { containsKey } from "../../src/keyspace/key-range.ts";
+import { nodeKeyNumber, segmentKey, segmentListSpan } from "../../src/keyspace/stored-keys.ts";
 import { HostedLog } from "../../src/node/hosted-log.ts";
 import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
 import type { TabletGroup, TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
@@ -29,13 +29,17 @@ import { testSeeds } from "./lib/seeds.ts";
 import { lead } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
-/** `checksum`: reading the row fails. `silent`: it has another value, with a valid checksum. */
+/** `checksum`: reading the segment fails. `silent`: a row has another value, with a valid checksum. */
 type Damage = "checksum" | "silent";
 
-/** The tablet engines of all nodes, in which rows can be damaged until they are overwritten or deleted. */
+/** The tablet engines of all nodes, in which segments can be damaged until they are deleted. */
 class DamagedDisks {
   readonly #engines = new Map<number, Engine>();
-  readonly #damaged = new Map<string, Damage>();
+  /** What reads get instead of a segment. */
+  readonly #damaged = new Map<string, Uint8Array>();
+  /** For each row with silent damage: whether it still has it, and how to undo it. */
+  readonly #diverged: { readonly remains: () => boolean; readonly undo: () => void }[] = [];
+  readonly nodes = new Map<number, KeyspaceNode>();
   /** The nodes on which every write to the engine fails. */
   readonly full = new Set<number>();
 
@@ -55,6 +59,7 @@ class DamagedDisks {
           const snapshot = engine.snapshot();
           return { ...this.#reader(node, snapshot), close: () => snapshot.close() };
         },
+        cacheBytes: 0,
         size: () => engine.size(),
         reusableBytes: () => engine.reusableBytes(),
         close: () => engine.close(),
@@ -63,52 +68,66 @@ class DamagedDisks {
     return { ...opener, open };
   };
 
-  /** Damages one row of a tablet on the disk of `node`. Returns false if `pick` has chosen none. */
-  damage(node: number, how: Damage, pick: (keys: readonly Uint8Array[]) => Uint8Array | undefined): boolean {
-    const rows = [...(this.#engines.get(node)?.range(EVERY_KEY) ?? [])].filter(([key]) => storageIdOf(key) > 0);
-    const picked = pick(rows.map(([key]) => key));
-    const row = rows.find(([key]) => key === picked);
-    if (row !== undefined) this.#damaged.set(nameOf(node, ...row), how);
-    return row !== undefined;
+  /** Damages the segments on the disk of `node` that have the row `name`, or else one that `name` picks. */
+  damage(node: number, how: Damage, name: string | ((count: number) => number)): boolean {
+    if (how === "silent" && typeof name === "string") return this.#diverge(node, keyOf(name));
+    const all = this.#segments(node);
+    const text = typeof name === "string" ? `row ${name}` : "";
+    const picked =
+      typeof name === "string" ? all.filter(([, bytes]) => indexIn(bytes, text) >= 0) : all.splice(name(all.length), 1);
+    for (const [key, bytes] of picked) {
+      const at = indexIn(bytes, text);
+      this.#damaged.set(nameOf(node, key), bytes.with(at, (bytes[at] ?? 0) ^ 1));
+    }
+    return picked.length > 0;
+  }
+
+  #diverge(node: number, key: Uint8Array): boolean {
+    const replicas = [...(this.nodes.get(node)?.keyspace.replicas ?? [])];
+    const store = replicas.find((replica) => containsKey(replica.store.range, key))?.store;
+    const intact = store?.latest(key);
+    if (store === undefined || intact?.value === undefined) return false;
+    const value = intact.value.with(-1, node);
+    store.putVersion(key, { ...intact, value });
+    const remains = (): boolean => store.isReady && store.latest(key)?.value?.at(-1) === node;
+    this.#diverged.push({ remains, undo: () => store.putVersion(key, intact) });
+    return true;
   }
 
   heal(): void {
     this.#damaged.clear();
+    for (const { undo } of this.#diverged.splice(0)) undo();
   }
 
-  /** The damaged rows that are still stored. */
+  /** The damaged segments and rows that are still stored. */
   get remaining(): number {
-    const rows = [...this.#engines].flatMap(([node, engine]) =>
-      [...engine.range(EVERY_KEY)].map((row) => nameOf(node, ...row)),
+    const names = [...this.#engines.keys()].flatMap((node) => this.#segments(node).map(([key]) => nameOf(node, key)));
+    return (
+      names.filter((name) => this.#damaged.has(name)).length + this.#diverged.filter(({ remains }) => remains()).length
     );
-    return rows.filter((name) => this.#damaged.has(name)).length;
+  }
+
+  #segments(node: number): (readonly [key: Uint8Array, bytes: Uint8Array])[] {
+    const engine = this.#engines.get(node);
+    const keys = [...(engine?.range(segmentListSpan) ?? [])].map(([key]) => segmentKey(nodeKeyNumber(key)));
+    return keys.map((key) => [key, engine?.get(key) ?? expect.unreachable()]);
   }
 
   #reader(node: number, reader: EngineReader): EngineReader {
-    const read = (key: Uint8Array, value: Uint8Array): Uint8Array => {
-      const how = this.#damaged.size === 0 ? undefined : this.#damaged.get(nameOf(node, key, value));
-      if (how !== "checksum") return how === undefined ? value : value.with(-1, (value.at(-1) ?? 0) ^ node);
-      throw new AlthingError("DATA_CORRUPT", "Cannot read: a value fails its checksum", {
-        details: { key: hexOf(key) },
-      });
-    };
     return {
-      get: (key) => {
-        const value = reader.get(key);
-        return value && read(key, value);
-      },
-      *range(range) {
-        for (const [key, value] of reader.range(range)) yield [key, read(key, value)];
-      },
-      readPart: (...args) => reader.readPart(...args),
+      get: (key) => reader.get(key),
+      range: (range) => reader.range(range),
+      readPart: (key, offset, length, buffer) =>
+        this.#damaged.get(nameOf(node, key))?.slice(offset, offset + length) ??
+        reader.readPart(key, offset, length, buffer),
     };
   }
 }
 
-const nameOf = (node: number, key: Uint8Array, value: Uint8Array): string => `${node} ${hexOf(key)} ${hexOf(value)}`;
+const indexIn = (bytes: Uint8Array, text: string): number => Buffer.from(bytes).indexOf(text);
+
+const nameOf = (node: number, key: Uint8Array): string => `${node} ${hexOf(key)}`;
 const keyOf = (name: string): Uint8Array => encodeKey("split", name, 1_000);
-const named = (name: string) => (keys: readonly Uint8Array[]) =>
-  keys.find((key) => hexOf(key).endsWith(hexOf(keyOf(name))));
 
 async function call<T>(client: Client, node: number, work: (at: KeyspaceNode) => Promise<T>): Promise<T> {
   const answer = await client.call(node, work, { timeoutMs: 20_000 });
@@ -152,14 +171,19 @@ async function play(
   let isTold = false;
   const operations = async (client: Client): Promise<void> => {
     await call(client, 1, async ({ database, keyspace: { admin } }) => {
-      for (const name of ["x", "y", "z"]) await database.transaction((tx) => tx.put(name, `row ${name}`));
+      await database.transaction((tx) => tx.get("x")); // creates the first tablet
       for (const name of ["y", "z"]) {
         const { tablet } = (await admin.tablets()).at(-1) ?? expect.unreachable();
         await admin.split(tablet, keyOf(name));
       }
+      // After the splits, so that each tablet has a segment of its own.
+      for (const name of ["x", "y", "z"]) await database.transaction((tx) => tx.put(name, `row ${name}`));
     });
     await client.sleep(1_000);
-    for (const node of [1, 2, 3]) await checkpoint(client, node);
+    for (const node of [1, 2, 3]) {
+      await checkpoint(client, node);
+      await call(client, node, async (at) => void disks.nodes.set(node, at));
+    }
     await story(client, disks);
     isTold = true;
   };
@@ -174,7 +198,7 @@ test.for(["raft", "paxos"] as const)("%s: a scrub rebuilds exactly the damaged r
   play(consensus, async (client, disks) => {
     const tablets = await call(client, 1, ({ keyspace }) => keyspace.admin.tablets());
     await lead(client, tablets[1]?.tablet, 2); // a leader is outvoted like any replica
-    expect([disks.damage(2, "silent", named("y")), disks.damage(3, "checksum", named("z"))]).toEqual([true, true]);
+    expect([disks.damage(2, "silent", "y"), disks.damage(3, "checksum", "z")]).toEqual([true, true]);
     expect(await scrub(client)).toMatchObject({ ...clean, rebuilt: 2 });
     await client.sleep(3_000);
     expect(await scrub(client)).toMatchObject(clean);
@@ -186,7 +210,7 @@ test.for(["read", "write"])("a %s of a corrupt row succeeds, and costs only that
   play("raft", async (client, disks) => {
     const tablets = await call(client, 1, ({ keyspace }) => keyspace.admin.tablets());
     await lead(client, tablets[1]?.tablet, action === "read" ? 2 : 3);
-    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    expect(disks.damage(2, "checksum", "y")).toBe(true);
     if (action === "write") await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
     expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
     await client.sleep(3_000);
@@ -203,7 +227,7 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
       (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
     expect(replicas).toHaveLength(2);
     await lead(client, tablet, leader);
-    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    expect(disks.damage(2, "checksum", "y")).toBe(true);
     await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
     expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
     await client.sleep(3_000);
@@ -217,7 +241,7 @@ test("verify-replica/before-removal: a corrupt replica is rebuilt before it beco
       (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
     const { tablet } = await tabletOf();
     await lead(client, tablet, 2);
-    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    expect(disks.damage(2, "checksum", "y")).toBe(true);
     await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [nodeId(2)]));
     await client.sleep(10_000);
     expect((await tabletOf()).replicas).toEqual([2]);
@@ -365,7 +389,7 @@ test("scrub/findings-stay: without a majority that agrees, a tablet is reported,
       const report = await call(client, 1, ({ node }) => node.replication?.report() ?? expect.unreachable());
       return JSON.stringify(replicationAdvice(report, String));
     };
-    expect([disks.damage(3, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
+    expect([disks.damage(3, "checksum", "y"), disks.damage(2, "silent", "y")]).toEqual([true, true]);
     const last = await scrub(client);
     expect([last?.inconsistent.length, await rebuilt(client), disks.remaining]).toEqual([1, ["", "", ""], 2]);
     expect(await problems()).toContain("no majority agrees");
@@ -383,7 +407,7 @@ test("scrub/findings-stay: without a majority that agrees, a tablet is reported,
 
 test("a tablet with one corrupt replica is checked again if an intact one gives no result", () =>
   play("raft", async (client, disks) => {
-    expect(disks.damage(3, "checksum", named("y"))).toBe(true);
+    expect(disks.damage(3, "checksum", "y")).toBe(true);
     await call(client, 2, async ({ keyspace }) => {
       const { tablet } = keyspace.map.at(keyOf("y")).descriptor;
       const { store } = [...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable();
@@ -396,7 +420,7 @@ test("a tablet with one corrupt replica is checked again if an intact one gives 
 
 test.for(["merge", "split"])("scrub/findings-stay: a finding outlasts a %s of its tablet", (change) => {
   const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
-    expect([disks.damage(3, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
+    expect([disks.damage(3, "checksum", "y"), disks.damage(2, "silent", "y")]).toEqual([true, true]);
     const inconsistent = (await scrub(client))?.inconsistent;
     expect(inconsistent).toHaveLength(1);
     disks.heal();
@@ -424,7 +448,7 @@ test.for(["merge", "split"])("scrub/findings-stay: a finding outlasts a %s of it
 test("a pass continues under the next leader, and covers a tablet that is split meanwhile", () =>
   play("raft", async (client, disks) => {
     await lead(client, undefined, 1);
-    expect(disks.damage(3, "silent", named("z"))).toBe(true);
+    expect(disks.damage(3, "silent", "z")).toBe(true);
     const last = await scrub(client, async () => {
       await lead(client, undefined, 2);
       await call(client, 1, async ({ keyspace: { admin } }) => {
@@ -463,8 +487,7 @@ testSeeds(
         await client.call(victim, ({ keyspace }) =>
           Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())),
         );
-        if (client.nowMs < 5_000)
-          disks.damage(victim, "checksum", (keys) => keys[client.random.below(keys.length + 1)]);
+        if (client.nowMs < 5_000) disks.damage(victim, "checksum", (count) => client.random.below(count + 1));
       }
     };
     await runSimulation({

@@ -15,8 +15,7 @@ import {
   successor,
 } from "../../keyspace/key-range.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
-import { rowAt } from "../../keyspace/runs/layered-view.ts";
-import { RowMerge } from "../../keyspace/runs/row-merge.ts";
+import { RowMerge, rowAt } from "../../keyspace/runs/row-merge.ts";
 import { partsOf } from "../../keyspace/runs/segment-list.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { VALUE_OFFSET } from "../../txn/tablet/stored-value.ts";

@@ -30,10 +30,10 @@ import { findDamage } from "../../group/recovery.ts";
 import { GroupReplica } from "../../group/replica.ts";
 import { hasCompleteSnapshot } from "../../group/snapshots/snapshot-transfer.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
+import { openWithoutConversion } from "../../keyspace/format-14.ts";
 import { EVERY_KEY, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import { TabletMap } from "../../keyspace/tablet-map.ts";
-import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { type Identity, openStoppedDirectory } from "../../node/data-directory.ts";
 import { NO_PROMISES, type ReplicaRecord, readReplicas } from "../../node/group-registry.ts";
 import { currentPaths, findStates, hasFiles, type StatePaths } from "../../node/retained-state.ts";
@@ -119,7 +119,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
       if (replica?.type === "destroyed") continue; // only its rows are left
       const isOutdated = sources[0]?.replicas?.get(tablet)?.type === "destroyed";
       const options = { tablet, range: EVERY_KEY, sharedEngine: share, kernels: ports.kernels, clock: ports.clock };
-      const surviving = new SurvivingTablet(new TabletStore(options));
+      const surviving = new SurvivingTablet(openWithoutConversion(engine, options));
       const machine = new TabletMachine({ store: surviving, children: noChildren });
       const { range } = surviving;
       const { found } = await readGroup(node, machine, { group: tablet, log: replica?.log, range });

@@ -1,12 +1,12 @@
 /**
- * Verified blocks of all tablets of a node, for point reads and short scans. Long scans bypass it.
+ * Verified blocks and filter pages of all tablets of a node, for point reads and short scans. Long scans bypass it.
  *
  * A full cache admits only a fraction of the blocks that were missing. Frequently read blocks still get in soon, and
  * random reads of a large table do not replace the whole cache several times a second. Each replaced block is garbage
  * that only a full collection of the heap frees.
  */
 import { Prng } from "../../base/prng.ts";
-import type { Block } from "./block.ts";
+import { Block } from "./block.ts";
 
 const ADMITTED_ONE_IN = 16;
 /** The blocks that were read last, for lookups of neighbouring keys. */
@@ -14,26 +14,29 @@ const RECENT_BYTES = 256 * 1024;
 /** The memory of a cached block, in addition to its bytes. */
 const BLOCK_OVERHEAD_BYTES = 400;
 /** Later blocks of a segment are not cached. */
-const BLOCKS_MAX = 2 ** 12;
+const BLOCKS_MAX = 2 ** 13;
+
+/** A block, or a page of a filter. The pages of a segment have the numbers after those of its blocks. */
+type Cached = Block | Uint8Array;
 
 /** Evicts the oldest block that has not been read since its last chance (CLOCK). A hit changes only a flag. */
 class ClockBlocks {
   bytes = 0;
   readonly #bytesMax: number;
   /** The oldest first. */
-  readonly #entries = new Map<number, { readonly block: Block; isUsed: boolean }>();
+  readonly #entries = new Map<number, { readonly block: Cached; isUsed: boolean }>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  get(name: number): Block | undefined {
+  get(name: number): Cached | undefined {
     const entry = this.#entries.get(name);
     if (entry !== undefined) entry.isUsed = true;
     return entry?.block;
   }
 
-  set(name: number, block: Block): void {
+  set(name: number, block: Cached): void {
     if (sizeOf(block) > this.#bytesMax / 4) return;
     const entries = this.#entries;
     this.bytes += sizeOf(block);
@@ -54,12 +57,13 @@ class ClockBlocks {
   }
 }
 
-const sizeOf = ({ bytes }: Block): number => bytes.length + BLOCK_OVERHEAD_BYTES;
+const sizeOf = (cached: Cached): number =>
+  (cached instanceof Block ? cached.bytes : cached).length + BLOCK_OVERHEAD_BYTES;
 
 export class BlockCache {
   readonly #bytesMax: number;
   readonly #blocks: ClockBlocks;
-  readonly #recent = new ClockBlocks(RECENT_BYTES);
+  readonly #recent: ClockBlocks;
   readonly #random = new Prng(1);
   hits = 0;
   misses = 0;
@@ -67,6 +71,7 @@ export class BlockCache {
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
     this.#blocks = new ClockBlocks(bytesMax);
+    this.#recent = new ClockBlocks(Math.min(RECENT_BYTES, bytesMax));
   }
 
   get bytes(): number {
@@ -77,9 +82,22 @@ export class BlockCache {
     if (number >= BLOCKS_MAX) return undefined;
     const name = segment * BLOCKS_MAX + number;
     const block = this.#blocks.get(name) ?? this.#recent.get(name);
-    if (block === undefined) this.misses++;
-    else this.hits++;
-    return block;
+    if (block instanceof Block) {
+      this.hits++;
+      return block;
+    }
+    this.misses++;
+    return undefined;
+  }
+
+  filterPage(segment: number, number: number): Uint8Array | undefined {
+    const page = number < BLOCKS_MAX ? this.#blocks.get(segment * BLOCKS_MAX + number) : undefined;
+    return page instanceof Block ? undefined : page;
+  }
+
+  /** Called after a miss. A page serves thousands of keys, so it is always admitted. */
+  addFilterPage(segment: number, number: number, page: Uint8Array): void {
+    if (number < BLOCKS_MAX) this.#blocks.set(segment * BLOCKS_MAX + number, page);
   }
 
   /** Called for deleted segments. Their blocks would otherwise fill the cache, however little data the node has. */

@@ -6,7 +6,7 @@
  *
  * There are 2 × rows + 1 offsets: the bounds of the values, and then those of the key suffixes. A stamp is stored as
  * its distance from the lowest one. Flags and stamps take no space if all rows have the same. Integers are
- * little-endian. All rows of a key are in one block, in descending order of their stamps.
+ * little-endian. The rows of a key are in descending order of their stamps, and in one block or its continuations.
  * Source  Chang et al. 2006 (Bigtable), section 4; attributes stored together within a page: Ailamaki et al. 2001.
  */
 import { ByteReader } from "../../base/bytes.ts";
@@ -115,13 +115,39 @@ export class Block {
 
   /** Whether `row`, which is not the first, has the key of the row before it. */
   repeatsKey(row: number): boolean {
-    if (!this.hasRepeatedKeys) return false;
+    return this.hasRepeatedKeys && this.#haveSameKey(row - 1, row);
+  }
+
+  /** The last row with the key of `row`, or with a `step` of -1 the first. A hot key has hundreds. */
+  edgeOfKey(row: number, step: 1 | -1): number {
+    let edge = row;
+    for (let stride = 1, isGrowing = true; stride > 0; stride = isGrowing ? stride << 1 : stride >> 1) {
+      const next = edge + step * stride;
+      if (next >= 0 && next < this.count && this.#haveSameKey(row, next)) edge = next;
+      else isGrowing = false;
+    }
+    return edge;
+  }
+
+  /** The first of the rows [first, end) of one key whose stamp is at most `stamp`; `end` if there is none. */
+  firstUpTo(first: number, end: number, stamp: number): number {
+    if (this.stamp(first) <= stamp) return first;
+    let low = first + 1;
+    for (let high = end; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.stamp(middle) > stamp) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #haveSameKey(a: number, b: number): boolean {
     const { bytes, count } = this;
-    const before = this.offset(count + row - 1);
-    const start = this.offset(count + row);
-    const length = start - before;
-    if (this.offset(count + row + 1) - start !== length) return false;
-    for (let i = length - 1; i >= 0; i--) if (bytes[before + i] !== bytes[start + i]) return false;
+    const aStart = this.offset(count + a);
+    const bStart = this.offset(count + b);
+    const length = this.offset(count + a + 1) - aStart;
+    if (this.offset(count + b + 1) - bStart !== length) return false;
+    for (let i = length - 1; i >= 0; i--) if (bytes[aStart + i] !== bytes[bStart + i]) return false;
     return true;
   }
 

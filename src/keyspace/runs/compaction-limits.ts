@@ -2,15 +2,15 @@ import { BLOCK_BYTES } from "./segment-writer.ts";
 
 /** The sizes with which a replica writes segments. Replicas need not agree on them. */
 export interface CompactionLimits {
-  /** A compaction or the installation of a snapshot ends a segment at this size. */
+  /** A compaction or the installation of a snapshot ends a segment after the key with which it reaches this size. */
   readonly segmentBytes: number;
   readonly blockBytes: number;
-  /** Cold entries are folded into a segment once a range has this many bytes of them. */
-  readonly foldBytesMin: number;
-  /** This many overlapping layers are merged. At least 2. */
+  /** The versions of one key that a segment may have (compaction/bounded-history). */
+  readonly keyBytesMax: number;
+  /** This many overlapping layers of a provisional run are merged. At least 2. */
   readonly mergeWidth: number;
-  /** The versions that a step of GC reads. Tests lower it. */
-  readonly gcVersions?: number;
+  /** This many committed levels of similar sizes are merged, and any once twice as many overlap. At least 2. */
+  readonly levelWidth: number;
 }
 
 /** The limits for a tablet that writes a checkpoint after `dirtyBytesMax` bytes of changes. */
@@ -18,10 +18,8 @@ export function compactionLimitsFor(dirtyBytesMax: number): CompactionLimits {
   return {
     segmentBytes: Math.ceil(dirtyBytesMax / 2),
     blockBytes: Math.min(BLOCK_BYTES, Math.ceil(dirtyBytesMax / 512)),
-    foldBytesMin: Math.ceil(dirtyBytesMax / 16),
+    keyBytesMax: 2 * dirtyBytesMax,
     mergeWidth: 6,
+    levelWidth: 4,
   };
 }
-
-/** A key with more versions stays in the engine's tree, where a read seeks the one that it needs. */
-export const KEY_VERSIONS_MAX = 8;

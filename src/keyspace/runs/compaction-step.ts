@@ -3,42 +3,37 @@
  *
  * compaction/durable-input. A compaction reads only the state of the last checkpoint, with that checkpoint's horizon.
  *     So its output is valid for that state, from which the log is replayed after a crash, and for every later one.
- * compaction/entries-last. The output replaces the input segments before the folded entries are deleted, and is correct
- *     both with and without these entries. So a deletion in a segment is kept while it hides an entry.
+ * compaction/bounded-history. A step holds its output in memory. So a key with more than `keyBytesMax` of versions gets
+ *     a step of its own, which merges only its newest parts, or only those that the horizon has passed.
  *
- * Example for compaction/entries-last: an entry has a@5, a segment deletes a at 10, and the horizon is 20. If the
- * output omitted the deletion, a@5 would be visible from the change of the manifest until the entries are deleted.
+ * Example for compaction/durable-input: the last checkpoint is at log index 50 with horizon 5. Entry 60 reads "a" at
+ * 15, entry 70 raises the horizon to 25. If a step dropped a@10 now, a crash would make this replica apply entry 60
+ * again without a@10, and its state would differ from the other replicas'.
  */
+import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { type KeyRange, rangesOverlap, successor } from "../key-range.ts";
-import type { ContentView } from "../tablet-view.ts";
-import { type CompactionLimits, KEY_VERSIONS_MAX } from "./compaction-limits.ts";
-import type { CompactionJob } from "./compaction-plan.ts";
-import type { Manifest, StoredRun } from "./manifest.ts";
-import type { KeyCursor } from "./provisional-run.ts";
-import { type MergedRow, RowMerge } from "./row-merge.ts";
-import type { Segment } from "./segment.ts";
+import { containsKey, type KeyRange, singleKeyRange } from "../key-range.ts";
+import type { CompactionLimits } from "./compaction-limits.ts";
+import type { FoldJob, MergeJob } from "./compaction-plan.ts";
+import type { Manifest, ManifestEdit, StoredRun } from "./manifest.ts";
+import type { CursorRow } from "./provisional-run.ts";
+import { RowMerge } from "./row-merge.ts";
+import { newestOf, type SegmentPart } from "./segment-list.ts";
 import { SegmentWriter } from "./segment-writer.ts";
-import { ENTRY_RANK, VersionMerge } from "./version-merge.ts";
+import { VersionMerge } from "./version-merge.ts";
 
-/** Work between two yields to the event loop, in rows of segments: about a millisecond. */
+/** Work between two yields to the event loop, in rows: about a millisecond. */
 const SLICE_ROWS = 4_096;
-/** An entry costs as much as this many rows of a segment, and so do this many bytes. */
-const ENTRY_ROWS = 16;
+/** This many bytes cost as much as a row. */
 const ROW_BYTES = 256;
 /** A step ends after this much work, even if it has found only garbage. */
 const STEP_ROWS = 64 * SLICE_ROWS;
 
-export interface StepOutput {
-  /** The beginning of the job's range that the step has covered. */
-  readonly range: KeyRange;
-  readonly inputs: ReadonlySet<Segment>;
+/** `range` is the beginning of the job's range that the step has covered. Without `inputs` nothing changes there. */
+export interface StepOutput extends Omit<ManifestEdit, "output"> {
   /** Undefined: nothing in the range has to be kept. */
   readonly bytes: Uint8Array | undefined;
-  /** The ranges whose entries are in the output or are garbage. */
-  readonly folded: readonly KeyRange[];
-  readonly entryBytes: number;
 }
 
 export interface StepContext {
@@ -46,58 +41,102 @@ export interface StepContext {
   readonly limits: CompactionLimits;
 }
 
+interface SavedVersions {
+  readonly manifest: Manifest;
+  readonly horizon: Timestamp;
+}
+
 /** Yields where the caller may pause. */
 export type StepWork = Generator<void, StepOutput, void>;
 
-/** `entries`: a view of the checkpoint's entries, without a horizon. */
-export function* foldStep(
+export function* foldStep({ range, lowest, highest }: FoldJob, saved: SavedVersions, context: StepContext): StepWork {
+  const isInput = ({ level }: SegmentPart): boolean => lowest <= level && level <= highest;
+  const level = Math.min(highest, saved.manifest.committed.topLevel); // manifest/levels
+  const output = yield* fold(range, { isInput, level, keyBytesMax: context.limits.keyBytesMax }, saved, context);
+  if (output.range.to === undefined || compareBytes(output.range.to, range.from) > 0) return output;
+  // compaction/bounded-history
+  const key = singleKeyRange(range.from);
+  const all = saved.manifest.committed.layersIn(key).flat().filter(isInput);
+  const parts = boundedInputs(all, range.from, saved.horizon, context.limits);
+  const top = Math.max(0, ...parts.map((part) => part.level));
+  return yield* fold(
+    key,
+    { isInput: (part) => parts.includes(part), level: top, keyBytesMax: Infinity },
+    saved,
+    context,
+  );
+}
+
+/** The parts of a key with a long history that one step can merge. They are neighbours in the order of levels. */
+function boundedInputs(
+  all: readonly SegmentPart[],
+  key: Uint8Array,
+  horizon: Timestamp,
+  { keyBytesMax }: CompactionLimits,
+): readonly SegmentPart[] {
+  const parts = all.toSorted((a, b) => (a.level === b.level ? newestOf(a) - newestOf(b) : a.level - b.level));
+  const bytesOf = ({ segment }: SegmentPart): number => segment.continuedBytes(segment.blockOf(key));
+  const live = parts.findIndex((part) => newestOf(part) > horizon);
+  const passed = live < 0 ? parts : parts.slice(0, live);
+  if (passed.length > 2 || passed.some((part) => bytesOf(part) > 0)) return passed;
+  let bytes = 0;
+  const newest = parts.slice(parts.findLastIndex((part) => (bytes += bytesOf(part)) > keyBytesMax) + 1);
+  return newest.length > 1 ? newest : [];
+}
+
+interface FoldInputs {
+  readonly isInput: (part: SegmentPart) => boolean;
+  /** Of the output. */
+  readonly level: number;
+  /** The fold ends before a key that has more. */
+  readonly keyBytesMax: number;
+}
+
+function* fold(
   range: KeyRange,
-  saved: { readonly entries: ContentView; readonly manifest: Manifest; readonly horizon: Timestamp },
+  { isInput, level, keyBytesMax }: FoldInputs,
+  { manifest: { committed, cleared }, horizon }: SavedVersions,
   { kernels, limits }: StepContext,
 ): StepWork {
-  const merge = new VersionMerge({ ...saved, range, keepsMarkersOverEntries: true });
-  const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes });
-  const isCleared = saved.manifest.cleared.some((cleared) => rangesOverlap(cleared, range));
-  const folded: KeyRange[] = [];
-  let { from, to } = range;
-  let entryBytes = 0;
-  try {
-    for (let rows = 0, pauseAt = SLICE_ROWS, counted = 0; merge.next(); rows += merge.count + 1) {
-      const work = rows + ENTRY_ROWS * merge.entryCount + writer.bytes / ROW_BYTES;
-      if (rows > 0 && (writer.bytes >= limits.segmentBytes || work >= STEP_ROWS)) {
-        to = new Uint8Array(merge.key());
-        break;
-      }
-      const keepsEntries = merge.count > KEY_VERSIONS_MAX && merge.entryBytes > counted && !isCleared;
-      if (keepsEntries) {
-        folded.push({ from, to: merge.key() });
-        from = successor(merge.key());
-      } else entryBytes += merge.entryBytes - counted;
-      counted = merge.entryBytes;
-      for (let i = 0; i < merge.count; i++) {
-        const row = merge.rows[i] as MergedRow; // below `count`
-        if (!keepsEntries || row.rank !== ENTRY_RANK) addRow(writer, merge, row, 0);
-      }
+  const all = committed.layersIn(range);
+  const layers = all.map((layer) => layer.filter(isInput));
+  const retention = { horizon, cleared, others: all.map((layer) => layer.filter((part) => !isInput(part))) };
+  const merge = new VersionMerge([], layers, range, { isTransient: true });
+  const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes, isLocal: true });
+  let { to } = range;
+  for (let rows = 0, pauseAt = SLICE_ROWS; merge.next(); ) {
+    const isFull = rows > 0 && (writer.bytes >= limits.segmentBytes || rows + writer.bytes / ROW_BYTES >= STEP_ROWS);
+    // A cleared range stays in the manifest until a fold has read all its parts.
+    if (
+      isFull ||
+      (merge.stored.continuedBytes > keyBytesMax && !cleared.some((each) => containsKey(each, merge.key())))
+    ) {
+      to = new Uint8Array(merge.key());
+      break;
+    }
+    for (let isLast = false; !isLast; ) {
+      const row = merge.nextRetained(retention);
+      isLast = row === undefined;
+      if (row !== undefined) writer.addRow(merge.keyBytes, merge.keyLength, row);
+      const work = ++rows + writer.bytes / ROW_BYTES;
       if (work < pauseAt) continue;
       pauseAt = work + SLICE_ROWS;
       yield;
     }
-  } finally {
-    merge.close();
   }
   const covered = { from: range.from, to };
-  const parts = saved.manifest.committed.layersIn(covered).flat();
+  const parts = committed.layersIn(covered).flat();
   return {
+    type: parts.every(isInput) ? "full-fold" : "fold",
     range: covered,
-    inputs: new Set(parts.map(({ segment }) => segment)),
+    inputs: new Set(parts.filter(isInput).map(({ segment }) => segment)),
     bytes: writer.rows === 0 ? undefined : writer.finish(),
-    folded: merge.entryCount === 0 ? [] : [...folded, { from, to }],
-    entryBytes,
+    level,
   };
 }
 
 export function* mergeStep(
-  { range, inputs }: Extract<CompactionJob, { readonly type: "merge" }>,
+  { range, inputs, level }: MergeJob,
   { segments, discards }: StoredRun,
   { kernels, limits }: StepContext,
 ): StepWork {
@@ -107,32 +146,19 @@ export function* mergeStep(
   for (let rows = 0, pauseAt = SLICE_ROWS; merge.isValid; merge.next()) {
     const work = rows + writer.bytes / ROW_BYTES;
     if (rows > 0 && (writer.bytes >= limits.segmentBytes || work >= STEP_ROWS)) break;
-    for (let i = 0; i < merge.count; i++) {
-      const row = merge.rows[i] as MergedRow; // below `count`
-      addRow(writer, merge, row, row.tag);
-    }
-    rows += merge.count + 1;
+    const { keyBytes, keyLength, count } = merge;
+    for (let i = 0; i < count; i++) writer.addRow(keyBytes, keyLength, merge.rows[i] as CursorRow); // below `count`
+    rows += count + 1;
     if (work < pauseAt) continue;
     pauseAt = work + SLICE_ROWS;
     yield;
   }
   return {
+    type: "merge",
     range: { from: range.from, to: merge.isValid ? new Uint8Array(merge.key()) : range.to },
     // Not all of the job's inputs: its run may have been committed, and this one may only have the same owner.
     inputs: new Set(layers.flat().map(({ segment }) => segment)),
     bytes: writer.rows === 0 ? undefined : writer.finish(),
-    folded: [],
-    entryBytes: 0,
+    level,
   };
-}
-
-function addRow(
-  writer: SegmentWriter,
-  key: Pick<KeyCursor, "keyBytes" | "keyLength">,
-  row: MergedRow,
-  tag: number,
-): void {
-  writer.addKey(key.keyBytes, 0, key.keyLength);
-  writer.addValue(row.bytes, row.start, row.end);
-  writer.endRow(row.kind, row.stamp, tag);
 }

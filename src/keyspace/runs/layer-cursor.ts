@@ -11,11 +11,23 @@ const READ_AHEAD_BLOCKS_MAX = 16;
 
 export interface CursorOptions {
   readonly reverse?: boolean | undefined;
-  /** The bytes of a row are valid only until the cursor moves. Reading into new memory takes four times as long. */
+  /**
+   * For long scans. The bytes of a row are valid only until the cursor moves, because reading into new memory takes
+   * four times as long. No block comes from the cache, so a digest sees the damage on the disk.
+   */
   readonly isTransient?: boolean;
 }
 
-export class LayerCursor {
+/** The rows of one key in a part: [first, end) of a block, and perhaps the block's continuations. */
+export interface KeyPosition {
+  readonly blockNumber: number;
+  readonly block: Block;
+  readonly first: number;
+  readonly end: number;
+  continuation(number: number): Block;
+}
+
+export class LayerCursor implements KeyPosition {
   /** The other fields are meaningful only while this one is true. */
   isValid = false;
   part!: SegmentPart;
@@ -35,7 +47,8 @@ export class LayerCursor {
   #from: Uint8Array = EMPTY_BYTES;
   #to: Uint8Array = EMPTY_BYTES;
   #lastBlock = 0;
-  #blockNumber = -1;
+  blockNumber = -1;
+  #continuation: { readonly number: number; readonly block: Block } | undefined;
   #consecutiveBlocks = 0;
   /** Blocks that were read ahead, the next one last. */
   #ahead: Block[] = [];
@@ -68,8 +81,8 @@ export class LayerCursor {
     let first = this.#isReverse ? at - 1 : at;
     let end = first + 1;
     if (block.hasRepeatedKeys) {
-      while (first > 0 && block.repeatsKey(first)) first--;
-      while (end < block.count && block.repeatsKey(end)) end++;
+      if (this.#isReverse) first = block.edgeOfKey(first, -1);
+      else end = block.edgeOfKey(first, 1) + 1;
     }
     this.first = first;
     this.end = end;
@@ -82,6 +95,12 @@ export class LayerCursor {
     this.isValid = true;
   }
 
+  /** The versions of a key are read one by one, so the last block is kept. */
+  continuation(number: number): Block {
+    if (this.#continuation?.number !== number) this.#continuation = { number, block: this.#readOne(number) };
+    return this.#continuation.block;
+  }
+
   /** Only forwards cursors seek. */
   seek(target: Uint8Array): void {
     const key = compareBytes(target, this.#range.from) < 0 ? this.#range.from : target;
@@ -89,16 +108,22 @@ export class LayerCursor {
     if (number !== this.#partNumber && !this.#enterPart(number)) return;
     const from = compareBytes(key, this.#from) < 0 ? this.#from : key;
     const block = Math.min(this.part.segment.blockOf(from), this.#lastBlock);
-    if (block !== this.#blockNumber) this.#enterBlock(block);
+    if (block !== this.blockNumber) this.#enterBlock(block);
     this.moveTo(this.block.lowerBound(from));
   }
 
   #nextBlock(): boolean {
     const step = this.#isReverse ? -1 : 1;
-    if (this.#blockNumber !== this.#lastBlock) this.#enterBlock(this.#blockNumber + step);
+    if (this.blockNumber !== this.#lastBlock) this.#enterBlock(this.#after(this.blockNumber));
     else if (this.#enterPart(this.#partNumber + step)) this.#enterBlock(this.#firstBlock());
     else return false;
     return true;
+  }
+
+  /** The next block in the direction of the cursor that is no continuation. */
+  #after(block: number): number {
+    const { segment } = this.part;
+    return this.#isReverse ? segment.firstOfChain(block - 1) : segment.endOfChain(block);
   }
 
   #enterPart(number: number): boolean {
@@ -110,8 +135,9 @@ export class LayerCursor {
     const { from, to } = this.#range;
     this.part = part;
     this.#partNumber = number;
-    this.#blockNumber = Number.NaN;
+    this.blockNumber = Number.NaN;
     this.#ahead = [];
+    this.#continuation = undefined;
     this.#from = compareBytes(from, part.from) > 0 ? from : part.from;
     this.#to = to !== undefined && compareBytes(to, part.to) < 0 ? to : part.to;
     this.#lastBlock = part.segment.blockOf(this.#isReverse ? this.#from : this.#to);
@@ -125,7 +151,7 @@ export class LayerCursor {
   #enterBlock(number: number): void {
     const block = this.#read(number);
     this.block = block;
-    this.#blockNumber = number;
+    this.blockNumber = number;
     this.#low = block.compareKey(0, this.#from) >= 0 ? 0 : block.lowerBound(this.#from);
     this.high = block.compareKey(block.count - 1, this.#to) < 0 ? block.count : block.lowerBound(this.#to);
     const { prefix } = block;
@@ -135,18 +161,26 @@ export class LayerCursor {
 
   #read(number: number): Block {
     const { segment } = this.part;
-    const isNext = number === this.#blockNumber + (this.#isReverse ? -1 : 1);
+    const isNext = number === this.blockNumber + (this.#isReverse ? -1 : 1);
     if (isNext) this.#consecutiveBlocks++;
-    else if (!Number.isNaN(this.#blockNumber)) this.#consecutiveBlocks = 0;
+    else if (!Number.isNaN(this.blockNumber)) this.#consecutiveBlocks = 0;
     if (!isNext) this.#ahead = [];
     if (this.#ahead.length === 0 && this.#consecutiveBlocks >= SEQUENTIAL_BLOCKS) {
-      const count = Math.min(this.#consecutiveBlocks, READ_AHEAD_BLOCKS_MAX, Math.abs(this.#lastBlock - number) + 1);
+      const most = Math.min(this.#consecutiveBlocks, READ_AHEAD_BLOCKS_MAX, Math.abs(this.#lastBlock - number) + 1);
+      let count = 1;
+      for (let at = number; count < most && Math.abs(this.#after(at) - at) === 1; at = this.#after(at)) count++;
       const bufferOf = this.#buffer && ((length: number): Uint8Array => this.#bufferOf(length));
       this.#ahead = this.#isReverse
         ? segment.blocks(number - count + 1, number + 1, bufferOf)
         : segment.blocks(number, number + count, bufferOf).reverse();
     }
-    return this.#ahead.pop() ?? segment.block(number);
+    return this.#ahead.pop() ?? this.#readOne(number);
+  }
+
+  #readOne(number: number): Block {
+    const { segment } = this.part;
+    if (this.#buffer === undefined) return segment.block(number);
+    return segment.blocks(number, number + 1)[0] as Block; // one was requested
   }
 
   #bufferOf(length: number): Uint8Array {

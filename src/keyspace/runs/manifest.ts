@@ -5,11 +5,14 @@
  *
  * manifest/cleared-range. A version in a cleared range with a timestamp up to the range's is invisible, wherever it is
  *     stored. The range stays in the manifest until a compaction has removed all such versions.
+ * manifest/levels. Each checkpoint and each committed run gets a level above all others, and a fold replaces adjacent
+ *     levels by the highest of them. So of two versions with one timestamp the later write has the higher level, and
+ *     the parts of a run, which together decide its last writes, are folded together.
  */
 import { assert } from "../../base/assert.ts";
 import { type ByteReader, type ByteWriter, compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
-import { decodeRange, encodeRange, intersectRanges, isEmptyRange, type KeyRange } from "../key-range.ts";
+import { containsKey, decodeRange, encodeRange, intersectRanges, isEmptyRange, type KeyRange } from "../key-range.ts";
 import { decodeDiscards, encodeDiscards, NO_DISCARDS } from "./discards.ts";
 import type { ProvisionalRun } from "./provisional-run.ts";
 import type { Segment } from "./segment.ts";
@@ -32,9 +35,11 @@ export interface Manifest {
 
 export const EMPTY_MANIFEST: Manifest = { committed: SegmentList.EMPTY, runs: [], cleared: [] };
 
-/** Whether reads of versions have to consult the manifest. */
-export const affectsVersions = ({ committed, cleared }: Manifest): boolean =>
-  committed.parts.length > 0 || cleared.length > 0;
+/** manifest/cleared-range: the versions of `key` up to this timestamp are invisible. */
+export function clearedUpTo({ cleared }: Pick<Manifest, "cleared">, key: Uint8Array): Timestamp {
+  for (const range of cleared) if (containsKey(range, key)) return range.upTo;
+  return TIMESTAMP_ZERO;
+}
 
 export const bytesOf = ({ committed, runs }: Manifest): number =>
   runs.reduce((sum, { segments }) => sum + segments.bytes, committed.bytes);
@@ -45,8 +50,9 @@ export const allParts = ({ committed, runs }: Manifest): SegmentPart[] =>
 export const segmentsOf = (manifest: Manifest): Set<Segment> =>
   new Set(allParts(manifest).map(({ segment }) => segment));
 
-export const newestIn = ({ committed }: Manifest): Timestamp =>
-  timestamp(committed.parts.reduce((newest: number, part) => Math.max(newest, newestOf(part)), TIMESTAMP_ZERO));
+/** Adds committed parts. */
+export const withParts = (manifest: Manifest, parts: readonly SegmentPart[]): Manifest =>
+  parts.length === 0 ? manifest : { ...manifest, committed: new SegmentList([...manifest.committed.parts, ...parts]) };
 
 export function runOf({ runs }: Manifest, owner: string): StoredRun {
   const run = runs.find((each) => each.owner === owner);
@@ -92,8 +98,11 @@ export function withWiderRun(
 export function withCommittedRun(manifest: Manifest, owner: string, at: Timestamp): Manifest {
   const { segments, discards } = runOf(manifest, owner);
   const commit = { at, discards };
-  const parts = segments.parts.map((part) => ({ ...part, commit }));
-  return { ...withoutRun(manifest, owner), committed: new SegmentList([...manifest.committed.parts, ...parts]) };
+  const level = manifest.committed.topLevel + 1; // manifest/levels
+  return withParts(
+    withoutRun(manifest, owner),
+    segments.parts.map((part) => ({ ...part, commit, level })),
+  );
 }
 
 /** manifest/cleared-range. Parts without later versions are dropped immediately. */
@@ -109,7 +118,7 @@ export function withClearedRange(manifest: Manifest, cleared: ClearedRange): Man
 }
 
 /** For a range that no longer has hidden versions. */
-export function withoutCleared(manifest: Manifest, range: KeyRange): Manifest {
+function withoutCleared(manifest: Manifest, range: KeyRange): Manifest {
   return { ...manifest, cleared: manifest.cleared.flatMap((each) => outside(each, range)) };
 }
 
@@ -138,8 +147,8 @@ export function clippedManifest({ committed, runs, cleared }: Manifest, range: K
 
 /** The result of a compaction step. */
 export interface ManifestEdit {
-  /** `fold`: the outputs have all committed versions of the range. `merge`: the rows of some segments of one run. */
-  readonly type: "fold" | "merge";
+  /** The inputs are some committed parts of the range, all of them, or some segments of one run. */
+  readonly type: "fold" | "full-fold" | "merge";
   readonly range: KeyRange;
   /** The outputs replace what these segments have in the range. */
   readonly inputs: ReadonlySet<Segment>;
@@ -153,16 +162,19 @@ export interface ManifestEdit {
  */
 export function withEdit(manifest: Manifest, { type, range, inputs, output, level }: ManifestEdit): Manifest {
   const isInput = (part: SegmentPart): boolean => inputs.has(part.segment) && overlaps(part, range);
-  const replace = (list: SegmentList, commit: SegmentPart["commit"]): SegmentList =>
+  const replace = (list: SegmentList, like?: SegmentPart): SegmentList =>
     new SegmentList([
       ...list.parts.flatMap((part) => (isInput(part) ? without(part, range) : [part])),
-      ...(output === undefined ? [] : partsOf(output, range, { firstSequence: 0, level, commit })),
+      ...(output === undefined
+        ? []
+        : partsOf(output, range, { firstSequence: 0, level: like?.level ?? level, commit: like?.commit })),
     ]);
-  if (type === "fold") return { ...manifest, committed: replace(manifest.committed, undefined) };
+  if (type === "fold") return { ...manifest, committed: replace(manifest.committed) };
+  if (type === "full-fold") return { ...withoutCleared(manifest, range), committed: replace(manifest.committed) };
   const committed = manifest.committed.parts.find(isInput);
-  if (committed !== undefined) return { ...manifest, committed: replace(manifest.committed, committed.commit) };
+  if (committed !== undefined) return { ...manifest, committed: replace(manifest.committed, committed) };
   const run = manifest.runs.find(({ segments }) => segments.parts.some(isInput));
-  return run === undefined ? manifest : withRun(manifest, { ...run, segments: replace(run.segments, undefined) });
+  return run === undefined ? manifest : withRun(manifest, { ...run, segments: replace(run.segments) });
 }
 
 export function encodeManifest(out: ByteWriter, { committed, runs, cleared }: Manifest): void {

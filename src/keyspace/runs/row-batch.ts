@@ -6,15 +6,13 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, rangesOverlap, successor } from "../key-range.ts";
 import type { Version } from "../tablet-state.ts";
-import { type Block, KIND_MASK, RowKind } from "./block.ts";
-import { affects, NO_DISCARDS } from "./discards.ts";
+import { KIND_MASK, RowKind } from "./block.ts";
+import { affects } from "./discards.ts";
 import type { LayerCursor } from "./layer-cursor.ts";
-import { rowAt } from "./layered-view.ts";
-import type { Manifest } from "./manifest.ts";
+import { clearedUpTo, type Manifest } from "./manifest.ts";
 import { KeyRows, RowMerge } from "./row-merge.ts";
-import { newestOf, type SegmentPart } from "./segment-list.ts";
+import { newestOf } from "./segment-list.ts";
 import { copy } from "./segment-writer.ts";
-import { clearedUpTo } from "./version-merge.ts";
 
 /**
  * Visible rows in key order. The object, its arrays and its bytes are valid until the next batch is requested.
@@ -124,8 +122,8 @@ class Batch implements RowBatch {
 type Entries = Iterable<readonly [key: Uint8Array, version: Version]>;
 
 /**
- * The rows of `range` at `at`. `entries` is a scan of the same range at the same timestamp, with deleted keys and
- * without a horizon. Throws DATA_CORRUPT.
+ * The rows of `range` at `at`. `entries` are the versions that are not in the manifest: a scan of the same range at the
+ * same timestamp, with deleted keys and without a horizon. Throws DATA_CORRUPT.
  */
 export function* scanBatches(
   entries: Entries,
@@ -135,7 +133,8 @@ export function* scanBatches(
 ): Generator<RowBatch, void, undefined> {
   const cleared = { cleared: manifest.cleared.filter((each) => rangesOverlap(each, range)) };
   const hasCleared = cleared.cleared.length > 0;
-  const stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true });
+  const stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true, isLazy: true });
+  const rows = new KeyRows();
   const iterator = entries[Symbol.iterator]();
   const copied = new Batch();
   const inPlace = new BlockBatches(at);
@@ -151,11 +150,13 @@ export function* scanBatches(
         copied.clear();
       }
       if (cursor !== undefined && end > 0) {
-        yield inPlace.of(cursor.part, cursor.block, cursor.first, end);
+        yield inPlace.of(cursor, end);
         stored.skipTo(end);
         continue;
       }
-      const row = order <= 0 ? rowAt(stored, at) : undefined;
+      rows.count = 0;
+      if (order <= 0) stored.addVersionsAt(at, rows);
+      const row = rows.newest;
       const version = order >= 0 ? entry?.[1] : undefined;
       const key = entry !== undefined && order >= 0 ? entry[0] : stored.keyBytes;
       const keyLength = order >= 0 ? key.length : stored.keyLength;
@@ -178,7 +179,11 @@ export function* scanBatches(
 
 /** The end of the rows in the cursor's block that precede the keys of the other sources; 0 if they are too few. */
 function uninterruptedEnd(cursor: LayerCursor, other: LayerCursor | undefined, entry: Uint8Array | undefined): number {
-  const { block, first, high } = cursor;
+  const { part, block, blockNumber, first } = cursor;
+  // A key with continuations may have its visible row in one of them, so it is copied.
+  const isContinued = part.segment.endOfChain(blockNumber) > blockNumber + 1;
+  const high = isContinued ? Math.min(cursor.high, block.edgeOfKey(block.count - 1, -1)) : cursor.high;
+  if (high <= first) return 0;
   const probe = Math.min(first + IN_PLACE_ROWS_MIN, high) - 1;
   let end = high;
   if (other !== undefined) {
@@ -203,7 +208,9 @@ class BlockBatches {
     this.#at = at;
   }
 
-  of(part: SegmentPart, block: Block, first: number, end: number): RowBatch {
+  /** The rows from the cursor's key up to the row `end` of its block. */
+  of(cursor: LayerCursor, end: number): RowBatch {
+    const { part, block, first } = cursor;
     const { commit, lowestStamp, highestStamp } = part;
     const isEveryRowVisible =
       !block.hasRepeatedKeys &&
@@ -223,20 +230,25 @@ class BlockBatches {
       block.copyOffsets(first, end, batch.valueStarts);
       block.copyOffsets(block.count + first, block.count + end, batch.keyStarts);
       batch.count = end - first;
-    } else this.#filter(part, block, first, end);
+    } else this.#filter(cursor, end);
     return batch;
   }
 
-  #filter(part: SegmentPart, block: Block, first: number, end: number): void {
+  /** The last key is not one with continuations, so all values are in the block. */
+  #filter(cursor: LayerCursor, end: number): void {
+    const { part, block, blockNumber, first } = cursor;
+    const position = { blockNumber, block, first, end, continuation: (number: number) => cursor.continuation(number) };
     const batch = this.#some;
     const rows = this.#rows;
     let count = 0;
     for (let i = first; i < end; ) {
       const key = block.count + i;
       rows.count = 0;
-      do rows.addStored(part, block, i++, NO_DISCARDS);
-      while (i < end && block.repeatsKey(i));
-      const row = rowAt(rows, this.#at);
+      position.first = i;
+      i = (block.hasRepeatedKeys ? block.edgeOfKey(i, 1) : i) + 1;
+      position.end = i;
+      rows.addVersionAt(this.#at, part, position);
+      const row = rows.newest;
       if (row?.kind !== RowKind.put) continue;
       batch.keyStarts[count] = block.offset(key);
       batch.keyEnds[count] = block.offset(key + 1);

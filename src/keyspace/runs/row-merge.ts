@@ -8,13 +8,13 @@ import { Slab } from "../../base/slab.ts";
 import { EVERY_KEY, isEmptyRange, type KeyRange } from "../key-range.ts";
 import { type Block, KIND_BITS, KIND_MASK, RowKind } from "./block.ts";
 import { type Discards, includes, NO_DISCARDS } from "./discards.ts";
-import { type CursorOptions, compareKeys, LayerCursor } from "./layer-cursor.ts";
+import { type CursorOptions, compareKeys, type KeyPosition, LayerCursor } from "./layer-cursor.ts";
 import type { CursorRow, KeyCursor } from "./provisional-run.ts";
 import type { Segment } from "./segment.ts";
-import { type Layer, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
+import { type Layer, oldestOf, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
 import { copy } from "./segment-writer.ts";
 
-export class MergedRow implements CursorRow {
+class MergedRow implements CursorRow {
   kind: RowKind = RowKind.put;
   tag = 0;
   stamp = 0;
@@ -29,6 +29,10 @@ export class MergedRow implements CursorRow {
 export class KeyRows {
   readonly rows: MergedRow[] = [];
   count = 0;
+
+  get newest(): MergedRow | undefined {
+    return this.count === 0 ? undefined : this.rows[0];
+  }
 
   /** Returns the object to fill, or undefined if a row with the same stamp takes precedence. */
   insert(stamp: number, rank: number): MergedRow | undefined {
@@ -49,6 +53,31 @@ export class KeyRows {
     return row;
   }
 
+  /** Adds the newest version up to `at` that a committed part has of a key. */
+  addVersionAt(at: number, part: SegmentPart, position: KeyPosition): void {
+    if (oldestOf(part) > at) return;
+    const { block, first, end, blockNumber } = position;
+    if (part.commit !== undefined) {
+      for (let i = first; i < end; i++) this.addStored(part, block, i, NO_DISCARDS);
+      return;
+    }
+    const stamp = at - part.firstSequence;
+    const row = block.firstUpTo(first, end, stamp);
+    if (row < end) return this.addStored(part, block, row, NO_DISCARDS);
+    if (end < block.count) return;
+    const { segment } = part;
+    const last = segment.endOfChain(blockNumber) - 1;
+    for (
+      let number = Math.max(segment.continuationAbove(blockNumber, stamp), blockNumber + 1);
+      number <= last;
+      number++
+    ) {
+      const older = position.continuation(number);
+      const found = older.firstUpTo(0, older.count, stamp);
+      if (found < older.count) return this.addStored(part, older, found, NO_DISCARDS);
+    }
+  }
+
   /** Adds a row of a block. `discards` are those of an open run; a committed part has its own. */
   addStored(part: SegmentPart, block: Block, index: number, discards: Discards): void {
     const { commit } = part;
@@ -59,8 +88,8 @@ export class KeyRows {
     const flags = block.flags(index);
     const kind = isDemoted ? RowKind.lock : ((flags & KIND_MASK) as RowKind); // as it was written
     if (commit !== undefined && kind === RowKind.lock) return;
-    // provisional-run/last-write
-    const row = commit === undefined ? this.insert(sequence, 0) : this.insert(commit.at, sequence);
+    // manifest/levels, provisional-run/last-write
+    const row = commit === undefined ? this.insert(sequence, part.level) : this.insert(commit.at, sequence);
     if (row === undefined) return;
     row.kind = kind;
     row.tag = flags >>> KIND_BITS;
@@ -70,10 +99,16 @@ export class KeyRows {
   }
 }
 
+/** The newest of the rows with a timestamp up to `at`. */
+export function rowAt({ rows, count }: KeyRows, at: number): CursorRow | undefined {
+  for (let i = 0; i < count; i++) if ((rows[i] as CursorRow).stamp <= at) return rows[i]; // below `count`
+  return undefined;
+}
+
 /** Copied keys are short-lived. */
 const keys = new Slab(8 * 1024);
 
-export function copyKey(bytes: Uint8Array, length: number): Uint8Array {
+function copyKey(bytes: Uint8Array, length: number): Uint8Array {
   const key = keys.allocate(length);
   copy(bytes, 0, length, key, 0);
   return key;
@@ -81,6 +116,12 @@ export function copyKey(bytes: Uint8Array, length: number): Uint8Array {
 
 /** More rows of one key are merged, because inserting takes quadratic time. A run has one for each write of the key. */
 const INSERTED_ROWS_MAX = 8;
+
+export interface MergeOptions extends CursorOptions {
+  readonly discards?: Discards | undefined;
+  /** `rows` stays empty, and the caller uses `addVersionsAt`. Segments with continuations need this. */
+  readonly isLazy?: boolean;
+}
 
 export class RowMerge extends KeyRows implements KeyCursor {
   isValid = false;
@@ -93,17 +134,15 @@ export class RowMerge extends KeyRows implements KeyCursor {
   readonly #all: readonly LayerCursor[];
   readonly #direction: number;
   readonly #discards: Discards;
+  readonly #isLazy: boolean;
 
   /** All parts of `layers` overlap `range`. */
-  constructor(
-    layers: readonly Layer[],
-    range: KeyRange,
-    options: CursorOptions & { readonly discards?: Discards | undefined } = {},
-  ) {
+  constructor(layers: readonly Layer[], range: KeyRange, options: MergeOptions = {}) {
     super();
     this.#all = isEmptyRange(range) ? [] : layers.map((layer) => new LayerCursor(layer, range, options));
     this.#direction = options.reverse === true ? -1 : 1;
     this.#discards = options.discards ?? NO_DISCARDS;
+    this.#isLazy = options.isLazy === true;
     this.#sort();
   }
 
@@ -114,6 +153,24 @@ export class RowMerge extends KeyRows implements KeyCursor {
   /** Compares the current key with `key`, in the direction of the cursor. */
   compareWith(key: Uint8Array): number {
     return this.#direction * compareKeys(this.keyBytes, this.keyLength, key, key.length);
+  }
+
+  /** Adds to `rows` the newest version up to `at` that each layer has of the key. */
+  addVersionsAt(at: number, rows: KeyRows): void {
+    for (let i = 0; i < this.tied; i++) {
+      const cursor = this.active[i] as LayerCursor; // below `tied`
+      rows.addVersionAt(at, cursor.part, cursor);
+    }
+  }
+
+  /** The size of the key's versions in continuations. */
+  get continuedBytes(): number {
+    let bytes = 0;
+    for (let i = 0; i < this.tied; i++) {
+      const { part, block, blockNumber, end } = this.active[i] as LayerCursor; // below `tied`
+      if (end === block.count) bytes += part.segment.continuedBytes(blockNumber);
+    }
+    return bytes;
   }
 
   next(): void {
@@ -174,7 +231,9 @@ export class RowMerge extends KeyRows implements KeyCursor {
     for (const cursor of active) {
       if (this.tied > 0 && compareKeys(keyBytes, keyLength, cursor.keyBytes, cursor.keyLength) !== 0) break;
       this.tied++;
+      if (this.#isLazy) continue;
       const { part, block, first, end } = cursor;
+      assert(end < block.count || !part.segment.hasContinuations, "all rows of the key are in its block");
       hasMany ||= this.count + end - first > INSERTED_ROWS_MAX;
       if (!hasMany) for (let i = first; i < end; i++) this.addStored(part, block, i, this.#discards);
     }

@@ -17,7 +17,7 @@ export interface SegmentPart {
   /** The bounds of the segment's stamps, with `firstSequence`. */
   readonly lowestStamp: number;
   readonly highestStamp: number;
-  /** How often the rows of a run have been merged. */
+  /** In an open run: how often its rows have been merged. Once committed: higher for later writes (manifest/levels). */
   readonly level: number;
   /** Set if the rows come from a committed run. Their stamps are then sequence numbers, not timestamps. */
   readonly commit: { readonly at: Timestamp; readonly discards: Discards } | undefined;
@@ -69,11 +69,16 @@ export class SegmentList {
   /** Ordered by their first keys. */
   readonly parts: readonly SegmentPart[];
   readonly bytes: number;
+  /** No committed version is later. */
+  readonly newest: number;
+  readonly topLevel: number;
   #layers: readonly Layer[] | undefined;
 
   constructor(parts: readonly SegmentPart[]) {
     this.parts = parts.toSorted((a, b) => compareBytes(a.from, b.from));
     this.bytes = parts.reduce((sum, { bytes }) => sum + bytes, 0);
+    this.newest = parts.reduce((newest, part) => Math.max(newest, newestOf(part)), 0);
+    this.topLevel = parts.reduce((top, { level }) => Math.max(top, level), 0);
   }
 
   /** The parts, divided into as few layers as possible. A read of one key consults at most one part per layer. */

@@ -1,70 +1,76 @@
-/** Writes the sorted rows of an incoming snapshot as segments. */
-import { equalBytes } from "../../base/bytes.ts";
+/** Cuts sorted rows into segments: those of a checkpoint, a snapshot or a conversion. */
 import type { Kernels } from "../../ports/kernels.ts";
 import { EVERY_KEY } from "../key-range.ts";
-import type { RowKind } from "./block.ts";
 import type { CompactionLimits } from "./compaction-limits.ts";
+import type { CursorRow } from "./provisional-run.ts";
 import type { Segment } from "./segment.ts";
-import { partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
+import { partsOf, type SegmentPart } from "./segment-list.ts";
 import type { SegmentStore } from "./segment-store.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 
-/** The rows of a run arrive merged, so they are not merged again with each few flushes. */
-const LEVEL = 2;
+export interface SinkOptions {
+  readonly store: SegmentStore;
+  readonly kernels: Pick<Kernels, "crc32">;
+  readonly limits: CompactionLimits;
+  /** The level of the segments. It rises where one ends within the versions of a key. */
+  readonly level: number;
+  /** The rows belong to a provisional run. Default: they are versions. */
+  readonly isRun?: boolean;
+  /** The expected size of a segment. */
+  readonly capacity?: number;
+}
 
 export class SegmentSink {
-  /** All segments that were written. They are pinned. */
-  readonly pinned: Segment[] = [];
-  readonly #store: SegmentStore;
-  readonly #kernels: Pick<Kernels, "crc32">;
-  readonly #limits: CompactionLimits;
-  #writer: SegmentWriter | undefined;
-  #lastKey: Uint8Array | undefined;
+  readonly #options: SinkOptions;
+  readonly #parts: SegmentPart[] = [];
   #unsaved: Segment[] = [];
-  #parts: SegmentPart[] = [];
+  #writer: SegmentWriter | undefined;
+  #level: number;
 
-  constructor(store: SegmentStore, kernels: Pick<Kernels, "crc32">, limits: CompactionLimits) {
-    this.#store = store;
-    this.#kernels = kernels;
-    this.#limits = limits;
+  constructor(options: SinkOptions) {
+    this.#options = options;
+    this.#level = options.level;
   }
 
-  /** True if the caller should call `save`. */
+  /** True if the caller should call `save`, unless it keeps the segments in memory. */
   get hasUnsaved(): boolean {
     return this.#unsaved.length > 0;
   }
 
-  /** `key` must not change until the next call. */
-  add(key: Uint8Array, value: Uint8Array | undefined, kind: RowKind, stamp: number, tag: number): void {
-    const isFull = this.#writer !== undefined && this.#writer.bytes >= this.#limits.segmentBytes;
-    if (isFull && !(this.#lastKey !== undefined && equalBytes(this.#lastKey, key))) this.#endSegment();
-    this.#writer ??= new SegmentWriter({ kernels: this.#kernels, blockBytes: this.#limits.blockBytes });
-    this.#writer.add(key, value, kind, stamp, tag);
-    this.#lastKey = key;
+  /** The key is the first `length` bytes of `key`. The bytes are copied. */
+  add(key: Uint8Array, length: number, row: CursorRow): void {
+    const { kernels, limits, isRun = false, capacity = 4_096 } = this.#options;
+    const full = this.#writer !== undefined && this.#writer.bytes >= limits.segmentBytes ? this.#writer : undefined;
+    if (full?.endsWith(key, length) === false) this.#endSegment();
+    else if (full !== undefined && !isRun && full.bytes >= limits.segmentBytes + limits.keyBytesMax) {
+      this.#endSegment();
+      this.#level++; // manifest/levels
+    }
+    this.#writer ??= new SegmentWriter({ kernels, blockBytes: limits.blockBytes, isLocal: !isRun, capacity });
+    this.#writer.addRow(key, length, row);
   }
 
-  /** Returns the rows since the last call. The next row may have any key. */
-  take(): SegmentList {
+  /** Called after the last row. */
+  finish(): readonly SegmentPart[] {
     this.#endSegment();
-    const parts = this.#parts;
-    this.#parts = [];
-    return new SegmentList(parts);
+    return this.#parts;
   }
 
-  async save(): Promise<void> {
+  /** Writes the complete segments to the engine, and appends them to `pinned`. */
+  async save(pinned: Segment[]): Promise<void> {
     const segments = this.#unsaved;
     this.#unsaved = [];
     for (const segment of segments) {
-      await this.#store.savePinned(segment);
-      this.pinned.push(segment);
+      await this.#options.store.savePinned(segment);
+      pinned.push(segment);
     }
   }
 
   #endSegment(): void {
     if (this.#writer === undefined) return;
-    const segment = this.#store.create(this.#writer.finish(), this.#kernels);
+    const segment = this.#options.store.create(this.#writer.finish(), this.#options.kernels);
     this.#writer = undefined;
     this.#unsaved.push(segment);
-    this.#parts.push(...partsOf(segment, EVERY_KEY, { firstSequence: 0, level: LEVEL, commit: undefined }));
+    this.#parts.push(...partsOf(segment, EVERY_KEY, { firstSequence: 0, level: this.#level, commit: undefined }));
   }
 }

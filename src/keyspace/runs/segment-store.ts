@@ -21,6 +21,8 @@ import { Segment, type SegmentSource } from "./segment.ts";
 
 /** For an engine that does not state its `cacheBytes`. */
 const BLOCK_CACHE_BYTES = 64 * 1024 * 1024;
+/** A smaller segment is a row of the engine's tree: a file would cost two more syncs, and a descriptor. */
+const FILE_BYTES_MIN = 16 * 1024;
 /** The segments that one step deletes. */
 const SWEPT_MAX = 64;
 /** The blocks that one step of a scrub reads. */
@@ -29,6 +31,12 @@ const SCRUBBED_BLOCKS = 32;
 export interface SegmentStorePort extends Pick<EngineReader, "range" | "readPart"> {
   write(writes: readonly EngineWrite[]): Promise<void>;
   corrupted(error: AlthingError, segment: number): unknown;
+}
+
+export interface SegmentHold {
+  /** The number of sweeps before it. */
+  readonly sweeps: number;
+  release(): void;
 }
 
 export class SegmentStore implements SegmentSource {
@@ -48,8 +56,7 @@ export class SegmentStore implements SegmentSource {
   readonly #unused = new Map<number, number>();
   #sweeps = 0;
   #mayHaveUnused = true;
-  /** The open readers, each with the number of sweeps before it. */
-  readonly #holds = new Set<{ readonly sweeps: number }>();
+  readonly #holds = new Set<SegmentHold>();
 
   constructor(port: SegmentStorePort, heads: readonly TabletHead[], cacheBytes: number = BLOCK_CACHE_BYTES) {
     this.blockCache = new BlockCache(cacheBytes);
@@ -88,12 +95,22 @@ export class SegmentStore implements SegmentSource {
     return users.length === 0 && this.#pinned.has(segment) ? undefined : users;
   }
 
+  /** The segments that the durable heads of other tablets list. */
+  usedByOthers(tablet: GroupId): ReadonlySet<number> {
+    return new Set([...this.#used].flatMap(([other, ids]) => (other === tablet ? [] : ids)));
+  }
+
+  /** Whether the engine has the segment, and no sweep has found it unused. Once false, it stays false. */
+  isUsed(id: number): boolean {
+    return this.#stored.has(id) && !this.#unused.has(id);
+  }
+
   /** The writes for those of `segments` that are unsaved. Once they are durable, the caller calls `markSaved`. */
   writesOf(segments: Iterable<Segment>): EngineWrite[] {
     const writes: EngineWrite[] = [];
     for (const { id, unsaved } of segments) {
       if (unsaved === undefined) continue;
-      writes.push({ type: "put", key: segmentKey(id), value: unsaved, isLarge: true });
+      writes.push({ type: "put", key: segmentKey(id), value: unsaved, isLarge: unsaved.length >= FILE_BYTES_MIN });
       writes.push({ type: "put", key: segmentListKey(id), value: new ByteWriter(4).u32(unsaved.length).finish() });
     }
     return writes;
@@ -127,14 +144,17 @@ export class SegmentStore implements SegmentSource {
     if (ids.length !== before.length || ids.some((id, i) => id !== before[i])) this.#changed();
   }
 
-  /** Keeps all segments that are in use now, until the returned function is called. */
-  hold(): () => void {
-    const hold = { sweeps: this.#sweeps };
-    this.#holds.add(hold);
-    return () => {
-      // A sweep may have skipped segments because of this hold.
-      if (this.#holds.delete(hold) && hold.sweeps < this.#sweeps && this.#unused.size > 0) this.onWork?.();
+  /** Keeps all segments that are in use now, and those that the open hold `like` keeps. */
+  hold(like?: SegmentHold): SegmentHold {
+    const hold: SegmentHold = {
+      sweeps: like?.sweeps ?? this.#sweeps,
+      release: () => {
+        // A sweep may have skipped segments because of this hold.
+        if (this.#holds.delete(hold) && hold.sweeps < this.#sweeps && this.#unused.size > 0) this.onWork?.();
+      },
     };
+    this.#holds.add(hold);
+    return hold;
   }
 
   /** Deletes some unused segments. Returns true if it did. One call at a time. */
@@ -165,7 +185,7 @@ export class SegmentStore implements SegmentSource {
    */
   *scrub(kernels: Pick<Kernels, "crc32">, from = 0): Generator<readonly [id: number, bytes: number], undefined> {
     // segment-store/scrubs-used-only
-    const isUsed = (id: number): boolean => this.#stored.has(id) && !this.#unused.has(id);
+    const isUsed = (id: number): boolean => this.isUsed(id);
     for (const [id, length] of [...this.#stored].filter(([id]) => id >= from).sort(([a], [b]) => a - b)) {
       const segment = this.open(id, length, kernels);
       try {
@@ -173,6 +193,7 @@ export class SegmentStore implements SegmentSource {
           const blocks = segment.blocks(first, Math.min(first + SCRUBBED_BLOCKS, segment.blockCount));
           yield [id, blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)];
         }
+        for (let page = 0; isUsed(id) && page < segment.filterPages; page++) segment.filterPage(page);
       } catch (error) {
         if (!hasCode(error, "DATA_CORRUPT")) throw error;
         yield [id, 0];

@@ -1,9 +1,15 @@
 /**
  * Encodes sorted rows as a segment, without an object per row.
  *
- *     blocks (`block.ts`) · index · u32 length of the index · u32 checksum of the index
+ *     blocks (`block.ts`) · filter · index · u32 length of the index · u32 checksum of the index
  *     index: u32 blocks · for each block: u32 end, u32 checksum, u32 rows so far, u32 end of its separator ·
- *            separators · u53 lowest stamp · u53 highest stamp · varint obsolete rows · varint spans · spans
+ *            separators · u53 lowest stamp · u53 highest stamp · varint obsolete rows · varint spans · spans ·
+ *            in version 2: u8 2 · varint length of the filter · u32 checksum of each of its pages ·
+ *                          varint continuations · for each: varint block, u53 highest stamp
+ *
+ * Version 1 is the format of log entries and backups. Version 2 never leaves the node that wrote it. It has a filter
+ * (`key-filter.ts`), and a key whose rows exceed a block has the older ones in *continuations*: the next blocks, which
+ * hold only rows of that key, and repeat the separator of the block in which it begins.
  *
  * The separator of a block is the shortest prefix of its first key that is greater than all keys before it.
  *
@@ -16,10 +22,16 @@ import type { Kernels } from "../../ports/kernels.ts";
 import { successor } from "../key-range.ts";
 import { STORED_KEY_BYTES_MAX } from "../stored-keys.ts";
 import { HAS_FLAGS, HAS_REPEATED_KEYS, KIND_BITS, RowKind, TRAILER_BYTES } from "./block.ts";
+import { buildFilter, FILTER_PAGE_BYTES, hashKey } from "./key-filter.ts";
+import type { CursorRow } from "./provisional-run.ts";
 
 export const BLOCK_BYTES: number = 8 * 1024;
+export const LOCAL_VERSION = 2;
 /** The length of the key prefix that the rows of a span share: that of a SQL table or index. */
 const SPAN_PREFIX_BYTES = 5;
+const SQL_KEY = 0x60;
+/** The same for other keys in version 2. Short tuples would get a span each, and each span is a part of a manifest. */
+const TUPLE_SPAN_PREFIX_BYTES = 2;
 const SPANS_MAX = 16;
 /** The offsets of a row. */
 const ROW_BYTES = 4;
@@ -31,6 +43,8 @@ export interface SegmentWriterOptions {
   readonly blockBytes?: number | undefined;
   /** The expected size of the segment in bytes, to avoid copying while it grows. */
   readonly capacity?: number;
+  /** Writes version 2, for committed versions that stay on this node. */
+  readonly isLocal?: boolean;
 }
 
 export class SegmentWriter {
@@ -63,8 +77,17 @@ export class SegmentWriter {
   #obsoleteRows = 0;
   #lowestStamp = Number.MAX_SAFE_INTEGER;
   #highestStamp = 0;
+  /** The hash of each key. Undefined: version 1. */
+  readonly #hashes: number[] | undefined;
+  /** `bytes` before the current key's first row in this block. */
+  #keyStart = 0;
+  #separatorLength = 0;
+  #separator: Uint8Array = new Uint8Array(64);
+  #isContinuation = false;
+  readonly #continuations: { readonly block: number; readonly stamp: number }[] = [];
 
-  constructor({ kernels, blockBytes = BLOCK_BYTES, capacity = 4_096 }: SegmentWriterOptions) {
+  constructor({ kernels, blockBytes = BLOCK_BYTES, capacity = 4_096, isLocal = false }: SegmentWriterOptions) {
+    this.#hashes = isLocal ? [] : undefined;
     this.#kernels = kernels;
     this.#blockBytes = blockBytes;
     this.#out = new Uint8Array(capacity);
@@ -89,24 +112,43 @@ export class SegmentWriter {
     this.endRow(kind, stamp, tag);
   }
 
+  /** Adds a row whose key is the first `length` bytes of `key`. Version 2 has no tags. */
+  addRow(key: Uint8Array, length: number, { kind, stamp, tag, bytes, start, end }: CursorRow): void {
+    this.addKey(key, 0, length);
+    this.addValue(bytes, start, end);
+    this.endRow(kind, stamp, this.#hashes === undefined ? tag : 0);
+  }
+
+  /** Whether the last row has the key that is the first `length` bytes of `key`. That key is not less. */
+  endsWith(key: Uint8Array, length: number): boolean {
+    return this.#rows > 0 && this.#sharedBytes(key, 0, length) < 0;
+  }
+
   /** Begins a row whose key is `bytes[start, end)`. Any number of `addValue` and one `endRow` follow. */
   addKey(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
     assert(length <= STORED_KEY_BYTES_MAX, "a key within the limit");
     const shared = this.#rows === 0 ? 0 : this.#sharedBytes(bytes, start, length);
     this.#shared = shared;
-    if (shared < 0) this.#hasRepeatedKeys = true;
+    if (shared < 0) this.#repeatKey(length);
     else {
-      const isNewSpan = this.#rows === 0 || (shared < SPAN_PREFIX_BYTES && this.#spanBounds.length < 2 * SPANS_MAX - 1);
+      const prefixBytes =
+        this.#hashes === undefined || bytes[start] === SQL_KEY ? SPAN_PREFIX_BYTES : TUPLE_SPAN_PREFIX_BYTES;
+      const isNewSpan = this.#rows === 0 || (shared < prefixBytes && this.#spanBounds.length < 2 * SPANS_MAX - 1);
       if (isNewSpan) {
         if (this.#rows > 0) this.#spanBounds.push(this.#afterLastKey());
         this.#spanBounds.push(new Uint8Array(bytes.subarray(start, end)));
       }
-      if (this.#count > 0 && (isNewSpan || this.bytes - this.#blockStart >= this.#blockBytes)) this.#endBlock();
+      const endsBlock = isNewSpan || this.#isContinuation || this.bytes - this.#blockStart >= this.#blockBytes;
+      if (this.#count > 0 && endsBlock) this.#endBlock();
       if (this.#count === 0) {
-        this.#separators.raw(bytes.subarray(start, this.#rows === 0 ? start : start + shared + 1));
+        this.#separatorLength = this.#rows === 0 ? 0 : shared + 1;
+        if (shared >= this.#separator.length) this.#separator = new Uint8Array(2 * shared);
+        copy(bytes, start, start + this.#separatorLength, this.#separator, 0);
         this.#prefixLength = length;
       } else if (shared < this.#prefixLength) this.#prefixLength = shared;
+      this.#hashes?.push(hashKey(bytes, start, end));
+      this.#keyStart = this.bytes;
     }
     const at = this.#keysLength;
     if (at + length > this.#keys.length) this.#keys = grown(this.#keys, at, at + length);
@@ -114,6 +156,17 @@ export class SegmentWriter {
     this.#lastStart = at;
     this.#lastLength = length;
     this.#keysLength = at + length;
+  }
+
+  #repeatKey(length: number): void {
+    if (this.#hashes === undefined || this.bytes - this.#keyStart < this.#blockBytes) {
+      this.#hasRepeatedKeys = true;
+      return;
+    }
+    this.#endBlock();
+    this.#isContinuation = true;
+    this.#prefixLength = length;
+    this.#keyStart = this.bytes;
   }
 
   /** Appends `bytes[start, end)` to the value of the current row. */
@@ -147,10 +200,20 @@ export class SegmentWriter {
     index.raw(this.#separators.finish()).u53(this.#lowestStamp).u53(this.#highestStamp);
     index.varint(this.#obsoleteRows).varint(this.#spanBounds.length / 2);
     for (const bound of this.#spanBounds) index.bytes(bound);
+    if (this.#hashes !== undefined) this.#addLocalParts(index, buildFilter(this.#hashes));
     const crc = this.#kernels.crc32(index.finish());
     const tail = index.u32(index.length).u32(crc).finish();
     this.addValue(tail, 0, tail.length);
     return this.#out.subarray(0, this.#length);
+  }
+
+  #addLocalParts(index: ByteWriter, filter: Uint8Array): void {
+    this.addValue(filter, 0, filter.length);
+    index.u8(LOCAL_VERSION).varint(filter.length);
+    for (let at = 0; at < filter.length; at += FILTER_PAGE_BYTES)
+      index.u32(this.#kernels.crc32(filter.subarray(at, at + FILTER_PAGE_BYTES)));
+    index.varint(this.#continuations.length);
+    for (const { block, stamp } of this.#continuations) index.varint(block).u53(stamp);
   }
 
   /** The length of the common prefix with the previous key; -1 if the keys are equal. */
@@ -213,6 +276,9 @@ export class SegmentWriter {
     out[at++] = flags[0] as number;
     out[at++] = (hasFlags ? HAS_FLAGS : 0) | (this.#hasRepeatedKeys ? HAS_REPEATED_KEYS : 0);
     const crc = this.#kernels.crc32(out.subarray(start, at));
+    if (this.#isContinuation) this.#continuations.push({ block: this.#table.length / 16, stamp: highest });
+    this.#isContinuation = false;
+    this.#separators.raw(this.#separator.subarray(0, this.#separatorLength));
     this.#table.u32(at).u32(crc).u32(this.#rows).u32(this.#separators.length);
     this.#lowestStamp = Math.min(this.#lowestStamp, lowest);
     this.#highestStamp = Math.max(this.#highestStamp, highest);

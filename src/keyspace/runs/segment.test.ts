@@ -158,13 +158,13 @@ test("the blocks of a deleted segment leave the cache, and those of others stay"
   const keptBytes = store.blockCache.bytes;
   for (const number of [0, 1]) deleted.block(number);
   expect(store.blockCache.bytes).toBeGreaterThan(keptBytes);
-  const release = store.hold();
+  const hold = store.hold();
   store.unpin([deleted]);
   expect(await store.sweep(), "a reader holds the segment").toBe(false);
   let requests = 0;
   store.onWork = () => requests++;
-  store.hold()();
-  release();
+  store.hold().release();
+  hold.release();
   expect(requests, "only the end of the older hold requests another sweep").toBe(1);
   await store.sweep();
   expect(store.blockCache.bytes).toBe(keptBytes);

@@ -3,8 +3,8 @@
  * written them, and are read from the engine afterwards. `segment-writer.ts` has the format.
  * Source  the SSTable of Chang et al. 2006 (Bigtable), section 4; design/storage.md#segments.
  *
- * segment/checksummed-blocks. No block and no index is used before its checksum is verified. The checksum of a block is
- *     in the index, so a block at the wrong position is detected too.
+ * segment/checksummed-blocks. No block, filter or index is used before its checksum is verified. The checksum of a
+ *     block is in the index, so a block at the wrong position is detected too.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError } from "../../base/bytes.ts";
@@ -13,6 +13,8 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { KeyRange } from "../key-range.ts";
 import { Block } from "./block.ts";
 import type { BlockCache } from "./block-cache.ts";
+import { FILTER_LINE_BYTES, FILTER_PAGE_BYTES, lineAccepts, lineOf } from "./key-filter.ts";
+import { LOCAL_VERSION } from "./segment-writer.ts";
 
 /** Where stored segments are read. */
 export interface SegmentSource {
@@ -48,6 +50,19 @@ interface Index extends SegmentSummary {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly blocks: number;
+  /** 0: there is no filter. */
+  readonly filterBytes: number;
+  /** The position of the checksums of its pages in `bytes`. */
+  readonly filterCrcsAt: number;
+  readonly continuations: Continuations | undefined;
+}
+
+/** By block number. A block and its continuations are the blocks [first, end). */
+interface Continuations {
+  readonly first: Int32Array;
+  readonly end: Int32Array;
+  /** Set only for continuations. */
+  readonly highestStamp: Float64Array;
 }
 
 const FOOTER_BYTES = 8;
@@ -97,7 +112,68 @@ export class Segment {
     return this.#index.blocks;
   }
 
-  /** The only block that can have `key`. */
+  get filterPages(): number {
+    return Math.ceil(this.#index.filterBytes / FILTER_PAGE_BYTES);
+  }
+
+  get hasContinuations(): boolean {
+    return this.#index.continuations !== undefined;
+  }
+
+  /** False: no key with this `hashKey` is in the segment (key-filter/no-false-negative). */
+  mayHave(hash: number): boolean {
+    const { filterBytes, blocks } = this.#index;
+    if (filterBytes === 0) return true;
+    const line = lineOf(hash, filterBytes);
+    const number = Math.floor(line / FILTER_PAGE_BYTES);
+    const cache = this.#source?.blockCache;
+    let page = cache?.filterPage(this.id, blocks + number);
+    if (page === undefined) {
+      page = this.filterPage(number);
+      if (this.#bytes === undefined) cache?.addFilterPage(this.id, blocks + number, page);
+    }
+    return lineAccepts(page, line % FILTER_PAGE_BYTES, hash);
+  }
+
+  /** One page of the filter, without the cache. */
+  filterPage(number: number): Uint8Array {
+    const index = this.#index;
+    const at = number * FILTER_PAGE_BYTES;
+    const length = Math.min(FILTER_PAGE_BYTES, index.filterBytes - at);
+    const page = this.#read(field(index, index.blocks - 1, END) + at, length);
+    if (this.#kernels.crc32(page) === index.view.getUint32(index.filterCrcsAt + 4 * number, true)) return page;
+    throw this.#corrupt(`page ${number} of its filter fails its checksum`);
+  }
+
+  /** The block that `block` continues, or else `block` itself. */
+  firstOfChain(block: number): number {
+    return this.#index.continuations?.first[block] ?? block;
+  }
+
+  /** The block after `block` and its continuations. */
+  endOfChain(block: number): number {
+    return this.#index.continuations?.end[block] ?? block + 1;
+  }
+
+  /** The size of the continuations of `block`. */
+  continuedBytes(block: number): number {
+    const index = this.#index;
+    return field(index, this.endOfChain(block) - 1, END) - field(index, block, END);
+  }
+
+  /** The last continuation of `block` that begins with a stamp above `stamp`; `block` if there is none. */
+  continuationAbove(block: number, stamp: number): number {
+    const stamps = this.#index.continuations?.highestStamp;
+    let low = block;
+    for (let high = this.endOfChain(block) - 1; low < high; ) {
+      const middle = (low + high + 1) >>> 1;
+      if ((stamps?.[middle] ?? 0) > stamp) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+
+  /** The only block in which the rows of `key` can begin. */
   blockOf(key: Uint8Array): number {
     const index = this.#index;
     const { bytes, blocks } = index;
@@ -115,7 +191,7 @@ export class Segment {
       if (at === end || (i < key.length && (bytes[at] as number) < (key[i] as number))) low = middle;
       else high = middle - 1;
     }
-    return low;
+    return index.continuations?.first[low] ?? low;
   }
 
   /** A key that is greater than the keys of all earlier blocks, and not greater than those of this block. */
@@ -129,11 +205,23 @@ export class Segment {
   sizeOf({ from, to }: KeyRange): { readonly bytes: number; readonly rows: number } {
     const index = this.#index;
     const before = this.blockOf(from) - 1;
-    const last = to === undefined ? index.blocks - 1 : this.blockOf(to);
+    const last = to === undefined ? index.blocks - 1 : this.endOfChain(this.blockOf(to)) - 1;
     return {
       bytes: field(index, last, END) - field(index, before, END),
       rows: field(index, last, ROWS) - field(index, before, ROWS),
     };
+  }
+
+  /** The exact number of rows in `range`. It reads the blocks at both ends. */
+  rowsIn({ from, to }: KeyRange): number {
+    const index = this.#index;
+    const rowsBelow = (key: Uint8Array): number => {
+      const number = this.blockOf(key);
+      const block = this.block(number);
+      const row = block.lowerBound(key);
+      return row < block.count ? field(index, number - 1, ROWS) + row : field(index, this.endOfChain(number) - 1, ROWS);
+    };
+    return (to === undefined ? index.rows : rowsBelow(to)) - rowsBelow(from);
   }
 
   /** One block, through the cache. */
@@ -213,9 +301,45 @@ function decodeIndex(bytes: Uint8Array): Index {
   const [lowestStamp, highestStamp, obsoleteRows] = [input.u53(), input.u53(), input.varint()];
   const spans: { from: Uint8Array; to: Uint8Array }[] = [];
   for (let left = input.varint(); left > 0; left--) spans.push({ from: input.bytes(), to: input.bytes() });
-  input.end();
   const rows = field({ view }, blocks - 1, ROWS);
-  return { bytes, view, blocks, rows, obsoleteRows, lowestStamp, highestStamp, spans };
+  const isLocal = input.remaining > 0;
+  if (isLocal && input.u8() !== LOCAL_VERSION) throw new BytesError("an unknown version");
+  const filterBytes = isLocal ? input.varint() : 0;
+  if (filterBytes % FILTER_LINE_BYTES !== 0) throw new BytesError("a filter with a partial line");
+  const filterCrcsAt = input.offset;
+  input.raw(4 * Math.ceil(filterBytes / FILTER_PAGE_BYTES));
+  const continuations = isLocal ? decodeContinuations(input, blocks) : undefined;
+  input.end();
+  return {
+    bytes,
+    view,
+    blocks,
+    rows,
+    obsoleteRows,
+    lowestStamp,
+    highestStamp,
+    spans,
+    filterBytes,
+    filterCrcsAt,
+    continuations,
+  };
+}
+
+function decodeContinuations(input: ByteReader, blocks: number): Continuations | undefined {
+  const count = input.varint();
+  if (count === 0) return undefined;
+  const first = Int32Array.from({ length: blocks }, (_, block) => block);
+  const end = first.map((block) => block + 1);
+  const highestStamp = new Float64Array(blocks);
+  for (let left = count; left > 0; left--) {
+    const block = input.varint();
+    const continued = block < blocks ? first[block - 1] : undefined;
+    if (continued === undefined) throw new BytesError("a continuation of no block");
+    first[block] = continued;
+    end[continued] = block + 1;
+    highestStamp[block] = input.u53();
+  }
+  return { first, end, highestStamp };
 }
 
 /** Opens the output of `SegmentWriter` without copying it. Its reads throw DATA_CORRUPT. */

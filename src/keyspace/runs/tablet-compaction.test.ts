@@ -1,17 +1,17 @@
 /** Cases that the random runs of `tablet-store.test.ts` seldom reach, and what compaction achieves. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { ByteReader, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
-import { AlthingError } from "../../base/errors.ts";
+import type { AlthingError } from "../../base/errors.ts";
 import { groupId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import { TIMESTAMP_MAX, timestamp } from "../../base/timestamp.ts";
 import { MapEngine } from "../../coordination/testing/map-engine.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { openExportedRange } from "../exported-range.ts";
-import { EVERY_KEY } from "../key-range.ts";
+import { EVERY_KEY, singleKeyRange } from "../key-range.ts";
 import { SharedEngine } from "../shared-engine.ts";
-import { segmentKey, storageSpan } from "../stored-keys.ts";
+import { segmentKey } from "../stored-keys.ts";
 import { TabletStore } from "../tablet-store.ts";
 import { remainingRows } from "../testing/run-commands.ts";
 import { fuzzClock } from "../testing/store-fuzzer.ts";
@@ -20,7 +20,7 @@ import { decodeManifest } from "./manifest.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 
 const meta = utf8("meta");
-const compaction = { segmentBytes: 4_000, blockBytes: 400, foldBytesMin: 1, mergeWidth: 4 };
+const compaction = { segmentBytes: 4_000, blockBytes: 400, keyBytesMax: 16_000, mergeWidth: 4, levelWidth: 4 };
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `table${10_000 + i}`);
 
 class Node {
@@ -114,8 +114,9 @@ class Node {
     );
   }
 
-  get entries(): number {
-    return [...this.engine.range(storageSpan(1))].length;
+  /** The rows of the durable segments, with garbage. */
+  get storedRows(): number {
+    return this.manifest.committed.parts.reduce((sum, part) => sum + part.segment.sizeOf(part).rows, 0);
   }
 
   get manifest(): ReturnType<typeof decodeManifest> {
@@ -124,33 +125,86 @@ class Node {
   }
 }
 
-describe("compaction", () => {
-  test("folds cold entries, and leaves recent ones", async () => {
-    const node = new Node();
-    for (const name of names(500)) node.put(name, 10, "v");
-    await node.clean();
-    expect([node.entries, node.shared.segments.count]).toEqual([500, 0]);
-    await node.clean(10);
-    expect([node.entries, node.manifest.committed.layers.length, node.rows().length]).toEqual([0, 1, 500]);
-  });
+/** The keys a and z, with versions that the next step drops. */
+async function withGarbage(): Promise<Node> {
+  const node = new Node();
+  for (const at of [4, 5]) {
+    for (const name of ["a", "z"]) node.put(name, at, "v");
+    await node.save();
+  }
+  await node.save(5);
+  return node;
+}
 
-  test("rewrites a segment only when a tenth of its rows has changed", async () => {
+describe("compaction", () => {
+  test("rewrites a segment only when a tenth of its rows has changed, and the horizon has passed that", async () => {
     const node = new Node();
     node.commit(names(200), 10, "old");
     for (const name of names(10)) node.put(name, 20, "new");
     await node.clean(20);
-    expect([node.entries, node.shared.segments.compacted.steps]).toEqual([10, 0]);
     for (const name of names(30)) node.put(name, 30, "new");
+    await node.clean(20);
+    expect(node.shared.segments.compacted.steps).toBe(0);
     await node.clean(30);
-    expect([node.entries, node.rows().filter((row) => row.endsWith("new")).length]).toEqual([0, 30]);
+    expect([node.manifest.committed.layers.length, node.rows().filter((row) => row.endsWith("new")).length]).toEqual([
+      1, 30,
+    ]);
   });
 
-  test("leaves a key with many versions in the tree", async () => {
+  test.for([0, 20, Infinity])(
+    "bounds layers, rewrites and garbage under random updates, with a history of %d checkpoints",
+    async (history) => {
+      const node = new Node();
+      const [prng, keys, value] = [new Prng(1), names(4_000), "a value of some length"];
+      node.commit(keys, 1, value);
+      await node.save();
+      let [layers, written] = [0, 0];
+      for (let at = 2; at < 150; at++) {
+        for (let i = 0; i < 60; i++) node.put(prng.pick(keys), at, value);
+        written += node.store.sizeBytes - node.manifest.committed.bytes;
+        await node.clean(Math.max(0, at - history));
+        layers = Math.max(layers, node.manifest.committed.layers.length);
+      }
+      expect(layers).toBeLessThanOrEqual(2 * compaction.levelWidth);
+      expect(node.shared.segments.compacted.bytes).toBeLessThan(16 * written); // ten for the oldest level
+      expect(node.storedRows).toBeLessThan(1.5 * (keys.length + 60 * Math.min(history, 150)));
+    },
+  );
+
+  test("does not rewrite rows that are appended", async () => {
     const node = new Node();
-    for (const name of names(50)) node.put(name, 10, "v");
-    for (let at = 11; at <= 30; at++) node.put("table10007", at, `${at}`);
-    await node.clean(10);
-    expect([node.entries, node.rows().length]).toEqual([21, 50]);
+    for (const [i, name] of names(2_000).entries()) {
+      node.put(name, 1 + i, "a value of some length");
+      if (i % 100 === 99) await node.clean(i);
+    }
+    expect([node.shared.segments.compacted.steps, node.manifest.committed.layers.length]).toEqual([0, 1]);
+  });
+
+  test("keeps the segments of a hot key small, and drops them with its history (compaction/bounded-history)", async () => {
+    const node = new Node();
+    const [hot, valueAt] = ["table10007", (at: number): string => `${at}`.padEnd(40)];
+    let largest = 0;
+    for (let at = 1; at <= 6_000; at++) {
+      node.put(hot, at, valueAt(at));
+      if (at % 100 !== 0) continue;
+      for (const name of names(20)) node.put(name, at, valueAt(at));
+      await node.clean();
+      largest = Math.max(largest, ...node.manifest.committed.parts.map(({ segment }) => segment.length));
+    }
+    expect(largest).toBeLessThan(2 * compaction.keyBytesMax);
+    const overlapping = (name: string): number => node.manifest.committed.layersIn(singleKeyRange(utf8(name))).length;
+    expect(overlapping(hot)).toBeLessThan(35);
+    expect(overlapping("table10008")).toBeLessThanOrEqual(2 * compaction.levelWidth);
+    for (const at of [1, 777, 3_000, 6_000]) {
+      node.restart();
+      const reads = vi.spyOn(node.engine, "readPart").mockClear();
+      expect(node.store.get(utf8(hot), timestamp(at))?.value).toEqual(utf8(valueAt(at)));
+      expect(reads.mock.calls.reduce((sum, [, , length]) => sum + length, 0)).toBeLessThan(5_000);
+    }
+    await node.clean(3_000);
+    expect(node.storedRows).toBeLessThan(5_000);
+    await node.clean(6_000);
+    expect([node.rows().length, node.store.sizeBytes < 3_000]).toEqual([20, true]);
   });
 
   test("keeps an open run with random keys shallow, and rewrites each row only a few times", async () => {
@@ -213,20 +267,31 @@ describe("compaction", () => {
     node.store.clearRange(EVERY_KEY);
     expect(node.rows()).toEqual([]);
     await node.clean();
-    expect([node.entries, node.shared.segments.count, node.manifest.cleared, node.rows()]).toEqual([0, 0, [], []]);
+    expect([node.shared.segments.count, node.manifest.cleared, node.rows()]).toEqual([0, [], []]);
   });
 
-  test("removes only garbage while disk space is low (compaction/spares-low-disk)", async () => {
+  test("frees a few deleted rows only while disk space is low", async () => {
     const node = new Node();
-    node.isSpaceLow = true;
-    for (const name of names(200)) node.put(`a ${name}`, 5, "v");
-    node.commit(names(200), 6, "old");
-    node.commit(names(200), 7, "new");
+    node.commit(names(200), 5, "v");
+    for (const name of names(5)) node.put(name, 6, undefined);
     await node.clean(10);
-    expect([node.entries, node.manifest.committed.layers.length]).toEqual([200, 1]);
-    node.isSpaceLow = false;
-    await node.clean(11);
-    expect([node.entries, node.rows().length]).toEqual([0, 400]);
+    expect(node.storedRows).toBe(205);
+    node.isSpaceLow = true;
+    await node.clean(10);
+    expect([node.manifest.committed.layers.length, node.rows().length]).toEqual([1, 195]);
+  });
+
+  test("writes deletions to a full disk without copying the rows that they hide", async () => {
+    const node = new Node();
+    for (const name of names(100)) node.put(name, 5, "v".repeat(1_000));
+    await node.save();
+    const before = node.engine.size().usedBytes;
+    [node.hasSpace, node.isSpaceLow] = [false, true];
+    for (const name of names(100)) node.put(name, 10, undefined);
+    await node.clean(5);
+    expect(node.engine.size().usedBytes - before).toBeLessThan(2_000);
+    await node.clean(10);
+    expect(node.shared.segments.count).toBe(0);
   });
 
   test("frees the rows of segments that small transactions have deleted while disk space is low", async () => {
@@ -237,7 +302,7 @@ describe("compaction", () => {
     node.isSpaceLow = true;
     for (const name of names(800)) node.put(name, 20, undefined);
     await node.clean(10);
-    expect(node.manifest.committed.bytes).toBe(before); // snapshots can still read the rows
+    expect(node.manifest.committed.bytes).toBeGreaterThan(before); // snapshots can still read the rows
     await node.save(20);
     node.hasSpace = false;
     await node.clean(20);
@@ -249,49 +314,42 @@ describe("compaction", () => {
     const node = new Node();
     node.put("a", 5, "old");
     node.put("a", 15, "new");
-    node.put("b", 5, "cold");
     await node.save(5);
+    for (let at = 16; at < 19; at++) {
+      node.put("a", at, "new");
+      await node.save(5);
+    }
     node.store.raiseHorizon(timestamp(20));
     while (await node.store.gcStep());
+    expect(node.shared.segments.compacted.steps).toBe(1);
     node.restart();
-    expect([node.entries, node.store.get(utf8("a"), timestamp(10))?.timestamp]).toEqual([0, 5]);
+    expect(node.store.get(utf8("a"), timestamp(10))?.timestamp).toBe(5);
   });
 
-  test("shows no deleted row before the entries are gone, or if their deletion fails (compaction/entries-last)", async () => {
+  test("keeps a deletion above a level that it does not merge (tablet-view/markers-hide)", async () => {
     const node = new Node();
-    node.put("a", 5, "deleted later");
-    node.commit(["a"], 10, undefined);
-    node.commit(["b"], 11, "v");
-    await node.save(20);
-    const { gate, done } = await node.stopAtWrite(2);
-    expect(node.rows()).toEqual(["b=v"]);
-    gate.reject(new AlthingError("DISK_FULL", "full"));
-    await expect(done).rejects.toMatchObject({ code: "DISK_FULL" });
-    while (await node.shared.gcStep());
-    expect(node.rows()).toEqual(["b=v"]);
-    await node.clean(21);
-    node.restart();
-    expect([node.rows(), node.entries]).toEqual([["b=v"], 0]);
+    node.commit(names(2_000), 5, "v");
+    node.put("table10001", 10, undefined);
+    for (let at = 11; at < 15; at++) {
+      for (const name of ["table10000", "table10002"]) node.put(name, at, "w");
+      await node.clean(at);
+    }
+    expect([node.shared.segments.compacted.steps, node.rows().length]).toEqual([1, 1_999]);
   });
 
-  test("does not delete what a checkpoint writes meanwhile (compaction/excludes-checkpoints)", async () => {
-    const node = new Node();
-    node.put("a", 5, "old");
-    await node.save(5);
+  test("does not replace the head that a checkpoint writes meanwhile (compaction/excludes-checkpoints)", async () => {
+    const node = await withGarbage();
     const { gate, done } = await node.stopAtWrite(1);
     node.put("a", 10, "new");
     const saved = node.save();
     gate.resolve();
     await Promise.all([done, saved]);
-    expect(node.rows()).toEqual(["a=new"]);
     node.restart();
-    expect([node.rows(), node.store.get(utf8("a"), timestamp(5))?.timestamp]).toEqual([["a=new"], 5]);
+    expect(node.rows()).toEqual(["a=new", "z=v"]);
   });
 
   test("is abandoned by a split (compaction/same-generation)", async () => {
-    const node = new Node();
-    for (const name of ["a", "z"]) node.put(name, 5, "v");
-    await node.save(5);
+    const node = await withGarbage();
     const { gate, done } = await node.stopAtWrite(1);
     node.store.split({
       tablet: groupId(2),
@@ -308,12 +366,11 @@ describe("compaction", () => {
   });
 
   test("invalidates a range that was exported before (handed-range/revalidated)", async () => {
-    const node = new Node();
-    node.put("a", 5, "v");
-    await node.save(5);
+    const node = await withGarbage();
     const exported = node.store.exportRange({ range: EVERY_KEY, at: timestamp(9), unflushedKeysMax: 1 });
+    expect(exported?.isStillValid()).toBe(true);
     await node.clean();
-    expect([node.entries, exported?.isStillValid()]).toEqual([0, false]);
+    expect(exported?.isStillValid()).toBe(false);
   });
 
   test("brings no cleared row back for the readers of a sliced write that outlasts a checkpoint", async () => {
@@ -330,13 +387,11 @@ describe("compaction", () => {
     write.next();
     await saving;
     while (await node.store.gcStep());
-    expect([node.entries, node.rows()]).toEqual([0, []]);
+    expect(node.rows()).toEqual([]);
   });
 
-  test("is visible to readers between the slices of a write", async () => {
-    const node = new Node();
-    node.put("a", 5, "v");
-    await node.save(5);
+  test("leaves their segments to the readers between the slices of a write", async () => {
+    const node = await withGarbage();
     const write = node.store.asOneWrite(
       (function* () {
         node.commit(["b"], 10, "v");
@@ -345,15 +400,23 @@ describe("compaction", () => {
     );
     write.next();
     while (await node.store.gcStep());
-    expect([node.entries, node.rows()]).toEqual([0, ["a=v"]]);
+    while (await node.shared.gcStep());
+    expect(node.rows()).toEqual(["a=v", "z=v"]);
+    const snapshot = node.store.snapshot();
     write.next();
-    expect(node.rows()).toEqual(["a=v", "b=v"]);
+    while (await node.shared.gcStep());
+    const copy = new Node();
+    await copy.store.restore(snapshot.chunks());
+    expect([copy.rows(), node.rows()]).toEqual([
+      ["a=v", "z=v"],
+      ["a=v", "b=v", "z=v"],
+    ]);
   });
 });
 
 describe("a deletion", () => {
   test.each(["before", "after"])(
-    "hides the row of a segment, with a checkpoint %s the horizon passes (layered-view/markers-hide)",
+    "hides the row of a segment, with a checkpoint %s the horizon passes (tablet-view/markers-hide)",
     async (when) => {
       const node = new Node();
       node.commit(names(200), 5, "v");
@@ -424,7 +487,45 @@ test("a corrupt block is reported as damage of the engine (segment/checksummed-b
   expect(node.damage).toMatchObject([{ code: "DATA_CORRUPT" }]);
 });
 
+describe("the filter of a segment", () => {
+  async function withFilter(): Promise<Node> {
+    const node = new Node();
+    for (const name of names(500)) node.put(name, 5, "v");
+    await node.save();
+    return node;
+  }
+
+  test("spares absent keys their blocks, and accepts all others (key-filter/no-false-negative)", async () => {
+    const { store, shared } = await withFilter();
+    const { blockCache } = shared.segments;
+    for (const name of names(500)) expect(store.latest(utf8(`${name}x`))).toBeUndefined();
+    expect(blockCache.hits + blockCache.misses).toBeLessThan(15);
+    expect(names(500).filter((name) => store.latest(utf8(name)) === undefined)).toEqual([]);
+  });
+
+  test.for(["lookup", "scrub"])("is verified by a %s (segment/checksummed-blocks)", async (reader) => {
+    const node = await withFilter();
+    const at = node.manifest.committed.bytes;
+    const value = node.engine.get(segmentKey(1))?.fill(0, at, at + 64) ?? meta;
+    await node.engine.write([{ type: "put", key: segmentKey(1), value }]);
+    if (reader === "scrub") expect([...node.shared.segments.scrub(kernels)]).toContainEqual([1, 0]);
+    else expect(() => node.store.latest(utf8("table10001"))).toThrow("its filter fails its checksum");
+    expect(node.damage).toMatchObject([{ code: "DATA_CORRUPT" }]);
+  });
+});
+
 describe("a scrub", () => {
+  test("finds a changed block behind the cache with a digest", async () => {
+    const node = new Node();
+    node.put("a", 5, "v");
+    await node.save();
+    node.store.latest(utf8("a"));
+    await node.engine.write([
+      { type: "put", key: segmentKey(1), value: node.engine.get(segmentKey(1))?.with(0, 0) ?? meta },
+    ]);
+    await expect(node.store.digest()).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+  });
+
   test.each([
     ["a changed block", (bytes: Uint8Array) => bytes.with(bytes.length >> 1, ~(bytes[bytes.length >> 1] ?? 0))],
     ["a changed index", (bytes: Uint8Array) => bytes.with(-12, ~(bytes.at(-12) ?? 0))],
@@ -473,9 +574,9 @@ test("a scan in batches reads blocks in place, also between changed rows", async
   expect(rows.inPlace).toBeGreaterThan(900);
 });
 
-test("measure() finds the middle of segments and entries from the indexes", async () => {
+test("measure() finds the middle of large segments from their indexes", async () => {
   const node = new Node();
-  node.commit(names(1_000), 5, "a value of some length");
+  node.commit(names(1_000), 5, "v".repeat(1_100));
   node.put("a", 6, "v");
   const { bytes, splitKey } = await node.store.measure();
   expect(bytes / node.store.sizeBytes).toBeCloseTo(1, 1);
@@ -492,7 +593,9 @@ test("measure() finds the middle of segments and entries from the indexes", asyn
 
 test("measure() never returns a key that is longer than those of the tablet", async () => {
   const node = new Node();
-  node.commit(["tableA", "tableB", "tableD"], 5, "v");
+  node.flush(["tableA", "tableB", "tableD"], "v".repeat(200_000));
+  node.flush(["tableA", "tableB", "tableD"], "v".repeat(200_000));
+  node.store.commitRun("t", timestamp(5));
   node.store.raiseHorizon(timestamp(6));
   node.store.clearRange({ from: utf8("tableB"), to: utf8("tableB\0") });
   expect((await node.store.measure()).splitKey).toEqual(utf8("tableB"));

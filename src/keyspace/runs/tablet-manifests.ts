@@ -1,13 +1,14 @@
 /**
- * The manifests of one replica: the current one, and earlier ones that are still in use. Log entries change only the
- * current one. A compaction changes all of them, because it deletes entries that each of them relies on.
+ * The manifests of one replica: the current one, and that of the checkpoint in progress. Log entries change only the
+ * current one. A compaction changes both.
  */
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { intersectRanges, isEmptyRange, type KeyRange, rangesOverlap } from "../key-range.ts";
+import { intersectRanges, isEmptyRange, type KeyRange } from "../key-range.ts";
 import type { StateView } from "../tablet-stream.ts";
-import type { ContentView } from "../tablet-view.ts";
+import type { TabletView } from "../tablet-view.ts";
+import type { RowView } from "../transaction-rows.ts";
 import { withDiscard } from "./discards.ts";
 import {
   type Manifest,
@@ -25,21 +26,18 @@ import type { Segment } from "./segment.ts";
 import { partsOf } from "./segment-list.ts";
 import type { SegmentStore } from "./segment-store.ts";
 
-/** A reader thread's result is discarded if more ranges than this were rewritten while it ran. */
-const REWRITES_KEPT = 16;
-
 export function runCursorOf({ runs }: Manifest, owner: string, range: KeyRange, reverse = false): KeyCursor {
   const run = runs.find((each) => each.owner === owner);
   return new RowMerge(run?.segments.layersIn(range) ?? [], range, { reverse, discards: run?.discards });
 }
 
-export const stateViewOf = (view: ContentView, manifest: Manifest): StateView => ({
+export const stateViewOf = (view: TabletView, rows: RowView): StateView => ({
   range: view.range,
   horizon: view.horizon,
   versions: (range) => view.versions(range),
-  rows: (space, range) => view.rows(space, range),
-  runs: manifest.runs,
-  runCursor: (owner, range, reverse) => runCursorOf(manifest, owner, range, reverse),
+  rows: (space, range) => rows.rows(space, range),
+  runs: view.manifest.runs,
+  runCursor: (owner, range, reverse) => runCursorOf(view.manifest, owner, range, reverse),
 });
 
 export interface TabletManifestsPort {
@@ -48,14 +46,12 @@ export interface TabletManifestsPort {
   readonly range: () => KeyRange;
   readonly horizon: () => Timestamp;
   readonly requireReady: () => void;
-  /** Called after `live` or `beforeWrite` has changed. */
+  /** Called after `live` has changed. */
   readonly changed: () => void;
 }
 
 export class TabletManifests implements RunWriter {
   live: Manifest;
-  /** What readers see between the slices of a write. */
-  beforeWrite: Manifest | undefined;
   /** What the checkpoint in progress writes. */
   saving: Manifest | undefined;
   /** Counts splits, cleared ranges and installed snapshots. A compaction that began before one is abandoned. */
@@ -65,8 +61,6 @@ export class TabletManifests implements RunWriter {
   readonly #port: TabletManifestsPort;
   /** Segments that are in the engine, and in no durable head yet. */
   #pinned: Segment[] = [];
-  #rewrites: KeyRange[] = [];
-  #rewriteCount = 0;
 
   constructor(live: Manifest, port: TabletManifestsPort) {
     this.live = live;
@@ -112,7 +106,6 @@ export class TabletManifests implements RunWriter {
     const within = isEmptyRange(range) ? undefined : intersectRanges(range, this.#port.range());
     if (within === undefined) return;
     const cleared = { from: new Uint8Array(within.from), to: within.to && new Uint8Array(within.to) };
-    this.noteRewrite(cleared);
     this.replace(withClearedRange(this.live, { ...cleared, upTo: this.#port.horizon() }));
   }
 
@@ -126,7 +119,6 @@ export class TabletManifests implements RunWriter {
   editAll(edit: (manifest: Manifest) => Manifest): void {
     this.live = edit(this.live);
     this.saving &&= edit(this.saving);
-    this.beforeWrite &&= edit(this.beforeWrite);
     this.#port.changed();
   }
 
@@ -138,21 +130,6 @@ export class TabletManifests implements RunWriter {
   unpin(): void {
     this.#port.store.unpin(this.#pinned);
     this.#pinned = [];
-  }
-
-  /** Records that versions in `range` have left the entries or the segments that had them. */
-  noteRewrite(range: KeyRange): void {
-    this.#rewrites = [...this.#rewrites.slice(1 - REWRITES_KEPT), range];
-    this.#rewriteCount++;
-  }
-
-  /** Returns a function that reports whether `range` was rewritten since this call (handed-range/revalidated). */
-  watchRewrites(range: KeyRange): () => boolean {
-    const before = this.#rewriteCount;
-    return () => {
-      const count = this.#rewriteCount - before;
-      return count > REWRITES_KEPT || (count > 0 && this.#rewrites.slice(-count).some((r) => rangesOverlap(r, range)));
-    };
   }
 
   #set(manifest: Manifest): void {

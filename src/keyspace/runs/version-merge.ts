@@ -1,121 +1,115 @@
-/** Visits the keys of a range with all versions that a read at or above the horizon can see, from all sources. */
-import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
-import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import { containsKey, type KeyRange, rangesOverlap } from "../key-range.ts";
-import { isOlderDeletion, versionBytes } from "../stored-version.ts";
-import type { ContentView, VersionRow } from "../tablet-view.ts";
+/**
+ * Visits the keys of a range in memtables and committed segments. The versions of a key are read one at a time, because
+ * those of a hot key may not fit in memory.
+ */
+import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
+import { isEmptyRange, type KeyRange } from "../key-range.ts";
+import { MemtableCursor, type MemtableView } from "../memtable.ts";
 import { RowKind } from "./block.ts";
-import type { Manifest } from "./manifest.ts";
-import { copyKey, KeyRows, type MergedRow, RowMerge } from "./row-merge.ts";
+import type { CursorOptions } from "./layer-cursor.ts";
+import { clearedUpTo, type Manifest } from "./manifest.ts";
+import type { CursorRow } from "./provisional-run.ts";
+import { KeyRows, RowMerge } from "./row-merge.ts";
+import { type Layer, oldestOf, partAt } from "./segment-list.ts";
 
-/** Entries replace the rows of segments with the same timestamp (layered-view/newest-wins). */
-export const ENTRY_RANK: number = Number.POSITIVE_INFINITY;
+/** tablet-view/newest-wins: above the levels of all segments. */
+const MEMTABLE_RANK = Number.MAX_SAFE_INTEGER;
 
-/** manifest/cleared-range: the versions of `key` up to this timestamp are invisible. */
-export function clearedUpTo({ cleared }: Pick<Manifest, "cleared">, key: Uint8Array): Timestamp {
-  for (const range of cleared) if (containsKey(range, key)) return range.upTo;
-  return TIMESTAMP_ZERO;
-}
-
-export interface VersionMergeOptions {
-  /** A view without a horizon. */
-  readonly entries: ContentView;
-  readonly manifest: Manifest;
+/** Decides which versions are garbage. */
+export interface Retention extends Pick<Manifest, "cleared"> {
   readonly horizon: Timestamp;
-  readonly range: KeyRange;
-  /** Also reports deletions below the horizon that hide an entry and are not one (compaction/entries-last). */
-  readonly keepsMarkersOverEntries?: boolean;
+  /** The committed parts that are not merged (tablet-view/markers-hide). */
+  readonly others: readonly Layer[];
 }
 
 export class VersionMerge {
   /** The key is the first `keyLength` bytes. */
   keyBytes: Uint8Array = EMPTY_BYTES;
   keyLength = 0;
-  /** The first `count` are the versions of the key, the newest first. There may be none. Valid until `next`. */
-  rows: readonly MergedRow[] = [];
-  count = 0;
-  /** The entries that were read so far, and the size of their keys and values. */
-  entryCount = 0;
-  entryBytes = 0;
-  readonly #options: VersionMergeOptions;
-  readonly #cleared: Pick<Manifest, "cleared">;
-  readonly #stored: RowMerge;
-  readonly #entries: Iterator<VersionRow | undefined>;
-  readonly #entriesOnly = new KeyRows();
-  #entry: VersionRow | undefined;
-  /** The segments are still at the current key. */
-  #isStoredUsed = false;
+  readonly stored: RowMerge;
+  /** The newest first. */
+  readonly #cursors: MemtableCursor[] = [];
+  readonly #direction: number;
+  readonly #rows = new KeyRows();
+  /** The sources at the current key: the segments, and a bit for each cursor. */
+  #isStored = false;
+  #cursorBits = 0;
+  /** `nextRetained` continues at this timestamp. 0: the rest is garbage. */
+  #upTo = 0;
 
-  constructor(options: VersionMergeOptions) {
-    const { entries, manifest, range } = options;
-    this.#options = options;
-    this.#cleared = { cleared: manifest.cleared.filter((cleared) => rangesOverlap(cleared, range)) };
-    this.#stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true });
-    this.#entries = entries.versions(range)[Symbol.iterator]();
-    this.#nextEntry();
+  /** `memtables`: the newest first. All parts of `layers` overlap `range`. */
+  constructor(memtables: readonly MemtableView[], layers: readonly Layer[], range: KeyRange, options: CursorOptions) {
+    const { reverse = false, isTransient = false } = options;
+    this.#direction = reverse ? -1 : 1;
+    this.stored = new RowMerge(layers, range, { reverse, isTransient, isLazy: true });
+    if (isEmptyRange(range)) return;
+    for (const view of memtables)
+      if (view.table.count > 0) this.#cursors.push(new MemtableCursor(view, range, reverse));
   }
 
+  /** The key, in bytes that never change. */
   key(): Uint8Array {
-    return copyKey(this.keyBytes, this.keyLength);
+    return this.#cursorBits === 0 ? this.stored.key() : this.keyBytes;
   }
 
   /** Moves to the next key, initially to the first. False: there is none. */
   next(): boolean {
-    const stored = this.#stored;
-    if (this.#isStoredUsed) stored.next();
-    const entry = this.#entry;
-    if (entry === undefined && !stored.isValid) return false;
-    const order = entry === undefined ? -1 : stored.isValid ? stored.compareWith(entry.key) : 1;
-    this.#isStoredUsed = order <= 0;
-    const rows = order <= 0 ? stored : this.#entriesOnly;
-    if (order > 0) rows.count = 0;
-    if (entry === undefined || order < 0) {
-      this.keyBytes = stored.keyBytes;
-      this.keyLength = stored.keyLength;
-    } else this.#addEntries(entry.key, rows);
-    this.rows = rows.rows;
-    this.count = this.#retained(rows, order >= 0);
+    const { stored } = this;
+    const cursors = this.#cursors;
+    if (this.#isStored) stored.next();
+    let key: Uint8Array | undefined;
+    let bits = 0;
+    for (let i = 0; i < cursors.length; i++) {
+      const cursor = cursors[i] as MemtableCursor; // in range by the loop bound
+      if ((this.#cursorBits & (1 << i)) !== 0) cursor.next();
+      if (cursor.key === undefined) continue;
+      const order = key === undefined ? -1 : this.#direction * compareBytes(cursor.key, key);
+      if (order > 0) continue;
+      key = cursor.key;
+      bits = (order < 0 ? 0 : bits) | (1 << i);
+    }
+    const order = !stored.isValid ? 1 : key === undefined ? -1 : stored.compareWith(key);
+    this.#isStored = order <= 0;
+    this.#cursorBits = order < 0 ? 0 : bits;
+    this.#upTo = Number.POSITIVE_INFINITY;
+    if (order >= 0 && key === undefined) return false;
+    this.keyBytes = order < 0 || key === undefined ? stored.keyBytes : key;
+    this.keyLength = order < 0 ? stored.keyLength : this.keyBytes.length;
     return true;
   }
 
-  close(): void {
-    this.#entries.return?.();
-  }
-
-  #addEntries(key: Uint8Array, rows: KeyRows): void {
-    this.keyBytes = key;
-    this.keyLength = key.length;
-    for (let entry = this.#entry; entry !== undefined && equalBytes(entry.key, key); entry = this.#nextEntry()) {
-      const { timestamp, stored } = entry;
-      this.entryCount++;
-      this.entryBytes += versionBytes(key, stored);
-      const row = rows.insert(timestamp, ENTRY_RANK);
-      if (row === undefined) continue;
-      row.kind = isOlderDeletion(stored) ? RowKind.delete : RowKind.put;
-      row.bytes = stored;
-      row.start = 1;
-      row.end = stored.length;
+  /** The newest version of the key with a timestamp ≤ `at`. It is valid until the next call. */
+  rowAt(at: number): CursorRow | undefined {
+    const rows = this.#rows;
+    rows.count = 0;
+    for (let i = 0, bits = this.#cursorBits; bits !== 0; i++, bits >>= 1) {
+      if ((bits & 1) === 0) continue;
+      const { table, newest } = this.#cursors[i] as MemtableCursor; // it has a bit
+      const version = table.versionAt(newest, at);
+      if (version !== 0) table.addTo(rows, version, MEMTABLE_RANK - i);
     }
+    if (this.#isStored) this.stored.addVersionsAt(at, rows);
+    return rows.newest;
   }
 
-  #nextEntry(): VersionRow | undefined {
-    let next = this.#entries.next();
-    while (next.done !== true && next.value === undefined) next = this.#entries.next();
-    this.#entry = next.done === true ? undefined : next.value;
-    return this.#entry;
+  /** The key's next version that is not garbage, the newest first: those above the horizon, and one after them. */
+  nextRetained(retention: Retention): CursorRow | undefined {
+    const row = this.#upTo > 0 ? this.rowAt(this.#upTo) : undefined;
+    this.#upTo = row === undefined || row.stamp <= retention.horizon ? 0 : row.stamp - 1;
+    if (row === undefined || row.stamp > retention.horizon) return row;
+    if (row.kind === RowKind.put && retention.cleared.length === 0) return row;
+    const key = this.keyBytes.subarray(0, this.keyLength);
+    if (row.stamp <= clearedUpTo(retention, key)) return undefined;
+    return row.kind === RowKind.put || mayHide(retention.others, key, row.stamp) ? row : undefined;
   }
+}
 
-  /** The number of rows that are not garbage: those above the horizon, and a visible put after them. */
-  #retained({ rows, count }: KeyRows, hasEntries: boolean): number {
-    const { horizon, keepsMarkersOverEntries = false } = this.#options;
-    for (let i = 0; i < count; i++) {
-      const { kind, stamp, rank } = rows[i] as MergedRow; // below `count`
-      if (stamp > horizon) continue;
-      const hasCleared = this.#cleared.cleared.length > 0;
-      if (hasCleared && stamp <= clearedUpTo(this.#cleared, this.keyBytes.subarray(0, this.keyLength))) return i;
-      const isKept = kind === RowKind.put || (keepsMarkersOverEntries && hasEntries && rank !== ENTRY_RANK);
-      return isKept ? i + 1 : i;
-    }
-    return count;
+/** tablet-view/markers-hide */
+function mayHide(layers: readonly Layer[], key: Uint8Array, stamp: number): boolean {
+  for (const layer of layers) {
+    const part = partAt(layer, key);
+    if (part !== undefined && oldestOf(part) <= stamp) return true;
   }
+  return false;
 }

@@ -1,4 +1,4 @@
-/** Gives checkpoints and compactions of one replica exclusive access to its rows in the engine, in order of arrival. */
+/** Gives checkpoints and compactions of one replica exclusive access to its head in the engine, in order of arrival. */
 import { Deferred } from "../../base/deferred.ts";
 
 export interface Turn {

@@ -19,17 +19,15 @@ interface Request {
   readonly at: Timestamp;
   readonly history: History;
   readonly pageBytes: number;
-  /** Keys in hex that are not compared. */
-  readonly excluded: ReadonlySet<string>;
 }
 
 const rowText = (key: Uint8Array, at: number, value: Uint8Array | undefined): string =>
   `${hexOf(key)}@${at}=${value === undefined ? "deleted" : `${value.length}*${value[0]}`}`;
 
-function expectedRows(naive: NaiveTablet, range: KeyRange, { at, history, excluded }: Request): string[] {
+function expectedRows(naive: NaiveTablet, range: KeyRange, { at, history }: Request): string[] {
   const rows: string[] = [];
   for (const { key, timestamp } of naive.versions(range)) {
-    if (timestamp > at || excluded.has(hexOf(key))) continue;
+    if (timestamp > at) continue;
     const base = naive.get(key, history.after);
     if (timestamp > history.after) rows.push(rowText(key, timestamp, naive.get(key, timestamp)?.value));
     else if (history.withBase && base?.timestamp === timestamp && base.value !== undefined)
@@ -38,38 +36,17 @@ function expectedRows(naive: NaiveTablet, range: KeyRange, { at, history, exclud
   return rows;
 }
 
-/** As in a reader thread, the result of `get` is overwritten by the next read. */
-function withSharedBuffer(engine: EngineReader): EngineReader {
-  let last: Uint8Array | undefined;
-  return {
-    get: (key) => {
-      last?.fill(0xff);
-      last = engine.get(key)?.slice();
-      return last;
-    },
-    *range(range) {
-      for (const row of engine.range(range)) {
-        last?.fill(0xff);
-        yield row;
-      }
-    },
-    readPart: (...part) => engine.readPart(...part),
-  };
-}
-
-function readPage({ bytes }: ExportedRange, limits: PageLimits, engine: EngineReader): VersionPage {
-  const rows = withSharedBuffer(engine);
+function readPage({ bytes }: ExportedRange, limits: PageLimits, rows: EngineReader): VersionPage {
   const parts: Uint8Array[] = [];
   for (const part of exportVersions([encodeLimits(limits), bytes], { rows, kernels: nodeKernels, meter: unlimited }))
     if (part !== undefined) parts.push(part);
   return decodePage(concatBytes(parts));
 }
 
-function rowsIn({ segment, rows }: VersionPage, { excluded }: Request): string[] {
+function rowsIn({ segment, rows }: VersionPage): string[] {
   const found: string[] = [];
   if (rows === 0) return found;
   for (const cursor = segmentCursor(openSegment(segment, nodeKernels)); cursor.isValid; cursor.next()) {
-    if (excluded.has(hexOf(cursor.key()))) continue;
     for (const { kind, stamp, bytes, start, end } of cursor.rows.slice(0, cursor.count))
       found.push(rowText(cursor.key(), stamp, kind === RowKind.put ? bytes.subarray(start, end) : undefined));
   }
@@ -95,7 +72,7 @@ export function checkHistory(
     if (exported === undefined) return undefined;
     const page: VersionPage = readPage(exported, { upTo: next.upTo, pageBytes }, engine);
     assert(pageBytes > 1 || page.rows <= 1, "version-export/bounded: a full page ends", { rows: page.rows });
-    seen.push(...rowsIn(page, request));
+    seen.push(...rowsIn(page));
     const end = exported.range.to;
     next = page.more ?? (end !== undefined && compareEnds(end, to) < 0 ? startOfKey(end) : undefined);
   }
@@ -105,6 +82,6 @@ export function checkHistory(
   const expected = expectedRows(naive, later.range, request);
   return () => {
     if (!later.isStillValid()) return;
-    assertRows(rowsIn(readPage(later, { upTo: TIMESTAMP_MAX, pageBytes: 50_000 }, engine), request), expected);
+    assertRows(rowsIn(readPage(later, { upTo: TIMESTAMP_MAX, pageBytes: 50_000 }, engine)), expected);
   };
 }

@@ -5,11 +5,10 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
-import { Slab } from "../../base/slab.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, EVERY_KEY, type KeyRange } from "../key-range.ts";
 import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "../runs/provisional-run.ts";
-import { olderVersionOf, storeVersion, withoutTimestamp } from "../stored-version.ts";
+import { storedValue, storeVersion } from "../stored-version.ts";
 import {
   type MergeableTablet,
   type MergedRow,
@@ -158,14 +157,13 @@ export class NaiveTablet implements MergeableTablet {
   }
 
   /** The versions visible to reads at or above the horizon, newest first for each key. */
-  *versions(range: KeyRange): Iterable<VersionRow> {
-    const slab = new Slab();
+  *versions(range: KeyRange): Generator<VersionRow, void, undefined> {
     for (const key of this.#within(range)) {
       const all = [...(this.#keys.get(nameOf(key))?.versions.values() ?? [])].sort((a, b) => b.timestamp - a.timestamp);
       const above = all.filter(({ timestamp }) => timestamp > this.horizon);
       const last = this.get(key, this.horizon);
       for (const version of last === undefined ? above : [...above, last]) {
-        const stored = withoutTimestamp(storeVersion(version, slab));
+        const stored = storeVersion(version.value);
         yield { key, timestamp: version.timestamp, stored };
       }
     }
@@ -187,7 +185,7 @@ export class NaiveTablet implements MergeableTablet {
     this.range = { from: this.range.from, to: content.range.to };
     const others: MergedRow[] = [];
     for (const row of content.rows) {
-      if (row.type === "version") this.#put(row.key, olderVersionOf(row.stored, row.timestamp));
+      if (row.type === "version") this.#put(row.key, { timestamp: row.timestamp, value: storedValue(row.stored) });
       else if (row.type === "intent") this.setRow("intent", row.key, row.bytes);
       else others.push({ space: row.type, key: row.key, bytes: row.bytes });
     }

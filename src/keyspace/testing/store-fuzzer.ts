@@ -1,7 +1,8 @@
 /**
  * Random operations on a node with tablets: commands, checkpoints and snapshots at random moments, crashes, splits,
  * merges, provisional runs, cleared ranges, compaction and garbage collection. Commands also run while a step of
- * compaction is in progress. After many operations each store is compared with its naive twin.
+ * compaction is in progress. After many operations each store is compared with its naive twin, and after every write
+ * to the engine so is the store that a crash would leave.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, compareBytes, concatBytes, hexOf } from "../../base/bytes.ts";
@@ -22,7 +23,6 @@ import type { RowBatch } from "../runs/row-batch.ts";
 import { STORED_KEY_BYTES_MAX, segmentListSpan } from "../stored-keys.ts";
 import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import { checkHistory } from "./exported-history.ts";
-import type { NaiveTablet } from "./naive-tablet.ts";
 import { RunCommands, readRuns } from "./run-commands.ts";
 import { type Replica, TabletNode, unlessFull } from "./tablet-node.ts";
 
@@ -49,18 +49,18 @@ const valueOf = (prng: Prng): Uint8Array => new Uint8Array(prng.pick([0, 1, 20, 
 
 /** Limits with which a few rows are compacted, down to one row per block and per segment. */
 export function tinyLimits(prng: Prng): CompactionLimits {
-  const limits = {
+  return {
     segmentBytes: prng.pick([1, 200, 20_000]),
     blockBytes: prng.pick([1, 100, 8_192]),
-    foldBytesMin: prng.pick([1, 100]),
+    keyBytesMax: prng.pick([1, 400, 20_000]),
     mergeWidth: prng.between(2, 4),
+    levelWidth: prng.between(2, 4),
   };
-  return { ...limits, gcVersions: (limits.mergeWidth - 1) ** 2 };
 }
 
-const textOf = (rows: Iterable<readonly [Uint8Array, Version]>, excluded: ReadonlySet<string>): string =>
+const textOf = (rows: Iterable<readonly [Uint8Array, Version]>): string =>
   [...rows]
-    .filter(([key, { value }]) => value !== undefined && !excluded.has(hexOf(key)))
+    .filter(([, { value }]) => value !== undefined)
     .map(([key, { timestamp: at }]) => `${hexOf(key)}@${at} `)
     .join("");
 
@@ -68,7 +68,6 @@ interface Exported {
   readonly exported: ExportedRange;
   readonly at: Timestamp;
   readonly rows: string;
-  readonly excluded: ReadonlySet<string>;
   readonly checkHistory: (() => void) | undefined;
 }
 
@@ -85,18 +84,16 @@ export class StoreFuzzer {
   readonly #runs: RunCommands | undefined;
   /** Timestamps are unique, so nothing else is written at these. */
   readonly #runCommits = new Set<number>();
+  /** Most writes go to two keys of each tablet. */
+  readonly #hasHotKeys: boolean;
   #now = 100;
   #tablets = 1;
   /** Ranges that were exported, and that their thread has not read yet. */
   #exported: Exported[] = [];
-  /**
-   * Keys that got a value below a deletion. The store allows it, but no leader does it, and handed-range/same-view does
-   * not cover it.
-   */
-  readonly #belowDeletion = new Set<string>();
 
   constructor(node: TabletNode, prng: Prng, reopen: () => Promise<Engine>) {
     this.#isGcHeavy = prng.chance(0.5);
+    this.#hasHotKeys = prng.chance(0.3);
     this.#runs = prng.chance(0.7) ? new RunCommands(prng, keys, () => valueOf(prng)) : undefined;
     this.node = node;
     this.#prng = prng;
@@ -139,9 +136,9 @@ export class StoreFuzzer {
   #exportRange({ store, naive }: Replica): void {
     this.#exported = this.#exported.filter(({ exported }) => exported.isStillValid()).slice(-4);
     this.#exported[0]?.checkHistory?.();
-    for (const { exported, rows, excluded } of this.#exported) {
+    for (const { exported, rows } of this.#exported) {
       const opened = openExportedRange(new ByteReader(exported.bytes), this.node.engine, nodeKernels);
-      const seen = textOf(opened.rows(), excluded);
+      const seen = textOf(opened.rows());
       assert(seen === rows, "a reader thread sees what the tablet would return", { seen, rows });
       assertSame(
         rowsOfBatches(opened.batches()),
@@ -152,12 +149,11 @@ export class StoreFuzzer {
     const at = timestamp(Math.max(naive.horizon, this.#now - (this.#now % 4)));
     const exported = store.exportRange({ range: store.range, at, unflushedKeysMax: 1 + (this.#now % 7) });
     if (exported === undefined) return;
-    const excluded = new Set(this.#belowDeletion);
-    const rows = textOf(naive.scan(exported.range, { at }), excluded);
+    const rows = textOf(naive.scan(exported.range, { at }));
     const history = { after: timestamp(Math.max(naive.horizon, at - (this.#now % 23))), withBase: this.#now % 5 < 2 };
-    const request = { at, history, excluded, pageBytes: this.#now % 7 < 2 ? 1 : 400 };
+    const request = { at, history, pageBytes: this.#now % 7 < 2 ? 1 : 400 };
     const check = this.#now % 2 === 0 ? checkHistory(store, naive, this.node.engine, request) : undefined;
-    this.#exported.push({ exported, at, excluded, rows, checkHistory: check });
+    this.#exported.push({ exported, at, rows, checkHistory: check });
   }
 
   /** A checkpoint ends, and compaction and GC run, between two slices of a write. */
@@ -230,7 +226,8 @@ export class StoreFuzzer {
     const prng = this.#prng;
     const { naive } = replica;
     const held = keys.filter((key) => naive.range.to === undefined || compareBytes(key, naive.range.to) < 0);
-    const key = prng.pick(held.filter((each) => compareBytes(each, naive.range.from) >= 0));
+    const own = held.filter((each) => compareBytes(each, naive.range.from) >= 0);
+    const key = prng.pick(this.#hasHotKeys ? own.slice(0, 2) : own);
     const at = prng.chance(0.8) ? ++this.#now : Math.max(naive.horizon + 1, this.#now - prng.below(15));
     if (at > this.#now) this.#now = at;
     if (this.#runCommits.has(at)) return;
@@ -239,8 +236,6 @@ export class StoreFuzzer {
       this.node.execute(replica, { type: "read", key, at: time, found: naive.get(key, time)?.timestamp });
     }
     const version: Version = { timestamp: timestamp(at), value: prng.chance(0.3) ? undefined : valueOf(prng) };
-    const later = [...naive.versions(singleKeyRange(key))].filter((row) => row.timestamp > at);
-    if (later.some((row) => naive.get(key, row.timestamp)?.value === undefined)) this.#belowDeletion.add(hexOf(key));
     this.#exported = this.#exported.filter((one) => one.at < at); // a leader writes nothing below a read
     this.node.execute(replica, { type: "put", key, version });
   }
@@ -356,7 +351,6 @@ const asText = (value: unknown): string =>
 
 /** After everything was collected, the engine has nothing but what can be read. */
 export async function assertClean(node: TabletNode): Promise<void> {
-  // A deletion marker that was kept because a checkpoint wrote its key is removed with the next horizon.
   for (const replica of node.replicas) {
     node.execute(replica, { type: "collect", horizon: timestamp(replica.naive.horizon + 5) });
   }
@@ -369,18 +363,13 @@ export async function assertClean(node: TabletNode): Promise<void> {
     for await (const chunk of snapshot.chunks()) chunks.push(chunk);
     snapshot.close();
     assertSame(concatBytes(chunks), naive.pack());
-    const { rows: count } = await store.digest();
-    const deletions = keys.filter(
-      (key) => inRange(naive, key) && naive.latest(key)?.value === undefined && naive.latest(key) !== undefined,
-    );
-    rows += count + deletions.length + 1; // a newest version that is a deletion is stored twice; plus the head
+    rows += 2 + spaces.flatMap((space) => [...naive.rows(space)]).length; // with the head and the manifest
   }
   const stored = (): number => [...node.engine.range({ from: new Uint8Array(0), to: undefined })].length;
   assert(node.sharedEngine.tombstoneCount === 0, "the ranges of all tombstones are deleted");
   const used = new Set(node.sharedEngine.tablets().flatMap(({ segments }) => segments));
   assert([...node.engine.range(segmentListSpan)].length === used.size, "every segment belongs to a tablet");
-  if (used.size === 0 && node.replicas.every(({ naive }) => naive.runs.length === 0))
-    assert(stored() === rows, "nothing is left but what can be read", { stored: stored(), rows });
+  assert(stored() === rows + 2 * used.size, "nothing is left but what can be read", { stored: stored(), rows });
 }
 
 /** After all runs have ended and all keys are deleted or cleared, no version and no segment is left in the engine. */
@@ -402,9 +391,6 @@ async function assertEmptiable(node: TabletNode, prng: Prng): Promise<void> {
   assert(node.sharedEngine.segments.count === 0, "no segment is left");
 }
 
-const inRange = ({ range }: NaiveTablet, key: Uint8Array): boolean =>
-  compareBytes(key, range.from) >= 0 && (range.to === undefined || compareBytes(key, range.to) < 0);
-
 /**
  * One random run on the memory engine, with power failures. Returns what happened in it. `fullRate` is the share of the
  * writes that fail with DISK_FULL. Such a run also has time-sliced writes.
@@ -415,15 +401,15 @@ export async function fuzzOnce(seed: number, fullRate = 0): Promise<TabletNode["
   const open = async (): Promise<Engine> => {
     const engine = await MemoryEngine.open({ disk: disk.boot(), kernels: nodeKernels }, "data");
     const write = engine.write.bind(engine);
-    engine.write = (writes) =>
-      fullRate > 0 && fuzzer.mayFail && prng.chance(fullRate)
-        ? Promise.reject(new AlthingError("DISK_FULL", "Cannot write: the disk is full"))
-        : write(writes);
+    engine.write = async (writes) => {
+      if (fullRate > 0 && fuzzer.mayFail && prng.chance(fullRate))
+        throw new AlthingError("DISK_FULL", "Cannot write: the disk is full");
+      await write(writes);
+      if (engine === node.engine) node.assertRecoverable();
+    };
     return engine;
   };
-  let compaction = prng.chance(0.8) ? tinyLimits(prng) : undefined;
-  // Folds would leave little to GC.
-  if (fullRate > 0 && prng.chance(0.5)) compaction = { ...tinyLimits(prng), foldBytesMin: 1e9, gcVersions: 1 };
+  const compaction = prng.chance(0.8) ? tinyLimits(prng) : undefined;
   const node = new TabletNode(await open(), { kernels: nodeKernels, clock: fuzzClock, compaction });
   const fuzzer = new StoreFuzzer(node, prng, () => {
     disk.crash(prng);

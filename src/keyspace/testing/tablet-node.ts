@@ -4,7 +4,7 @@
  * checkpoints.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter, equalBytes } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -93,11 +93,11 @@ export class TabletNode {
     return replica;
   }
 
-  #open(tablet: GroupId): TabletStore {
+  #open(tablet: GroupId, sharedEngine = this.sharedEngine): TabletStore {
     return new TabletStore({
       tablet,
       range: EVERY_KEY,
-      sharedEngine: this.sharedEngine,
+      sharedEngine,
       kernels: this.#kernels,
       clock: this.#clock,
       compaction: this.#compaction,
@@ -248,6 +248,20 @@ export class TabletNode {
       assert(replica.applied >= replica.durable, "a checkpoint that was reported is there", replica.durable);
       this.seen.replayed += replica.log.length - replica.applied;
       this.#catchUp(replica);
+    }
+  }
+
+  /** Asserts that a crash now loses nothing: each checkpoint and the rest of its log give the twin's state. */
+  assertRecoverable(): void {
+    const shared = new SharedEngine(this.#engine);
+    for (const { tablet, log, naive, durable } of this.replicas) {
+      const head = shared.head(tablet);
+      assert(head !== undefined || durable === 0, "a checkpoint that was reported is there");
+      if (head === undefined) continue;
+      const store = this.#open(tablet, shared);
+      assert(positionOf(head.meta) >= durable, "no head replaces a newer one");
+      for (const command of log.slice(positionOf(head.meta))) this.#apply(store, command);
+      assert(equalBytes(store.pack(), naive.pack()), "a crash after this write leaves the state", { tablet });
     }
   }
 

@@ -3,7 +3,7 @@
  * tablet the timestamps up to which old versions and the records of ended transactions may be removed.
  * Owns    these rounds. Leaves the choice of the timestamps to `txn/gc-safe-point.ts`, the state that outlasts
  *         a leader to `gc-progress.ts`, what a tablet removes to `txn/tablet/participant.ts`, and deleting rows to each
- *         replica (`keyspace/gc-pass.ts`).
+ *         replica (`keyspace/runs/`).
  * Source  one safe point for all stores: Peng & Dabek 2010, and TiKV's GC worker.
  */
 import { AlthingError } from "../../base/errors.ts";

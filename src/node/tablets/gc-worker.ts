@@ -1,6 +1,6 @@
 /**
  * Runs compaction and garbage collection on this node's disk, in bounded steps. The tablets take turns.
- * Owns    the schedule. Leaves which versions are removed to `keyspace/gc-pass.ts` and `keyspace/runs/`, and the rows
+ * Owns    the schedule. Leaves which versions are removed to `keyspace/runs/`, and the rows
  *         of destroyed replicas to `keyspace/shared-engine.ts`.
  * Source  the compactions of Chang et al. 2006 (Bigtable), section 5.4.
  */

@@ -11,6 +11,7 @@
  *     Garbage collection and compaction only log their errors, and the next checkpoint may be far away.
  */
 import { type AlthingError, hasCode } from "../../base/errors.ts";
+import { convertTablets } from "../../keyspace/format-14.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
@@ -112,6 +113,7 @@ export class TabletEngine implements DamageSource {
       try {
         engine = await engines.open(TABLET_ENGINE_DIRECTORY);
         const shared = new SharedEngine(engine, (error) => this.#damaged(error), hasSpaceForDeleted, isSpaceLow);
+        await convertTablets(engine, shared, this.#ports); // format-14/converted-first
         shared.segments.onWork = this.#options.onSegmentWork;
         shared.onTabletDamage = this.#options.onTabletDamage;
         shared.onDiskFailure = fail; // tablet-engine/failed-write-stops

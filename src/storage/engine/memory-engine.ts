@@ -191,7 +191,7 @@ export class MemoryEngine implements Engine {
 
   /**
    * Compacts the log (memory-engine/compaction). If there is no space for the new file, the old one stays in use.
-   * Compaction is retried when the log has doubled, or when half of the data is deleted.
+   * After a failed attempt it is retried when the log has doubled, or when half of the data is deleted.
    */
   async #compact(): Promise<void> {
     if (this.#rejectedBytes !== undefined && this.#map.bytes <= this.#rejectedBytes / 2) {
@@ -200,7 +200,8 @@ export class MemoryEngine implements Engine {
     if (this.#log.bytes < this.#compactBytesMin || this.#log.bytes < this.#map.bytes * GARBAGE_FACTOR) return;
     const path = `${this.#directory}/${NEXT_NAME}`;
     try {
-      await this.#checkSpace();
+      // The rest of the node needs what little space there is, so the new log takes at most half of it.
+      if ((await this.#disk.freeBytes()) < 2 * this.#map.bytes) return;
       await this.#rewrite(path);
       this.#compactBytesMin = COMPACT_BYTES_MIN;
       this.#rejectedBytes = undefined;
@@ -210,12 +211,6 @@ export class MemoryEngine implements Engine {
       this.#rejectedBytes = this.#map.bytes;
       this.#compactBytesMin = this.#log.bytes * 2;
     }
-  }
-
-  /** The rest of the node needs what little space there is, so the new log takes at most half of it. */
-  async #checkSpace(): Promise<void> {
-    if ((await this.#disk.freeBytes()) >= 2 * this.#map.bytes) return;
-    throw new AlthingError("DISK_FULL", `Cannot rewrite ${this.#directory}: the disk is nearly full`);
   }
 
   async #rewrite(path: string): Promise<void> {

@@ -55,6 +55,16 @@ function segmentFiles(node: ClusterNode): readonly string[] {
   return existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
 }
 
+/** Undefined: a compaction has deleted the file that `use` opens. */
+function unlessDeleted<T>(use: () => T): T | undefined {
+  try {
+    return use();
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
 const sizeOf = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 const segmentBytes = (node: ClusterNode): number => segmentFiles(node).reduce((sum, file) => sum + sizeOf(file), 0);
 
@@ -149,20 +159,26 @@ it("a flipped bit in a row costs one replica, whether a scrub or a read finds it
     const text = `the row that is damaged on a ${role}`;
     await surely(first, `insert into t values (${id}, '${text}') on conflict do nothing`);
     const victim = await nodeIn(cluster, role);
-    const file = join(victim.plan.folder, "data", "tablets", "engine", "data.mdb");
+    // A small segment is in the tree, whose old pages have copies of it.
+    const tree = join(victim.plan.folder, "data", "tablets", "engine", "data.mdb");
+    const copies = (): (readonly [file: string, at: number])[] =>
+      [tree, ...segmentFiles(victim)].flatMap((file) => {
+        const content = unlessDeleted(() => readFileSync(file, "latin1")) ?? "";
+        return [...content.matchAll(new RegExp(text, "g"))].map(({ index }) => [file, index] as const);
+      });
     await until(
       "a checkpoint with the row",
       LIMIT_MS,
       async () => {
         await run(first, "insert into filler select repeat('f', 1000) from generate_series(1, 20)");
-        return readFileSync(file).includes(text) || undefined;
+        return copies().length > 0 || undefined;
       },
       200,
     );
     const rebuilds = rebuildsOf(victim);
-    const bytes = readFileSync(file); // old pages have copies of the row
-    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) flipBit(file, at);
     await until("the damage to be found", LIMIT_MS, async () => {
+      if (rebuildsOf(victim) > rebuilds) return true;
+      for (const [file, at] of copies()) unlessDeleted(() => flipBit(file, at)); // again, if a compaction was faster
       if (role === "leader") expect(await surely(victim, `select s from t where id = ${id}`)).toBe(text);
       if (rebuildsOf(victim) === rebuilds) await scrub(first);
       return rebuildsOf(victim) > rebuilds || undefined;
