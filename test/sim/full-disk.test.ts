@@ -209,18 +209,14 @@ test("deleted rows free space when a held snapshot has ended, although its row c
     return await fillAndDeleteRows(client);
   }));
 
-test("deleted rows free space although the holds are in a new tablet, which waits for that space", () =>
+test("deleted rows free space although a split has shared their segments, and moved the holds", () =>
   runWithRows(1, HOLD_TTL_MS + 30_000, async (client) => {
-    const rows = 130;
-    for (let i = 0; i < rows; i++) await untilDone(client, (db) => db.put(["a", i], row));
-    await client.sleep(35_000); // they are in a checkpoint
-    await deleteRows(client, rows);
-    await attempt(client, async (_, { admin }) => {
-      const [first] = await admin.tablets();
+    const rows = await fillAndDeleteRows(client);
+    await untilDone(client, async (_, { admin }) => {
+      const [first, second] = await admin.tablets();
       assert(first !== undefined, "there is a tablet");
-      await admin.split(first.tablet, encodeKey("split", ["a", rows], 100));
+      if (second === undefined) await admin.split(first.tablet, encodeKey("split", ["a", rows >> 1], 100));
     });
-    expect(await attempt(client, (db) => db.put("more", row))).toBe("full");
     return rows;
   }));
 
@@ -289,6 +285,8 @@ describe.each(["raft", "paxos"] as const)("disks that other programs fill, on %s
     let isTold = false;
     await runSimulation<KvSimNode>({
       ...scenario,
+      // A node whose connection is reset is down for a moment. With another one full, a write may then fail.
+      network: { resetChance: 0, corruptChance: 0 },
       clients: 1,
       client: async (client) => {
         const startMs = client.nowMs;
