@@ -5,10 +5,12 @@ import { AlthingError } from "../base/errors.ts";
 import { logIndex, nodeId } from "../base/ids.ts";
 import { FakeDisk, fakeRandom } from "../sim/testing/fake-ports.ts";
 import {
+  DATA_FORMAT,
   DIRECTORY_FORMAT,
   type Identity,
   markJoined,
   openDataDirectory,
+  openStoppedDirectory,
   renewIncarnation,
   StoredIdentity,
   storeKey,
@@ -179,4 +181,18 @@ describe("the cluster's key (data-directory/key-written-once)", () => {
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
   });
+});
+
+test.each([
+  ["a node", {}, DIRECTORY_FORMAT],
+  ["an acceptor", { acceptor: true }, DATA_FORMAT],
+] as const)("data-directory/format-raised-first: %s of format 14 with %o gets format %i", async (_, role, format) => {
+  const disk = new FakeDisk();
+  const identity = { format: DATA_FORMAT, ...owner, ...role, incarnation: 4, walSalt: 1, joined: true };
+  const stored = (): unknown => JSON.parse(fromUtf8(disk.files.get("identity") ?? utf8("null")));
+  disk.files.set("identity", utf8(JSON.stringify(identity)));
+  await (await openStoppedDirectory(disk))?.lock.close();
+  expect(stored()).toEqual(identity);
+  await open(disk, 1, { ...owner, ...role });
+  expect(stored()).toEqual({ ...identity, format });
 });

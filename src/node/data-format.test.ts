@@ -57,20 +57,6 @@ test.each([
   expect(contents()).toEqual(before);
 });
 
-test.each([
-  ["a node", {}, DIRECTORY_FORMAT],
-  ["an acceptor", { acceptor: true }, DATA_FORMAT],
-] as const)("data-directory/format-raised-first: %s of format 14 with %o gets format %i", async (_, role, format) => {
-  const identity = { format: DATA_FORMAT, ...owner, ...role, incarnation: 4, walSalt: 1, joined: true };
-  const stored = (): unknown => JSON.parse(readFileSync(join(dir, "identity"), "utf8"));
-  writeFileSync(join(dir, "identity"), JSON.stringify(identity));
-  const disk = await openNodeDisk(dir);
-  await (await openStoppedDirectory(disk))?.lock.close();
-  expect(stored()).toEqual(identity);
-  await (await openDataDirectory({ disk, random: fakeRandom() }, { ...owner, ...role })).lock.close();
-  expect(stored()).toEqual({ ...identity, format });
-});
-
 test("checkDataFormat() names the guide for format 2, and not for other formats", () => {
   const page = "docs/guide/data-format-2.md";
   expect(() => checkDataFormat(2)).toThrow(page);

@@ -189,7 +189,7 @@ export const keyspaceMutants: readonly Mutant[] = [
     name: "format-not-raised",
     engine: "unit",
     invariant: "data-directory/format-raised-first",
-    test: "src/node/data-format.test.ts",
+    test: "src/node/data-directory.test.ts",
     edits: [{ file: "src/node/data-directory.ts", find: "!== formatOf(stored))", replace: "=== 0)" }],
     why: "an older build opens a converted directory",
   },
