@@ -9,7 +9,7 @@ import { bootstrapUpdate, TabletMap } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
-import { type LocalTablet, TabletRouter } from "./tablet-router.ts";
+import { type LocalReplica, TabletRouter } from "./tablet-router.ts";
 import { MapDirectory } from "./testing/map-directory.ts";
 
 const KEY = utf8("k");
@@ -32,7 +32,8 @@ class Cluster {
   constructor(map: TabletMap) {
     this.routers = [1, 2, 3].map((id) => {
       const self = nodeId(id);
-      const local: LocalTablet = {
+      const local: LocalReplica = {
+        server: { local: undefined },
         handle: (_request, _timeoutMs, done) => {
           this.served.push(id);
           queueMicrotask(() => done(VALUES));
@@ -58,7 +59,7 @@ class Cluster {
         notify: () => undefined,
         handle: (service, answerer) => void this.#answerers.set(`${id}/${service}`, answerer),
       };
-      const here = (_tablet: GroupId): LocalTablet => local;
+      const here = (_tablet: GroupId): LocalReplica => local;
       return new TabletRouter({
         nodeId: self,
         clock: this.clock,

@@ -15,7 +15,7 @@
 import { backoffMs } from "../../base/backoff.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
-import type { LocalCalls } from "../../txn/local/local-calls.ts";
+import type { LocalCalls } from "../../txn/transaction-service.ts";
 import type { DrawRequest, Tickets } from "../../txn/tablet-protocol.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import { decodeCatalogValue } from "../catalog/catalog-store.ts";

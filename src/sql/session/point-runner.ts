@@ -17,7 +17,7 @@ import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import type { LocalCalls, Resumption } from "../../txn/local/local-calls.ts";
+import type { LocalCalls, Resumption } from "../../txn/transaction-service.ts";
 import { StepTooLong } from "../budget/budget.ts";
 import type { CatalogLease } from "../catalog/catalog-lease.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";

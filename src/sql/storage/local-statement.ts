@@ -5,7 +5,7 @@
  * point/bounded. A program reads at most `POINT_ROWS_MAX` rows and `BYTES_MAX` bytes, so it needs no pause.
  */
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { LocalCalls, LocalValue, Stop } from "../../txn/local/local-calls.ts";
+import type { LocalCalls, LocalValue, Stop } from "../../txn/transaction-service.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { type PointPage, type PointReads, stopProgram } from "./point-reads.ts";
 import type { LockWait, StoredValues } from "./statement-reads.ts";

@@ -21,15 +21,16 @@ import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { LocalCalls, Resumption } from "../../txn/local/local-calls.ts";
 import type {
   IsolationLevel,
+  LocalCalls,
   PlainRead,
   PlainTransaction,
   PlainTransactionOptions,
   PlainWrite,
   Preparation,
   ReadResponse,
+  Resumption,
   StepResult,
   TransactionOutcome,
   TransactionService,

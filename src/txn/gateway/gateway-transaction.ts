@@ -20,13 +20,13 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { LocalCalls } from "../local/local-calls.ts";
 import { type LocalGateway, type LocalOwner, LocalTransaction } from "../local/local-transaction.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type {
   Ingest,
+  LocalCalls,
   LockStatus,
   PlainTransaction,
   PlainWrite,

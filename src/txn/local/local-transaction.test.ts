@@ -4,8 +4,14 @@ import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { type LocalFault, MemoryLink } from "../testing/memory-link.ts";
-import type { IsolationLevel, PlainTransaction } from "../transaction-service.ts";
-import type { LocalCalls, LocalValue, Resumption, Stop } from "./local-calls.ts";
+import type {
+  IsolationLevel,
+  LocalCalls,
+  LocalValue,
+  PlainTransaction,
+  Resumption,
+  Stop,
+} from "../transaction-service.ts";
 
 const text = (value: LocalValue) => (value instanceof Uint8Array ? new TextDecoder().decode(value) : value);
 const isStop = (value: unknown): value is Stop => typeof value === "string";

@@ -1,5 +1,5 @@
 /**
- * The synchronous side of a transaction whose gateway is in the process of its tablets' leaders: `local-calls.ts`, and
+ * The synchronous side of a transaction whose gateway is in the process of its tablets' leaders: `LocalCalls`, and
  * the commit in one step. It works on the same state as the general steps, so a transaction can alternate between both.
  * Owns    the running local statement, and what becomes of a local commit.
  * Leaves  every wait for a lock or a writer to the general steps, and with it timeouts, deadlocks and new leaders; the
@@ -23,13 +23,17 @@ import type { DrawRequest, LockStrength, Tickets, Write } from "../tablet-protoc
 import type {
   IsolationLevel,
   LeaseUse,
+  LocalCalls,
+  LocalValue,
+  Resume,
+  Resumption,
   Row,
   Statement,
   StepResult,
+  Stop,
   TransactionOutcome,
 } from "../transaction-service.ts";
 import { LEADER_DISK_FULL } from "../txn-limits.ts";
-import type { LocalCalls, LocalValue, Resume, Resumption, Stop } from "./local-calls.ts";
 import type { LocalCommit } from "./local-commit.ts";
 import { coveredRange, scanLocally } from "./local-scan.ts";
 import type { LocalTablet, LockRule } from "./local-tablet.ts";
