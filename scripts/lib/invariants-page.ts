@@ -57,6 +57,16 @@ const seeds = "test/sim/group-seeds.test.ts";
  * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
+  "client/owner-file.ts": ["src/embedded/takeover.test.ts", "src/cli/embedded-owner.test.ts"],
+  "client/sql/channel-listeners.ts": ["src/embedded/open.test.ts"],
+  "client/sql/copy.ts": ["src/embedded/open.test.ts"],
+  "client/sql/failover-socket.ts": ["src/client/sql/cluster-pg.test.ts"],
+  "embedded/attach-server.ts": ["src/embedded/takeover.test.ts"],
+  "embedded/attached-client.ts": ["src/embedded/takeover.test.ts"],
+  "embedded/attachment.ts": ["src/embedded/takeover.test.ts"],
+  "embedded/shared-directory.ts": ["src/embedded/takeover.test.ts"],
+  "embedded/socket-port.ts": ["src/embedded/takeover.test.ts"],
+  "sql/storage/local-statement.ts": ["src/sql/session/point-runner.test.ts"],
   "server/foreign-directory.ts": ["test/e2e/faults/bad-input-process.test.ts"],
   "host/open-file-limit.ts": ["test/e2e/faults/bad-input-process.test.ts"],
   "backup/restored-subscribers.ts": ["src/backup/restore/restore.test.ts"],

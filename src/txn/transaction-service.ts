@@ -595,8 +595,8 @@ export type Resume = (resumption: Resumption) => void;
 
 /**
  * A transaction at its tablets' leader, in the process of its client (`local/`). A statement calls `begin`, then reads,
- * locks and puts, all synchronously, and ends with `finish`, `commit` or `leave`. A call that cannot be served returns a
- * `Stop`. The transaction has then not failed.
+ * locks and puts, all synchronously, and ends with `finish`, `commit` or `leave`. A call that cannot be served returns
+ * a `Stop`. The transaction has then not failed.
  */
 export interface LocalCalls {
   /** Begins a statement. False: the caller runs it through the steps of `PlainTransaction`. */

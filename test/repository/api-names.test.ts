@@ -23,5 +23,5 @@ test("the list reaches exports, options, methods of results and string values", 
 test("internal types and members are not reachable", () => {
   const internal = ["speculative", "guarded", "scanAll", "KeyAccess", "TransactionService", "Journal"];
   expect(internal.filter((name) => page.includes(`\`${name}\``))).toEqual([]);
-  expect(page).toContain("- `SagaEngine`: `close`, `fork`, `list`, `run`, `schedules`, `start`\n");
+  expect(page).toContain("- `SagaEngine`: `close`, `fork`, `list`, `register`, `run`, `schedules`, `start`\n");
 });

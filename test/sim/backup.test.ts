@@ -409,7 +409,7 @@ test("backup-schedule/owner-permitted: the schedule of a deleted user pauses unt
     const adopt = (name: string, replace: boolean) =>
       world.call(client, async (backups, { node }) => {
         await node.users?.create({ name, isAdmin: true, permissions: [] });
-        const owner = scheduleOwner(node.access, node.access.principalOf(name), SECRETS);
+        const owner = scheduleOwner(node.access, node.access.principalOf(name), false);
         await backups.prepareTarget(TARGET, SECRETS);
         await backups.jobs.putSchedule(
           { name: "mine", target: TARGET, cron: "*/3 * * * * *", owner },

@@ -36,7 +36,7 @@ export class ChargedCache {
     if (!Number.isFinite(this.#resource.spec.max)) return slot;
     while (this.#charges.size > 0 && !this.#resource.fits(account, bytes)) this.#evictOne();
     this.#resource.charge(account, bytes);
-    // oxlint-disable-next-line no-restricted-globals -- only a slot that nobody can read is collected
+    // oxlint-disable-next-line no-restricted-globals -- only a slot that no caller can read is collected
     const charge = { slot: new WeakRef(slot), bytes, onEvicted };
     this.#charges.set(account, (this.#charges.get(account) ?? new Set<Charge>()).add(charge));
     return slot;
