@@ -1,6 +1,7 @@
 /**
  * The script `prepare`. After `npm ci` in a clone it builds the console, because the rest runs from its sources. For
  * another project that installs the clone, as from a Git URL, it builds the whole package: npm runs no `prepack` then.
+ * That script checks no types, because Yarn 1 ignores the lock file, and other versions may have other declarations.
  */
 import { execSync } from "node:child_process";
 import { realpathSync } from "node:fs";
@@ -12,5 +13,5 @@ const { npm_command: command = "", npm_config_local_prefix: project } = process.
 // commands, `prepack` has built the package.
 if (!["exec", "pack", "publish"].includes(command)) {
   if (project !== undefined && realpathSync(project) === realpathSync(root)) await import("./console.ts");
-  else execSync("npm run build", { cwd: root, stdio: "inherit" });
+  else execSync("npm run prepack", { cwd: root, stdio: "inherit" });
 }

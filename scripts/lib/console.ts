@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { constants, gzipSync } from "node:zlib";
 import { build } from "vite";
 import { collectPackages, writeLicenses } from "./bundle.ts";
+import { manifest } from "./manifest.ts";
 import { root } from "./repository.ts";
 
 export const consoleFolder = "dist/console";
@@ -25,6 +26,8 @@ export async function buildConsole(): Promise<void> {
     configFile: false,
     publicDir: false,
     logLevel: "warn",
+    // Without the lock file, as under Yarn 1, a package may have several versions. CodeMirror works with only one.
+    resolve: { dedupe: Object.keys(manifest().devDependencies) },
     plugins: [collectPackages(packages)],
     build: {
       outDir: fresh,

@@ -17,8 +17,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { basename, dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { root } from "../../../scripts/lib/repository.ts";
 import { describeWithNeeds } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
@@ -81,6 +81,18 @@ const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding:
 const gitUrl = `git+file://${join(root, ".git")}#${commit}`;
 /** pnpm builds a package from Git only if the project approves that. The tarball needs no approval. */
 const pnpmApproval = JSON.stringify({ allowBuilds: { [`althing@${gitUrl}`]: true } });
+
+/** Yarn 4 accepts no URL without a host. */
+async function servedGitUrl(): Promise<string> {
+  const [port] = await freePorts(1);
+  const options = ["--verbose", "--export-all", "--listen=127.0.0.1", `--port=${port}`, `--base-path=${dirname(root)}`];
+  const daemon = spawn("git", ["daemon", ...options, root], { stdio: ["ignore", "ignore", "pipe"] });
+  onTestFinished(() => void daemon.kill());
+  await once(daemon.stderr, "data");
+  return `git://127.0.0.1:${port}/${basename(root)}/.git#${commit}`;
+}
+const yarnFiles = { "yarn.lock": "", ".yarnrc.yml": 'approvedGitRepositories: ["git://127.0.0.1:*/**"]' };
+
 const QUERY =
   'start({ dir: "data", listen: false }).then(async (node) => { console.log(await node.sql`select 1 as one`); await node.close(); })';
 
@@ -88,10 +100,9 @@ describe.each([
   { name: "npm", spec: "npm@11", command: "npm", files: {} },
   { name: "pnpm", spec: "pnpm@12", command: "pnpm", files: { "pnpm-workspace.yaml": pnpmApproval } },
   { name: "Yarn 1", spec: "yarn@1", command: "yarn", files: {} },
-  { name: "Yarn 4", spec: "@yarnpkg/cli-dist@4", command: "yarn", files: { "yarn.lock": "" } },
-])("$name", ({ spec, command, files }) => {
-  // Yarn 1 builds a Git dependency without its lock file, and Yarn 4 rejects this one.
-  test.each(command === "yarn" ? ["the tarball"] : ["the tarball", "a Git URL"])(
+  { name: "Yarn 4", spec: "@yarnpkg/cli-dist@4", command: "yarn", files: yarnFiles },
+])("$name", ({ name, spec, command, files }) => {
+  test.each(["the tarball", "a Git URL"])(
     "installs %s, which works from an ES module, from CommonJS and as a command",
     async (source) => {
       const manager = await download(spec, command);
@@ -100,7 +111,8 @@ describe.each([
         "app.mjs": `import { start } from "althing"; ${QUERY}`,
         "app.cjs": `const { start } = require("althing"); ${QUERY}`,
       });
-      await run(project, [manager, "add", `althing@${source === "the tarball" ? `file:${tarball}` : gitUrl}`]);
+      const url = source === "the tarball" ? `file:${tarball}` : name === "Yarn 4" ? await servedGitUrl() : gitUrl;
+      await run(project, [manager, "add", `althing@${url}`]);
       const hasPnp = existsSync(join(project, ".pnp.cjs")); // Yarn 4 creates no node_modules
       const node = hasPnp ? [manager, "node"] : [process.execPath];
       const althing = hasPnp ? [manager, "althing"] : ["node_modules/.bin/althing"];
