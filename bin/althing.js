@@ -11,8 +11,8 @@ const canReplace = process.platform !== "win32" && process.send === undefined &&
 if (process.argv[2] === "node" && process.execArgv.length === 0 && canReplace)
   process.execve?.(process.execPath, [process.execPath, ...nodeV8Flags, ...process.argv.slice(1)], process.env);
 
-// The tsconfig.json files are not published.
-if (!existsSync(new URL("../src/cli/tsconfig.json", import.meta.url))) {
+// The tsconfig.json files are not published, but Yarn 1 installs all files of a Git repository.
+if (import.meta.url.includes("/node_modules/") || !existsSync(new URL("../src/cli/tsconfig.json", import.meta.url))) {
   void import("../dist/bundle/main.js");
 } else if (typeof process.features.typescript === "string") {
   void import("../src/cli/main.ts");
