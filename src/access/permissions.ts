@@ -16,11 +16,11 @@ export const actionsOf = ({ type }: Pick<Resource, "type">): readonly Action[] =
 
 export function withPermission(permissions: readonly Permission[], granted: Permission): readonly Permission[] {
   const { resource } = granted;
-  const before = permissionOn(permissions, resource);
-  const actions = [...new Set([...(before?.actions ?? []), ...granted.actions])];
+  const before = permissionsOn(permissions, resource);
+  const actions = [...new Set([...before, granted].flatMap((permission) => permission.actions))];
   const order = actionsOf(resource);
   actions.sort((a, b) => order.indexOf(a) - order.indexOf(b));
-  return [...permissions.filter((permission) => permission !== before), { actions, resource }].sort((a, b) =>
+  return [...permissions.filter((permission) => !before.includes(permission)), { actions, resource }].sort((a, b) =>
     compareResources(a.resource, b.resource),
   );
 }
@@ -30,16 +30,18 @@ export function withoutPermission(
   permissions: readonly Permission[],
   revoked: Permission,
 ): readonly Permission[] | undefined {
-  const before = permissionOn(permissions, revoked.resource);
-  if (before?.actions.some((one) => revoked.actions.includes(one)) !== true) return undefined;
-  const remaining = { ...before, actions: before.actions.filter((one) => !revoked.actions.includes(one)) };
-  return permissions.flatMap((permission) =>
-    permission !== before ? [permission] : remaining.actions.length > 0 ? [remaining] : [],
-  );
+  const before = permissionsOn(permissions, revoked.resource);
+  if (!before.some(({ actions }) => actions.some((one) => revoked.actions.includes(one)))) return undefined;
+  return permissions.flatMap((permission) => {
+    if (!before.includes(permission)) return [permission];
+    const actions = permission.actions.filter((one) => !revoked.actions.includes(one));
+    return actions.length > 0 ? [{ ...permission, actions }] : [];
+  });
 }
 
-const permissionOn = (permissions: readonly Permission[], resource: Resource): Permission | undefined =>
-  permissions.find((permission) => compareResources(permission.resource, resource) === 0);
+/** A stored list may have several for one resource. */
+const permissionsOn = (permissions: readonly Permission[], resource: Resource): readonly Permission[] =>
+  permissions.filter((permission) => compareResources(permission.resource, resource) === 0);
 
 function compareResources(a: Resource, b: Resource): number {
   if (a.type !== b.type) return types.indexOf(a.type) - types.indexOf(b.type);

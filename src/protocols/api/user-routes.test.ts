@@ -1,5 +1,6 @@
 /** Users and access keys over HTTP, on the real store of users over a directory in memory. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { CLUSTER } from "../../access/principal.ts";
 import { memoryAccess, TEST_ADMIN_TOKEN } from "../../access/testing/memory-access.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
@@ -92,6 +93,23 @@ test("the life of a user: created, given permissions and keys, shown, removed", 
   expect((await post("users/anna@home/remove")).status).toBe(200);
   expect((await get("users/anna@home")).status).toBe(404);
   expect(users.accessKey(key.id)).toBeUndefined();
+});
+
+test("permissions for one resource are merged, and a revocation reaches all that are stored", async () => {
+  const [backup, operate] = ["backup", "operate"].map((action) => ({ actions: [action], resource: "cluster" }));
+  const merged = { permissions: [{ actions: expect.arrayContaining(["backup", "operate"]), resource: "cluster" }] };
+  for (const kind of ["users", "roles"]) {
+    await post(kind, { name: "twice", permissions: [backup, operate] });
+    expect((await get(`${kind}/twice`)).json).toMatchObject(merged);
+    expect((await post(`${kind}/twice/revoke`, { permissions: [operate] })).json).toMatchObject({
+      permissions: [backup],
+    });
+    await post(`${kind}/twice/remove`);
+  }
+  const stored = (["backup", "operate", "operate"] as const).map((one) => ({ actions: [one], resource: CLUSTER }));
+  await users.create({ name: "stored", isAdmin: false, permissions: stored });
+  expect((await post("users/stored/revoke", { permissions: [operate] })).json).toMatchObject({ permissions: [backup] });
+  await users.remove("stored");
 });
 
 test("lists the users page by page", async () => {

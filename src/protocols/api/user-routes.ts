@@ -85,10 +85,12 @@ function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
         const { admin, roles: named, ...user } = parseRequest(createFields, input, "create the user");
         const isAdmin = admin || named.includes(ROOT_ROLE);
         const details = grantDetails(isAdmin, user.permissions, named);
+        const merged = changePermissions([], "grant", user.permissions, "create the user");
         await access.audited(
           principal,
           { category: "permission", action: "user.create", target: user.name, details },
-          () => users.create({ ...user, isAdmin, roles: named.filter((role) => role !== ROOT_ROLE) }),
+          () =>
+            users.create({ ...user, isAdmin, permissions: merged, roles: named.filter((role) => role !== ROOT_ROLE) }),
         );
         return { name: user.name };
       },
