@@ -13,7 +13,7 @@ export interface OutboundResponse {
   readonly status: number;
   /** With names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Decoded from the declared charset, or from UTF-8. Empty if `bytes` is set. */
+  /** Decoded from the declared charset, or from UTF-8, without a byte order mark. Empty if `bytes` is set. */
   readonly body: string;
   /** The body, if it is not text in that encoding. */
   readonly bytes?: Uint8Array;

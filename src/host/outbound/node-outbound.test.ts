@@ -15,6 +15,7 @@ beforeAll(async () => {
     if (request.url === "/upgrade") response.writeHead(101, { connection: "upgrade", upgrade: "websocket" }).end();
     else if (request.url?.startsWith("/text/") === true)
       response.writeHead(200, { "content-type": request.url.slice(1) }).end(Uint8Array.of(0x67, 0xf6));
+    else if (request.url === "/marked") response.end('\ufeff{"id":7}');
     else if (request.url === "/there") response.writeHead(302, { location: "/here" }).end();
     else response.writeHead(503, { "retry-after": "7" }).end("x".repeat(100));
   });
@@ -104,4 +105,9 @@ it.each([
 ])("loses no byte of a response that is not UTF-8: %s", async (type, expected) => {
   const outbound = new NodeOutbound({ allowPrivate: [`http://127.0.0.1:${port}`] });
   expect(await outbound.send(request(`http://127.0.0.1:${port}/${type}`))).toMatchObject(expected);
+});
+
+it("drops a byte order mark", async () => {
+  const outbound = new NodeOutbound({ allowPrivate: [`http://127.0.0.1:${port}`] });
+  expect(await outbound.send(request(`http://127.0.0.1:${port}/marked`))).toMatchObject({ body: '{"id":7}' });
 });

@@ -122,9 +122,9 @@ async function read(response: IncomingMessage, url: URL, bytesMax: number): Prom
 /** Valid UTF-8 is read as such whatever the header says, because many servers declare a wrong default. */
 function decoded(body: Buffer, contentType = ""): Pick<OutboundResponse, "body" | "bytes"> {
   const [, charset = "utf-8"] = /;\s*charset="?([^";\s]+)/i.exec(contentType) ?? [];
-  if (isUtf8(body) && !/^utf-16/i.test(charset)) return { body: body.toString("utf8") };
+  const encoding = isUtf8(body) && !/^utf-16/i.test(charset) ? "utf-8" : charset;
   try {
-    return { body: new TextDecoder(charset, { fatal: true }).decode(body) };
+    return { body: new TextDecoder(encoding, { fatal: true }).decode(body) };
   } catch {
     return { body: "", bytes: new Uint8Array(body) };
   }

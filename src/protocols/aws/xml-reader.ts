@@ -40,7 +40,7 @@ interface OpenElement {
 /** Returns the outermost element, which must have this name. Fails with MalformedXML. */
 export async function readXml(text: string, name: string): Promise<XmlElement> {
   const open: OpenElement[] = [{ qualified: "", text: "", children: [] }];
-  let at = text.startsWith("\ufeff") ? 1 : 0;
+  let at = 0;
   let pausedAt = 0;
   for (let tags = 1; at < text.length; tags++) {
     if (tags > TAGS_MAX) throw malformed(); // xml/size-limits

@@ -95,9 +95,10 @@ describe.each([
   });
 });
 
-test("a string and its digest are built from copies of the parts", async () => {
+test("a string and its digest are built from copies of the parts, and the string has no byte order mark", async () => {
   const text = "a text that comes in several parts";
-  const headers = { "content-length": String(text.length), "x-amz-content-sha256": hex("sha256", text) };
-  const request = { headers, body: lending(Buffer.from(text), 5), signer: undefined };
+  const body = Buffer.from(`\ufeff${text}`);
+  const headers = { "content-length": String(body.length), "x-amz-content-sha256": hex("sha256", body.toString()) };
+  const request = { headers, body: lending(body, 5), signer: undefined };
   expect(await receiveText(nodeKernels, request, 100)).toBe(text);
 });

@@ -7,7 +7,7 @@
  * s3-body/one-part-in-memory. At most one part of the body is in memory: the next one is read when the sink has
  *     consumed the previous one.
  */
-import { ByteWriter, EMPTY_BYTES, fromValidUtf8 } from "../../base/bytes.ts";
+import { ByteWriter, EMPTY_BYTES, textOfFile } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -150,7 +150,7 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
     const isLarge = error instanceof S3Error && error.code === "EntityTooLarge";
     throw isLarge ? new S3Error("MaxMessageLengthExceeded") : error;
   }
-  const decoded = fromValidUtf8(text.finish()); // a replaced byte would name another key
+  const decoded = textOfFile(text.finish()); // a replaced byte would name another key
   if (decoded === undefined) throw new S3Error("InvalidRequest", "The body is not valid UTF-8");
   return decoded;
 }

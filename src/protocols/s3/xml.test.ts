@@ -11,7 +11,7 @@ const codeOf = (text: string): Promise<unknown> =>
 
 describe("readXml()", () => {
   test("reads elements, text, references, CDATA, comments and namespaces", async () => {
-    const text = `\ufeff<?xml version="1.0"?>\n<!-- a > b --><s:A xmlns:s="urn:x" s:y='1'>
+    const text = `<?xml version="1.0"?>\n<!-- a > b --><s:A xmlns:s="urn:x" s:y='1'>
       <B> &lt;&amp;&gt;&quot;&apos;&#65;&#x1F600; </B><C/><D a="b" /><B><![CDATA[<&]]> and</B></s:A>\n`;
     const { name, children } = await readXml(text, "A");
     expect(name).toBe("A");

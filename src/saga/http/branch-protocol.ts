@@ -104,7 +104,7 @@ function valueOf({ headers, body, bytes }: OutboundResponse, ofDigits: (digits: 
   if (body === "" && bytes === undefined) return undefined;
   if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "")) return bytes ?? body;
   try {
-    return parseJson(body.replace(/^\uFEFF/, ""), ofDigits); // some servers send a byte order mark
+    return parseJson(body, ofDigits);
   } catch {
     return NO_JSON;
   }

@@ -330,12 +330,6 @@ it("a participant responds if its schema throws, or if the details of an abort a
   expect(await respond('"7"')).toMatchObject({ status: 409, body: expect.stringContaining("insufficient funds") });
 });
 
-it("a JSON response may start with a byte order mark", () => {
-  const headers = { "content-type": "application/json" };
-  const response = readResponse({ status: 200, headers, body: '\uFEFF{"id":7}', retryAfterMs: undefined });
-  expect(response).toEqual({ type: "done", value: { id: 7 } });
-});
-
 it.each([202, 425, 503])("status %i with Retry-After: 0 is not retried at once", (status) => {
   expect(readResponse({ status, headers: {}, body: "", retryAfterMs: 0 })).toMatchObject({ afterMs: 200 });
 });

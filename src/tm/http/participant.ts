@@ -7,7 +7,7 @@
  */
 
 import type { SignedRequest } from "../../access/message-signature.ts";
-import { fromUtf8, hexOf } from "../../base/bytes.ts";
+import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { notify } from "../../base/notify.ts";
@@ -172,7 +172,7 @@ function rejected(error: unknown): never {
 
 function bodyOf(body: Uint8Array): Fields {
   try {
-    const fields = fieldsOf(fromUtf8(body));
+    const fields = fieldsOf(new TextDecoder().decode(body));
     jsonText([fields as JsonCompatible]); // it is stored one level deeper
     if (fields !== undefined) return fields;
   } catch {

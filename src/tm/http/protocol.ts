@@ -54,7 +54,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** Returns undefined unless the text is a JSON object. */
 export function fieldsOf(text: string): Fields | undefined {
   try {
-    const value: unknown = JSON.parse(text.replace(/^\uFEFF/, "")); // some servers send a byte order mark
+    const value: unknown = JSON.parse(text);
     return typeof value === "object" && value !== null && !Array.isArray(value) ? (value as Fields) : undefined;
   } catch {
     return undefined;
