@@ -12,7 +12,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { fieldOf } from "./http/response-error.ts";
-import type { S3Access, S3Source } from "./s3-client.ts";
+import type { ExpiringS3Access, S3Access, S3Source } from "./s3-client.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 type Settings = ReadonlyMap<string, string>;
@@ -42,8 +42,8 @@ const ISSUERS = ["credential_process", "sso_session", "sso_start_url", "login_se
 export function s3SourceOf(env: Environment, { needsKey = false }: { readonly needsKey?: boolean } = {}): S3Source {
   let found: FoundS3Access | undefined;
   let renewAtMs = 0;
-  let renewal: Promise<S3Access> | undefined;
-  const renew = async (): Promise<S3Access> => {
+  let renewal: Promise<ExpiringS3Access> | undefined;
+  const renew = async (): Promise<ExpiringS3Access> => {
     try {
       const fresh = await findS3Access(env);
       if (fresh.access.accessKey === undefined && (needsKey || found?.access.accessKey !== undefined)) {
@@ -54,21 +54,24 @@ export function s3SourceOf(env: Environment, { needsKey = false }: { readonly ne
     } catch (error) {
       if (found?.expiresAtMs === undefined || found.expiresAtMs <= Date.now()) throw error;
     }
-    const { access, expiresAtMs } = found;
+    const { expiresAtMs } = found;
     // A key without a time may be replaced in its file.
     const dueMs = expiresAtMs === undefined ? Date.now() + MARGIN_MS : expiresAtMs - MARGIN_MS;
     renewAtMs = Math.max(dueMs, Date.now() + PAUSE_MS);
-    return access;
+    return withExpiry(found);
   };
   return async (expiredToken) => {
     const isRejected = expiredToken !== undefined && expiredToken === found?.access.sessionToken;
-    if (found !== undefined && !isRejected && Date.now() < renewAtMs) return found.access;
+    if (found !== undefined && !isRejected && Date.now() < renewAtMs) return withExpiry(found);
     renewal ??= renew().finally(() => {
       renewal = undefined;
     });
     return await renewal;
   };
 }
+
+const withExpiry = ({ access, expiresAtMs }: FoundS3Access): ExpiringS3Access =>
+  expiresAtMs === undefined ? access : { ...access, expiresAtMs };
 
 /** Fails with CONFIG_INVALID if a configured source fails. The providers read their settings from `process.env`. */
 export async function findS3Access(given: Environment): Promise<FoundS3Access> {

@@ -25,7 +25,12 @@ export interface S3Access {
 }
 
 /** Returns the access for the next request. `expiredToken`: a session token that the server has rejected. */
-export type S3Source = (expiredToken?: string) => Promise<S3Access>;
+export type S3Source = (expiredToken?: string) => Promise<ExpiringS3Access>;
+
+export interface ExpiringS3Access extends S3Access {
+  /** Set if the source of the credentials names that time. */
+  readonly expiresAtMs?: number;
+}
 
 export interface S3Call {
   /** Completes "Cannot …" in error messages. */
@@ -206,7 +211,7 @@ export async function textIn(response: HttpResponse): Promise<string> {
     length += chunk.length;
     if (length > RESPONSE_BYTES_MAX) break; // a truncated response is not valid XML
   }
-  return Buffer.concat(chunks).toString();
+  return new TextDecoder().decode(Buffer.concat(chunks));
 }
 
 /** Amazon has the bucket in the hostname, unless a dot in it would break the certificate; others in the path. */

@@ -15,7 +15,7 @@ import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { notify } from "../base/notify.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { endpointList } from "../client/endpoint-url.ts";
-import type { S3Access, S3Source } from "../client/s3-client.ts";
+import type { ExpiringS3Access, S3Source } from "../client/s3-client.ts";
 import { diskSpace } from "../host/disk-space.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
@@ -67,7 +67,7 @@ interface LoadedJob {
   readonly output: StorageLocation;
   readonly sink: SinkLocation | undefined;
   /** Undefined: it has no `s3://` path. */
-  readonly s3: S3Access | undefined;
+  readonly s3: ExpiringS3Access | undefined;
   readonly packed: PackedProgram;
 }
 
@@ -256,6 +256,8 @@ class JobRun {
     const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
     const readsS3 = [...inputs.flat(2), ...sides].some((location) => location?.type === "s3");
     const s3 = readsS3 || output.type === "s3" ? await this.#storages.s3Access() : undefined;
+    if (readsS3 && this.#options.engine === "spark" && s3?.expiresAtMs !== undefined)
+      throw new AlthingError("REQUEST_INVALID", `Cannot run the job on Spark: ${notRenewed(s3.expiresAtMs)}`);
     if (readsS3) this.#pool.useS3(this.#storages.s3Access);
     return { stages: lastAsRows(stages, asRows ?? false), output, sink, s3, packed, inputs };
   }
@@ -399,6 +401,7 @@ class JobRun {
     if ("unshippable" in packed) return runLocally(packed.unshippable);
     if ((s3?.accessKey ?? s3?.sessionToken) !== undefined && this.#options.sendKey !== true)
       return runLocally("it uses s3://, and the nodes get the key for that only with --send-key");
+    if (s3?.expiresAtMs !== undefined) return runLocally(notRenewed(s3.expiresAtMs));
     const storage = await this.#storages.at("cluster");
     if (isStaged(output)) {
       const bucket = stagingBucketOf(inputs);
@@ -530,6 +533,10 @@ class JobRun {
     }
   }
 }
+
+const notRenewed = (expiresAtMs: number): string =>
+  `its AWS credentials expire at ${new Date(expiresAtMs).toISOString()}, and only a local job renews them; ` +
+  "for other machines, set AWS_ACCESS_KEY_ID and so on to a key that outlasts the job";
 
 /** The outcome of the stage in an earlier run. */
 const outcomeOf = (journal: JobJournal, stage: number): JobOutcome | undefined =>

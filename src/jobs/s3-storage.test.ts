@@ -266,4 +266,14 @@ test("a local job continues with new credentials when its first ones expire duri
   });
   expect(server.objects.get("out/part-00000")?.toString()).toBe("oak\t4\n");
   expect(server.requests.filter(({ key }) => key === "credentials")).toHaveLength(2);
+
+  // Other machines would not renew them.
+  const remote = { input: "s3://b/in", output: "s3://b/more" };
+  for (const options of [
+    { endpoints: [server.endpoint], sendKey: true, where: "nodes" },
+    { engine: "spark", master: "local[1]" },
+  ] as const)
+    await expect(runJobFile(join(folder, "count.mjs"), { ...remote, ...options })).rejects.toThrow(
+      /AWS credentials expire at .*, and only a local job renews them/,
+    );
 });
