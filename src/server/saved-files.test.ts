@@ -159,6 +159,18 @@ test("`raw: true` and the files of csvOutput() keep every row and character", ()
   expect(read(csv([], { header: false }), Buffer.from(file), 9, 9, 99, "out/part-00000.csv").records).toEqual(rows);
 });
 
+test("a spreadsheet's serial number is no date, and the error says so", async () => {
+  const cause = "may be a spreadsheet's serial number";
+  // As a date, the second one would be day 125 of the year 45255.
+  for (const day of ["45255", "45255.125"]) {
+    await put("serial.csv", withDays("2023-11-25", day));
+    expect(await messageOf(`select * from read_csv('s3://lake/serial.csv') t(${TYPES})`)).toContain(cause);
+    await put("serial.json", `{"day":${day}}\n`);
+    expect(await messageOf("select * from read_json('s3://lake/serial.json') t(day date)")).toContain(cause);
+  }
+  expect(() => recordsOf(`day\n${"2023-11-25\n".repeat(100)}45255\n`, {}, 9_999)).toThrow(cause);
+});
+
 test("a view keeps the options of its file", async () => {
   await put("view.csv", "a;b\nx;1.250\ny;n/a\n");
   await sql.query(`create view styled as

@@ -26,8 +26,11 @@ export interface LineOptions {
   readonly dropsReturn?: boolean;
   /** Set if a newline inside a quoted CSV field does not end a record. */
   readonly rows?: RowRules | undefined;
-  /** Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. */
-  readonly onBlock?: (text: string) => void;
+  /**
+   * Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. `bytes` are those of
+   * `text`, and undefined for the first block, which may begin with a byte order mark.
+   */
+  readonly onBlock?: (text: string, bytes: Uint8Array | undefined) => void;
 }
 
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
@@ -102,7 +105,7 @@ export class LineReader implements RecordReader, LineTarget {
     if (text.length === bytes.length) this.#moveTo(offset);
     else this.#moveTo(offset === 0 ? bytes.length - utf8(text).length : offset, text); // after a byte order mark
     const { onBlock } = this.#options;
-    if (onBlock !== undefined) return onBlock(text);
+    if (onBlock !== undefined) return onBlock(text, offset === 0 ? undefined : bytes);
     currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#deliverLines(text, text.length === bytes.length && this.#decoder === undefined);
     currentLine.text = undefined; // the page is reused

@@ -6,15 +6,19 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { layoutOf } from "../../formats/text/csv-layout.ts";
 import { distinctNames } from "../../formats/text/csv-reader.ts";
+import { shown, UnclearError } from "../../formats/text/file-options.ts";
 import { LineBlocks, type LineTarget } from "../../formats/text/line-blocks.ts";
 import { excerptOf, type Range, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
+import { emptyReader, TextFile } from "../../formats/text/text-file.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import { type Format, hasHeaderRow, type ReadOptions } from "./format.ts";
+import { type Format, hasHeaderRow, isCsvOutput, type ReadOptions } from "./format.ts";
+import { explained } from "./text-options.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
@@ -31,30 +35,54 @@ export interface ByteRow {
 export interface ByteCsvOptions {
   /** Whether the first row names the columns. */
   readonly header?: boolean;
-  /** One character, a comma by default. */
+  /** One character, a comma by default. Without it, a file that has another one fails the job. */
   readonly separator?: string;
+  /** The number of lines above the table. By default, a title is detected. */
+  readonly skip?: number;
 }
 
 /** Rows as bytes: several times as fast as `csv()`. */
 export function byteCsv(paths: string | readonly string[] = [], options: ByteCsvOptions = {}): Input<ByteRow> {
-  checkKnownOptions("read CSV", options, ["header", "separator"]);
-  const { header = true, separator = "," } = options;
+  checkKnownOptions("read CSV", options, ["header", "separator", "skip"]);
+  const { header = true, separator = ",", skip = 0 } = options;
   if (!/^[\0-\x7f]$/.test(separator) || '"\r\n'.includes(separator)) {
     throw new AlthingError(
       "REQUEST_INVALID",
       "Cannot read CSV: `separator` must be one ASCII character, and no quote or line end",
     );
   }
+  if (!Number.isSafeInteger(skip) || skip < 0)
+    throw new AlthingError("REQUEST_INVALID", "Cannot read CSV: `skip` must be a number of lines");
   const format: Format<ByteRow> = {
     canSplit: true,
     hasHeader: header,
     hasByteRecords: true,
     reusesRecord: true,
     headBytes: HEAD_BYTES,
-    open: (range, sink, read) =>
-      new ByteCsvReader(range, sink, read, { header: hasHeaderRow(read.path, options), separator }),
+    open: (range, sink, read) => explained(read.path, () => openTable(range, sink, read, options)),
   };
   return { format, paths: inputPaths("byteCsv", paths) };
+}
+
+/** Finds the table as `csv()` does. Another separator often comes with decimal commas, so the job must name it. */
+function openTable(range: Range, sink: RecordSink<ByteRow>, read: ReadOptions, options: ByteCsvOptions): RecordReader {
+  const { path } = read;
+  const { separator = ",", skip } = options;
+  const [header, isRaw] = [hasHeaderRow(path, options), isCsvOutput(path)];
+  return new TextFile(range, { head: read.head, headBytes: HEAD_BYTES }, (head, { start, end }) => {
+    const table = layoutOf(head, { path, header, skip, isRaw, delimiter: isRaw ? separator : options.separator });
+    if (table.delimiter !== separator)
+      throw new UnclearError(
+        `its separator seems to be ${shown(table.delimiter)}`,
+        (spell) =>
+          `Pass ${spell("delimiter", table.delimiter)}, or use \`csv()\`, which also converts numbers and dates`,
+        table.line,
+      );
+    if (end <= table.start) return emptyReader({ start, end });
+    const rest = { ...read, head: head.bytes.subarray(table.start) };
+    const dialect = { header, separator, hasFirstRow: start <= table.start };
+    return new ByteCsvReader({ start: Math.max(start, table.start), end }, sink, rest, dialect);
+  });
 }
 
 class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
@@ -84,14 +112,14 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     range: Range,
     sink: RecordSink<ByteRow>,
     { path, recordBytesMax, head }: ReadOptions,
-    { header, separator }: Required<ByteCsvOptions>,
+    { header, separator, hasFirstRow }: { header: boolean; separator: string; hasFirstRow: boolean },
   ) {
-    this.#blocks = new LineBlocks(range, recordBytesMax, this);
+    this.#blocks = new LineBlocks(range, recordBytesMax, this, hasFirstRow);
     this.#sink = sink;
     this.#path = path;
     this.#separator = separator.charCodeAt(0);
     this.#hasNames = header;
-    if (range.start > 0) this.#readHead(head);
+    if (!hasFirstRow) this.#readHead(head);
   }
 
   get from(): number {

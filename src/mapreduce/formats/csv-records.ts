@@ -4,7 +4,7 @@
  * or dates. Another value in such a column is a bad record, because `map` would get NaN from it.
  */
 import { FormatError } from "../../formats/format-error.ts";
-import { type RecordMaker, recordOfFields } from "../../formats/record-maker.ts";
+import { type RecordMaker, recordOfFields, recordOfHeader } from "../../formats/record-maker.ts";
 import {
   CODE,
   isNumberType,
@@ -15,7 +15,7 @@ import {
 } from "../../formats/text/column-types.ts";
 import type { CsvFileOptions, SinkOf } from "../../formats/text/csv-file.ts";
 import type { CsvLayout } from "../../formats/text/csv-layout.ts";
-import { type CsvRow, distinctNames } from "../../formats/text/csv-reader.ts";
+import { bitOf, type CsvRow, distinctNames } from "../../formats/text/csv-reader.ts";
 import { misfitAdvice, shown, UnclearError, widthAdvice } from "../../formats/text/file-options.ts";
 import type { RecordSink } from "../../formats/text/record-reader.ts";
 import type { ValueStyle } from "../../formats/text/value-styles.ts";
@@ -28,6 +28,8 @@ interface TypedColumn {
   /** Undefined: it is empty in the first rows. */
   readonly type: string | undefined;
   readonly isTime: boolean;
+  /** Its bit in the `numbers` of a row, if those need no conversion. Otherwise 0. */
+  readonly bit: number;
 }
 
 export function csvRecords(
@@ -45,12 +47,12 @@ export function csvRecords(
     const names = distinctNames(texts);
     width = names.length;
     if (!isRaw) columns = typedColumns(layout, names, options);
-    if (header) make = recordOfFields(names);
+    if (header) make = isRaw ? recordOfFields(names) : recordOfHeader(names);
   };
   let awaitsHeader = header && hasFirstRow;
   if (!awaitsHeader) begin(layout.rows[0]?.slice(0, width) ?? []);
   return {
-    row(fields) {
+    row(fields, numbers) {
       if (awaitsHeader) {
         awaitsHeader = false;
         begin(fields);
@@ -59,6 +61,7 @@ export function csvRecords(
       if (fields.length === width) {
         for (let i = 0; i < columns.length; i++) {
           const column = columns[i] as TypedColumn; // in range by the loop's bound
+          if ((numbers & column.bit) !== 0) continue;
           const text = fields[column.at] ?? "";
           if (column.isTime ? column.style.isPlainDate(text) : column.style.isPlainNumber(text)) continue;
           const problem = convert(fields, column, text);
@@ -95,7 +98,8 @@ function typedColumns(
     const { candidates } = evidence;
     const type = candidates && narrowest(candidates);
     const isTime = type !== undefined && isTimeType(type);
-    return type === undefined || isTime || isNumberType(type) ? { at, name, style, type, isTime } : [];
+    const bit = !isTime && style.isPlainNumber("1.5") ? bitOf(at) : 0;
+    return type === undefined || isTime || isNumberType(type) ? { at, name, style, type, isTime, bit } : [];
   });
 }
 

@@ -3,6 +3,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { isPlain } from "../../base/realm.ts";
+import { bitOf, CsvReader, type CsvRow } from "../../formats/text/csv-reader.ts";
+import { WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import { jsonText } from "../codecs.ts";
 import { Slice } from "../slice.ts";
 import { read } from "../testing/read-splits.ts";
@@ -132,7 +135,7 @@ test("a malformed header fails the job, and the next row does not replace it", (
     const file = Uint8Array.of(...header, ...rows);
     expect(() => read(csv(), file, 1_000, 8, 40)).toThrow(/^Cannot read the header of f/);
   }
-  expect(() => read(byteCsv(), Uint8Array.of(...utf8("a".repeat(50)), ...rows), 1_000, 8, 40)).toThrow(/header of f/);
+  expect(() => read(byteCsv(), utf8(`${"a".repeat(70_000)}\n1,2\n`), 1e6, 4_096, 40)).toThrow(/header of f/);
   expect(() => read(byteCsv(), utf8("name,n\r1,2\r3,4\r"), 1_000, 8)).toThrow(/contains a CR/);
 });
 
@@ -182,6 +185,7 @@ test("byteCsv() reads rows of any width, with and without quotes, in any order",
       const options = { path: "f", recordBytesMax: 99_999, head: new Uint8Array(0) };
       const reader = byteCsv([], { header: false }).format.open({ start: 0, end: Infinity }, sink, options);
       reader.push(utf8(text.join("")));
+      reader.end();
       expect(seen).toEqual(rows);
     }),
   );
@@ -208,12 +212,64 @@ test("byteCsv() names what is wrong, and knows columns by number without a heade
   const { format } = byteCsv([], { header: false, separator: ";" });
   const reader = format.open({ start: 0, end: Number.POSITIVE_INFINITY }, sink, options);
   reader.push(utf8(`${wide}\n`));
+  reader.end();
   expect(seen).toEqual(["199"]);
   const early = { record: (row: ByteRow) => row.field("x"), bad: () => undefined };
-  expect(() => format.open({ start: 0, end: 9 }, early, options).push(utf8("a;b\n"))).toThrow(
-    /column x: there is 0 to 1/,
-  );
+  const unnamed = format.open({ start: 0, end: 9 }, early, options);
+  unnamed.push(utf8("a;b\n"));
+  expect(() => unnamed.end()).toThrow(/column x: there is 0 to 1/);
   expect(() => read(byteCsv(), utf8('"a,b\n1,2\n'), 9, 9)).toThrow(/row of names a quoted field is not closed/);
+});
+
+test.each([3, 11, 999])("byteCsv() skips a title, and asks for another separator, in splits of %i bytes", (split) => {
+  const table = "name,n\nx,1\ny,2\n";
+  const rowsOf = (file: string, options = {}, encoding?: BufferEncoding): unknown =>
+    read(byteCsv([], options), Buffer.from(file, encoding), split, 7);
+  const records = ["x", "y"].map((name, i) => ({ name, n: String(i + 1) }));
+  const semicolons = table.replaceAll(",", ";");
+  expect(rowsOf(`Report,\n\n${table}`)).toMatchObject({ records, bad: [] });
+  expect(rowsOf(`"Report\n${table}`, { skip: 1 })).toMatchObject({ records, bad: [] });
+  expect(rowsOf(`\ufeff${table}`, {}, "utf16le")).toMatchObject({ records, bad: [] });
+  expect(rowsOf(`sep=;\n${semicolons}`, { separator: ";" })).toMatchObject({ records, bad: [] });
+  expect(() => rowsOf(semicolons)).toThrow('line 1: its separator seems to be ";". Pass `separator: ";"`');
+  expect(() => rowsOf("x;1,5\ny;2,5\n", { header: false })).toThrow('`separator: ";"`');
+  expect(() => rowsOf("Report\nname,n\nx,y\nx,z\n")).toThrow("`skip: 1`");
+});
+
+test("the scan of short fields gives the rows of the search, and marks only numbers", () => {
+  const unit = fc.constantFrom(",", ",", "\n", "\r\n", "\r", '"', '"a",', "1", "23", ".", "-", "ä", "€", "😀");
+  const rowsOf = (pages: readonly string[]): readonly unknown[] => {
+    const seen: unknown[] = [];
+    const add = (value: unknown): undefined => void seen.push([value, reader.line, reader.offset]);
+    const row = (fields: CsvRow, numbers: number): undefined => {
+      for (const [i, field] of fields.entries())
+        if ((numbers & bitOf(i)) !== 0) expect(field ?? "").toMatch(/^(?:\d+\.?\d*)?$/);
+      add([...fields]);
+    };
+    const options = { path: "f", recordBytesMax: 999, delimiter: ",", isPadded: false, isEmptyNull: true };
+    const sink = { row, bad: (reason: string, raw: string) => add(reason + raw), blank: () => add("") };
+    const reader: CsvReader = new CsvReader(WHOLE_FILE, sink, { ...options, quotedNewlines: false });
+    for (const page of pages) reader.push(utf8(page));
+    return seen;
+  };
+  fc.assert(
+    fc.property(fc.string({ unit, maxLength: 30 }), (text) => {
+      // The first block is searched, and its short fields select the scan for the next one.
+      expect(rowsOf(["a,b\n", `${text}\n`])).toEqual(rowsOf([`a,b\n${text}\n`]));
+    }),
+    { numRuns: 2_000, seed: 1 },
+  );
+});
+
+test("csv() also has a column with capitals under its name in lower case", () => {
+  for (const more of [0, 200]) {
+    const file = utf8(`PRICE,City,city${",x".repeat(more)}\n1.5,A,b${",x".repeat(more)}\n`);
+    const [row = {}] = read(csv(), file, 9_999, 9_999).records as Record<string, unknown>[];
+    expect([row["price"], row["PRICE"], row["city"], isPlain(row)]).toEqual(["1.5", "1.5", "b", true]);
+    expect(Object.keys(row).slice(0, 3)).toEqual(["PRICE", "City", "city"]);
+    row["price"] = 3;
+    expect({ ...row }).toMatchObject({ PRICE: "1.5", price: 3 });
+  }
 });
 
 test("job-input/each-record-once byteCsv() without a header expects the same number of fields in each split", () => {
@@ -250,6 +306,7 @@ test("byteCsv() does not take two quotes at the end of a line for the end of a f
   const options = { path: "f", recordBytesMax: 99, head: new Uint8Array(0) };
   const reader = byteCsv().format.open({ start: 0, end: Number.POSITIVE_INFINITY }, sink, options);
   reader.push(latin1('name,n\n1,"M\xfcller"\n2,"""\xf6"""\n'));
+  reader.end();
   expect(seen).toEqual([[...latin1("M\xfcller")], [...latin1('"\xf6"')]]);
 });
 

@@ -9,7 +9,7 @@ import type { Encoding } from "../../formats/text/encoding.ts";
 import { type FileOptions, shown, UnclearError, widthAdvice } from "../../formats/text/file-options.ts";
 import { JsonFile } from "../../formats/text/json-file.ts";
 import { RECORD_BYTES_MAX, type RecordReader, WHOLE_FILE } from "../../formats/text/record-reader.ts";
-import type { ValueStyle } from "../../formats/text/value-styles.ts";
+import { checkNotSerial, type ValueStyle } from "../../formats/text/value-styles.ts";
 import { type JsonSlice, jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { withJson } from "./json-types.ts";
 
@@ -168,8 +168,10 @@ function jsonCopyPass(
     const members = membersOf(line);
     if (!hasDates || style === undefined || members.length === 0) return write(`${line}\n`);
     const texts = members.map(({ key = "", text }) => {
-      const column = text.startsWith('"') ? columnNamed(columns, key) : undefined;
-      const isDate = column !== undefined && isTimeType(column.type);
+      const column = columnNamed(columns, key);
+      const isTime = column !== undefined && isTimeType(column.type);
+      if (isTime) checkNotSerial(text);
+      const isDate = isTime && text.startsWith('"');
       return `${JSON.stringify(key)}:${isDate ? JSON.stringify(converted(unquoteJson(text) ?? "", column, style)) : text}`;
     });
     write(`{${texts.join(",")}}\n`);

@@ -3,6 +3,7 @@ import { isTimeType } from "../../formats/text/column-types.ts";
 import { UnclearError } from "../../formats/text/file-options.ts";
 import { JsonFile as FileOfJson } from "../../formats/text/json-file.ts";
 import { LineReader } from "../../formats/text/line-reader.ts";
+import { checkNotSerial } from "../../formats/text/value-styles.ts";
 import { LONG_WORK } from "../budget/budget.ts";
 import { type JsonFile, valueOfJson } from "../functions/json-records.ts";
 import { type JsonSlice, jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
@@ -184,6 +185,7 @@ export class JsonLines {
 
   #withIsoDate(json: string, at: number): string {
     const style = this.#reader?.style;
+    if (style !== undefined && this.#options.convertsDates?.[at] === true) checkNotSerial(json);
     if (style === undefined || !json.startsWith('"') || style.isPlainDate(json.slice(1))) return json;
     // An ambiguous date is no error in a column that the statement does not use.
     if (this.#options.convertsDates?.[at] !== true) return "null";
