@@ -86,7 +86,7 @@ export class CsvFile implements RecordReader {
     const labels = rows.filter(([label = ""]) => TOTAL.test(label)).length;
     const seeksTotals = skipTotals ?? (!isRaw && header !== false && !isSingle && labels < 2 && rows.length > 2);
     let isFirst = this.#hasLines;
-    const row = (fields: CsvRow): string | undefined => {
+    const row = (fields: CsvRow, numbers: number): string | undefined => {
       const label = fields[0] ?? "";
       const code = label === "" ? 0 : label.charCodeAt(0);
       if (code <= 32 && !isRaw && (!isSingle || (isFirst && header !== false)) && fields.every(isBlank))
@@ -94,7 +94,7 @@ export class CsvFile implements RecordReader {
       if (width !== undefined && fields.length > width && fields.slice(width).every(isBlank)) fields.length = width;
       const isHeader = isFirst && (header ?? hasOnlyNames(fields));
       isFirst = false;
-      if (isHeader) return sink.row(fields);
+      if (isHeader) return sink.row(fields, numbers);
       // G, S or T
       if (seeksTotals && (code === 71 || code === 83 || code === 84) && label.length < 16 && TOTAL.test(label)) {
         if (skipTotals === true) return undefined;
@@ -106,10 +106,10 @@ export class CsvFile implements RecordReader {
       if (nullTexts !== undefined)
         for (const [i, text] of fields.entries())
           if (nullTexts.has(text?.trim() ?? "")) fields[i] = isEmptyNull ? null : "";
-      return sink.row(fields);
+      return sink.row(fields, numbers);
     };
     // PostgreSQL and DuckDB write NULL in the only column as a blank line.
-    const blank = (): void => void (isSingle && isEmptyNull && !isFirst && sink.row([null]));
+    const blank = (): void => void (isSingle && isEmptyNull && !isFirst && sink.row([null], 0));
     return { row, blank, bad: sink.bad };
   }
 }

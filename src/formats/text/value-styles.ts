@@ -88,6 +88,15 @@ function datesOf(text: string): { readonly day?: string | undefined; readonly mo
   return { day: isoDate({ ...parts, day: a, month: b }), month: isoDate({ ...parts, day: b, month: a }) };
 }
 
+/** For a value among dates. A workbook counts days from 1900 or from 1904, and the file does not say which. */
+export function checkNotSerial(text: string): void {
+  if (!/^[1-9]\d{4}(?:[.,]\d+)?$/.test(text)) return;
+  throw new UnclearError(
+    `${shown(text)} is no date, but may be a spreadsheet's serial number for one`,
+    () => "Give the column a date format in the spreadsheet, and save the file again",
+  );
+}
+
 /** Whether it is a number or a date in any style. */
 export function isValue(field: string): boolean {
   const text = field.trim();
@@ -216,6 +225,7 @@ export class ValueStyle {
       const date = parts && isoDate(parts);
       if (date !== undefined) return date;
     }
+    checkNotSerial(text);
     const [dates, hasShortYear] = [datesOf(text), SHORT_YEAR.test(text)];
     if ((dates.day ?? dates.month) === undefined && !hasShortYear) return undefined;
     const [mark = "/"] = /[-/.]/.exec(text) ?? [];
