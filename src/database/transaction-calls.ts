@@ -33,7 +33,7 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../txn/transaction-service.ts";
-import { TOO_MANY_BYTES, TOO_MANY_OWN_LOCKS } from "../txn/txn-limits.ts";
+import { TOO_MANY_BYTES } from "../txn/txn-limits.ts";
 import { errorOf, type Failure, invalid, tooLarge } from "./database-errors.ts";
 import { LATE_CALLS_MAX, nextIteration } from "./running-statements.ts";
 
@@ -296,8 +296,7 @@ export class TransactionCalls {
     const result = await this.#recordingFailure(this.#send(step));
     if (result.type === "rejected") {
       // txn-calls/writes-first. A node with lower limits than this client's has rejected the earlier writes too.
-      const hasLostWrites =
-        carriesWrites && result.why !== TOO_MANY_BYTES && !result.why.startsWith(TOO_MANY_OWN_LOCKS);
+      const hasLostWrites = carriesWrites && result.why !== TOO_MANY_BYTES;
       throw hasLostWrites ? this.#failed(invalid(action, result.why)) : invalid(action, result.why);
     }
     if (result.type !== "failed") return result;

@@ -53,10 +53,6 @@ export const MALFORMED = "malformed: ";
 export const STILL_READABLE = "older snapshots may still read the range";
 /** The rejection reason for a statement that exceeds `bytesMax`. */
 export const TOO_MANY_BYTES = "its values are over the size limit";
-/** The start of the rejection reason for a statement of a transaction with `MANY_LOCKS` locks. */
-export const TOO_MANY_OWN_LOCKS = "it locks too many rows of one tablet";
-/** With this many locks a transaction itself causes `TOO_MANY_LOCKS`, so its statement fails instead of waiting. */
-export const MANY_LOCKS = 10_000;
 
 export const defaultTxnLimits: TxnLimits = {
   keyBytesMax: defaultLimits.keyBytesMax,

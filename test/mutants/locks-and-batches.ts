@@ -315,4 +315,18 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     ],
     why: "an update is lost if the statement has locked the row after its snapshot",
   },
+  {
+    name: "interrupted-statement-keeps-granted-values",
+    engine: "unit",
+    invariant: "statement/flush-when-full",
+    test: "src/sql/session/full-lock-table.test.ts",
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "readonly StatementEffect[] {\n    this.#found.clear();\n    this.#foundBytes = 0;\n    this.#rejectedFromMs",
+        replace: "readonly StatementEffect[] {\n    this.#foundBytes = 0;\n    this.#rejectedFromMs",
+      },
+    ],
+    why: "a locking read returns the committed value of a key that its transaction has written",
+  },
 ];

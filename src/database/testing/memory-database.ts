@@ -3,6 +3,7 @@ import { Prng } from "../../base/prng.ts";
 import type { Random } from "../../ports/random.ts";
 import { Gateway, type GatewayOptions } from "../../txn/gateway/gateway.ts";
 import { MemoryLink } from "../../txn/testing/memory-link.ts";
+import type { TxnLimits } from "../../txn/txn-limits.ts";
 import { type Database, openDatabase } from "../database.ts";
 import { jsonValues } from "../value-codec.ts";
 
@@ -13,8 +14,8 @@ export class MemoryCluster {
   readonly #prng = new Prng(1);
   #processes = 0;
 
-  constructor(splits: readonly string[] = [], options: Partial<GatewayOptions> = {}) {
-    this.link = new MemoryLink(splits);
+  constructor(splits: readonly string[] = [], options: Partial<GatewayOptions> = {}, limits?: TxnLimits) {
+    this.link = new MemoryLink(splits, limits);
     this.gateway = this.newGateway(options);
     this.db = this.databaseOf(this.gateway);
   }

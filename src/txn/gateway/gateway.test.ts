@@ -9,7 +9,7 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { IsolationLevel, PlainTransaction, PlainWrite, TransactionStep } from "../transaction-service.ts";
-import { defaultTxnLimits, MALFORMED, MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
+import { defaultTxnLimits, MALFORMED } from "../txn-limits.ts";
 import { defaultCoordinatorOptions } from "./coordinator.ts";
 import type { Gateway } from "./gateway.ts";
 
@@ -421,21 +421,6 @@ describe("Gateway.close()", () => {
     expect(clock.monotonicMs()).toBe(nowMs);
     await expect(late.commit([put("a", "1")])).rejects.toMatchObject({ code: "CLOSED" });
     expect(() => begin(cluster.gateway)).toThrow(AlthingError);
-  });
-});
-
-describe("a tablet that has no capacity for more locks", () => {
-  it("fails the statement of a transaction that has many, and lets others wait for a while", async () => {
-    const cluster = new MemoryCluster([], { transaction: { bufferRowsMax: 2 * MANY_LOCKS } });
-    const patient = (): PlainTransaction => cluster.gateway.begin({ level: "read-committed", lockMs: 3_600_000 });
-    const greedy = patient();
-    const keys = Array.from({ length: MANY_LOCKS }, (_, i) => utf8(`k${i}`));
-    await cluster.until(greedy.run([], { type: "lock", keys, strength: "update" }));
-    cluster.link.onSend = ({ type }) => (type === "lock" ? { type: "unavailable", why: TOO_MANY_LOCKS } : undefined);
-    expect((await cluster.until(greedy.run([], lock("z")))).type).toBe("rejected");
-    const waiting = cluster.until(patient().run([], lock("z")));
-    expect(await waiting).toMatchObject({ type: "failed", outcome: { why: { type: "statement-timeout" } } });
-    greedy.abort();
   });
 });
 

@@ -30,6 +30,8 @@ interface RoundLock extends RequestedLock {
   grant: LockGrant | undefined;
   /** The tablet may have granted the lock in a response that was lost. */
   isInDoubt: boolean;
+  /** The tablet had no capacity for it. */
+  isPostponed?: boolean;
 }
 
 /** One request, for one lock or for several of one tablet. */
@@ -146,12 +148,23 @@ export class LockSequence {
   }
 
   /**
+   * Ends a call that the tablet had no capacity for, so that the grants before it are settled. The next round requests
+   * its key alone. False: the call has to be retried.
+   */
+  postpone(call: LockCall): boolean {
+    if (this.#round.length === 1 || this.#isArbiter) return false;
+    call.locks[0].isPostponed = true;
+    this.onFailure(call);
+    return true;
+  }
+
+  /**
    * Called after the last response of a round. `settled`: locked, or skipped as busy. `early`: granted out of order
    * (lock-order/no-later-locks).
    */
   endRound(): { readonly settled: readonly RoundLock[]; readonly early: readonly Uint8Array[] } {
     const round = this.#round;
-    const busy = this.#isTryLock ? round.findIndex(({ grant }) => grant === undefined) : -1;
+    const busy = round.findIndex(({ grant, isPostponed }) => (this.#isTryLock ? grant === undefined : isPostponed));
     const settled = busy < 0 ? round : round.slice(0, busy);
     this.#round = [];
     this.#busy = round[busy];

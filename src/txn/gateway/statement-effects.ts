@@ -12,6 +12,8 @@ export type StatementEffect =
   | { readonly type: "timestamp" }
   /** The transaction no longer waits for the lock of this key. */
   | { readonly type: "unblocked"; readonly key: Uint8Array }
+  /** statement/flush-when-full; no effect comes after it. */
+  | { readonly type: "flush" }
   /** The end of the statement; no effect comes after it. */
   | StatementEnd;
 

@@ -13,6 +13,9 @@
  *   T1 gets the lock, and the grant says that the newest version is 12.
  *   T1 must not return a=1: the application would use a stale value under a valid lock. It scans again at 13, and
  *   returns a=2.
+ *
+ * statement/flush-when-full. If a tablet has no capacity for a lock, the transaction flushes, which moves its locks to
+ *     runs, and the statement continues. So the locks of others do not stop a transaction by its size.
  */
 import { assert } from "../../base/assert.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
@@ -29,9 +32,9 @@ import type {
   TransactionOutcome,
   WriteStatement,
 } from "../transaction-service.ts";
-import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS, TOO_MANY_OWN_LOCKS } from "../txn-limits.ts";
+import { TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
-import { LockSequence } from "./lock-sequence.ts";
+import { type LockCall, LockSequence } from "./lock-sequence.ts";
 import type { LockedRead } from "./locked-read.ts";
 import { LockedReadRun, WitnessProof } from "./locked-read-run.ts";
 import { RangeBatch } from "./range-batch.ts";
@@ -75,6 +78,8 @@ const GRACE_MS = 1_000;
  * A lock request that was not rejected for this long is in the tablet's queue. Below `LOCK_RESEND_MS` of `gateway.ts`.
  */
 const QUEUED_MS = 4_000;
+/** statement/flush-when-full. Below the smallest share of lock-table/reserve. With fewer locks a statement waits. */
+const FLUSHED_LOCKS_MIN = 16;
 
 export class StatementRun {
   readonly id: number;
@@ -106,6 +111,8 @@ export class StatementRun {
   #toValidate: Uint8Array[] | undefined;
   /** The transaction's lock position before this statement. */
   readonly #lockPosition: number;
+  /** statement/flush-when-full: the locks that were left at the last flush. */
+  #interrupted: LockSequence | undefined;
   /** isolation/key-exists: the key that exists, while the locks are checked. */
   #duplicate: { readonly key: Uint8Array; readonly check: LockCheck } | undefined;
 
@@ -174,8 +181,9 @@ export class StatementRun {
     return this.#undecided?.limited(send) ?? send;
   }
 
-  /** isolation/one-timestamp */
+  /** isolation/one-timestamp. Called again after each `flush` effect. */
   start(nowMs: number): readonly StatementEffect[] {
+    if (this.#interrupted !== undefined) return this.#resume(this.#interrupted, nowMs);
     const state = this.#state;
     const statement = this.#statement;
     const at = "at" in statement ? statement.at : undefined;
@@ -221,6 +229,7 @@ export class StatementRun {
     const statement = this.#statement;
     // After a restart the locks are already held. New `key-share` grants could report newer versions indefinitely.
     if (this.#restarts > 0 && statement.type === "read") return this.#locked();
+    if (this.#restarts > 0 && statement.type === "write" && this.#interrupted !== undefined) return this.#locked();
     switch (statement.type) {
       case "read":
         if (statement.lock === undefined) return this.#read(this.#unwritten(statement.keys));
@@ -655,7 +664,7 @@ export class StatementRun {
       return this.#afterLockCall(sequence, nowMs);
     }
     const final = lock.call.onResponse(id, response, nowMs);
-    if (final === undefined) return this.#noLock(response, nowMs);
+    if (final === undefined) return this.#noLock(sequence, lock, response, nowMs);
     const unblocked: StatementEffect = { type: "unblocked", key: lock.locks[0].key };
     if (final.type === "no") return [unblocked, ...fail({ type: "retry", why: final.rejection.type })];
     const mayBeBusy = sequence.isTryLock || (this.#statement.type === "lock-rows" && this.#statement.skipsLocked);
@@ -682,14 +691,32 @@ export class StatementRun {
     return [...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
   }
 
-  /** The tablet rejected the request. It is retried, unless this transaction's own locks are the cause. */
-  #noLock(response: TabletResponse, nowMs: number): readonly StatementEffect[] {
+  /** The tablet rejected the request. It is retried, except for statement/flush-when-full. */
+  #noLock(sequence: LockSequence, call: LockCall, response: TabletResponse, nowMs: number): readonly StatementEffect[] {
     if (nowMs - this.#rejectedAtMs >= QUEUED_MS) this.#rejectedFromMs = nowMs;
     this.#rejectedAtMs = nowMs;
-    const { count } = this.#state.locks;
-    if (response.type !== "unavailable" || response.why !== TOO_MANY_LOCKS || count < MANY_LOCKS) return NOTHING;
-    const why = `${TOO_MANY_OWN_LOCKS}; the transaction has ${count} locks`;
-    return [...this.cancelLockRequests(), ...done({ type: "rejected", why })];
+    if (response.type !== "unavailable" || response.why !== TOO_MANY_LOCKS) return NOTHING;
+    const [state, statement] = [this.#state, this.#statement];
+    // A lock in a run cannot be released, so a statement that may release its own starts again.
+    const releasable = statement.type === "read" && this.#unlocksIfFound ? statement.keys.length : 0;
+    if (state.locks.keys.length - releasable < FLUSHED_LOCKS_MIN)
+      return sequence.postpone(call) ? this.#afterLockCall(sequence, nowMs) : NOTHING;
+    const cancelled = this.cancelLockRequests();
+    if (statement.type === "locked-read") return [...cancelled, ...done(DECLINED)];
+    this.#interrupted = sequence;
+    const unlocks = this.#unlocksIfFound ? state.dropLocks(this.#lockPosition) : state.releaseSpareLocks();
+    return [...cancelled, ...unlocks, { type: "flush" }];
+  }
+
+  /** The values of earlier grants do not reflect the flushed writes, so the statement reads its keys. */
+  #resume(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
+    this.#found.clear();
+    this.#foundBytes = 0;
+    this.#rejectedFromMs = Number.NEGATIVE_INFINITY;
+    this.#rejectedAtMs = Number.NEGATIVE_INFINITY;
+    if (this.#excludesLockWait) this.#untilMs = nowMs + this.#state.options.statementMs;
+    if (this.#statement.type === "write" && this.#mayRestart) this.#isOutdated = true; // it may have no snapshot
+    return this.#unlocksIfFound ? this.#execute(nowMs) : this.#lockRound(sequence, nowMs);
   }
 
   tick(nowMs: number): readonly StatementEffect[] {

@@ -123,7 +123,7 @@ export type TransactionEffect =
 interface Running {
   readonly type: "running";
   readonly run: StatementRun | FlushRun;
-  readonly next: Statement | Ingest | "commit" | undefined;
+  readonly next: Statement | Ingest | StatementRun | "commit" | undefined;
 }
 
 type Phase =
@@ -379,8 +379,13 @@ export class Transaction implements OwnLocks {
         this.#phase = OPEN;
         if (this.#releasesSpare) all.push(...this.releaseSpareLocks());
         if (next === undefined) all.push({ type: "result", id: run.id, result: effect.result });
+        else if (next instanceof StatementRun) for (const each of this.#run(next, undefined)) all.push(each);
         else
           for (const each of next === "commit" ? this.#commit(this.#nowMs) : this.#start(run.id, next)) all.push(each);
+      } else if (effect.type === "flush") {
+        assert(run instanceof StatementRun, "only a statement is interrupted by a flush");
+        const flush = new FlushRun(run.id, { type: "buffer" }, this.#state, this.#nowMs);
+        for (const each of this.#run(flush, run)) all.push(each);
       } else if (effect.type === "failed") for (const each of this.#fail(running, effect.outcome)) all.push(each);
       else if (effect.type !== "send") all.push(effect);
       else {

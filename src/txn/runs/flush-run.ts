@@ -1,6 +1,6 @@
 /**
  * One flush of a transaction, as a state machine: moves its buffered writes and its row locks, or the batch of an
- * `ingest`, into its provisional runs. It runs between two statements, and can fail like one.
+ * `ingest`, into its provisional runs. It runs before a statement or interrupts one, and can fail like one.
  * Owns    the order of the stages, waiting for busy keys, and the timeouts.
  * Leaves  the requests with rows to `row-sender.ts`, and their validation to `flush-check.ts`.
  * Source  Gray & Reuter 1993, section 7.6 (locks that are held until the commit); design/storage.md#segments,

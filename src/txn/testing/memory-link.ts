@@ -36,7 +36,7 @@ import type {
   TransactionId,
 } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
-import { defaultTxnLimits } from "../txn-limits.ts";
+import { defaultTxnLimits, type TxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
 
 /** A fault injected into a request. `lost-response`: the request is executed, and its response is lost. */
@@ -69,6 +69,7 @@ const utf8 = new TextEncoder();
 export class MemoryLink implements TabletLink {
   readonly clock = new ManualClock();
   readonly routing: PlainRouting;
+  readonly limits: TxnLimits;
   readonly sent: TabletRequest[] = [];
   /** While it is set, the oracle fails with it. */
   oracleError: AlthingError | undefined;
@@ -97,7 +98,8 @@ export class MemoryLink implements TabletLink {
   #last = 1_000_000;
 
   /** `splits`: the first keys of all tablets but the first. */
-  constructor(splits: readonly string[] = []) {
+  constructor(splits: readonly string[] = [], limits: TxnLimits = defaultTxnLimits) {
+    this.limits = limits;
     this.routing = new PlainRouting(splits);
     for (const from of ["", ...splits]) {
       const { tablet, range } = this.routing.at(utf8.encode(from));
@@ -345,7 +347,7 @@ class MemoryTablet {
   }
 
   #newLeader(low: Timestamp): TabletLeader {
-    return new TabletLeader({ state: this.state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });
+    return new TabletLeader({ state: this.state, term: TERM, low, limits: this.#link.limits, latin1: keyName });
   }
 
   collectGarbage(horizon: Timestamp, forget: Timestamp): void {

@@ -2,6 +2,7 @@
 
 import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { noopObserver } from "../../../ports/observer.ts";
+import type { TxnLimits } from "../../../txn/txn-limits.ts";
 import { MemoryRoles } from "../../catalog/memory-roles.ts";
 import type { QueryThreadOptions } from "../../contract/query-threads.ts";
 import type { SqlServerOptions } from "../../contract/sql-server-options.ts";
@@ -50,8 +51,8 @@ export class MemoryServer {
   readonly server: LocalSqlServer;
   readonly #roles = new MemoryRoles();
 
-  constructor(splits: readonly string[] = [], options: Partial<SqlServerOptions> = {}) {
-    this.cluster = new MemoryCluster(splits);
+  constructor(splits: readonly string[] = [], options: Partial<SqlServerOptions> = {}, limits?: TxnLimits) {
+    this.cluster = new MemoryCluster(splits, {}, limits);
     this.cluster.link.programs = (program, limit) => openRowProgram(program, testEnvironment().kernels, limit);
     this.server = this.newServer(1, options);
   }
