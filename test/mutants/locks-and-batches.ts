@@ -329,4 +329,18 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     ],
     why: "a locking read returns the committed value of a key that its transaction has written",
   },
+  {
+    name: "promotion-drops-locks",
+    engine: "unit",
+    invariant: "tablet-control/locks-across-eras",
+    test: "test/sim/lock-handover.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/tablet-controller.ts",
+        find: "while (mayWait() && group.members",
+        replace: "while (!mayWait() && group.members",
+      },
+    ],
+    why: "under Paxos, the move of a replica fails the transactions that hold locks",
+  },
 ];

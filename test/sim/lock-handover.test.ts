@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { PlainTransaction } from "../../src/txn/transaction-service.ts";
@@ -54,6 +55,19 @@ test("lock-handover/suspended: locks exclude others and sequences continue after
       values.push(await query(client, 1 + (values.length % 3), "select nextval('s')::int"));
     }
     expect(values.map(Number)).toEqual([1, 2, 3, 4]);
+    expect(await commit(client, holder)).toBe("committed");
+  });
+});
+
+test("tablet-control/locks-across-eras: under Paxos, locks outlast the move of a replica", async () => {
+  await story({ consensus: "paxos", nodes: 4, durationMs: 12_000 }, async (client) => {
+    await splitAndGather(client, [], 1);
+    const holder = await lock(client, "a");
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [1, 2, 4].map(nodeId)));
+    await client.sleep(3_000);
+    const members = await at(client, 1, async ({ keyspace }) => keyspace.services[0]?.replica.group.members);
+    expect(members?.map(({ id, role }) => `${id} ${role}`)).toEqual(["1 voter", "2 voter", "4 voter"]);
+    expect(await lock(client, "a")).toBeUndefined();
     expect(await commit(client, holder)).toBe("committed");
   });
 });

@@ -57,10 +57,8 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   const isReliable = faults === "none" || faults === "planned";
   const network = isReliable ? reliableNetwork : { ...drawn, link };
   const controller = isReliable ? withoutSplits : {};
-  // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.
-  const nodes = shape.consensus === "paxos" ? { nodes: 3 } : {};
   const operations = faults === "planned" ? changeTablets : [];
-  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations, ...nodes };
+  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations };
   const options = { ...shape, ...calm, network, tuning: { ...tuning, controller }, readsNow: seed % 3 === 2 };
   await runSimulation(
     keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 }),

@@ -236,6 +236,7 @@ export class Keyspace {
       readers: () => engine.readers,
       txn: tabletTxnLimits,
       features: options.features,
+      consensus: peers.consensus,
       placement,
       delegations,
       proofs: new NodeProofs({ clock, meta, oracle, proofs, delegations }),

@@ -23,6 +23,9 @@
  *     row locks would move (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split
  *     until the tablet has 16 times its size (design/transactions.md#row-locks). The remaining locks move through the
  *     log (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
+ * tablet-control/locks-across-eras. Under Paxos each change of the members ends the leader's term, so the locks move
+ *     through the log then too. The group promotes a learner by itself. So that is allowed only when the learner has
+ *     the state, and the locks stay parked until it votes.
  * tablet-control/follow-at-once. When the oracle has moved to the clients, their tablets follow without a drain, and
  *     pass their locks through the log. Until then every statement pays for two round trips.
  * tablet-control/split-to-spread. A split turns commits into two-phase commits. That is a gain only if the parts can
@@ -46,13 +49,14 @@
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
+import type { ConsensusEngine } from "../../config/consensus-engine.ts";
 import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
 import type { PeerStatus } from "../../consensus/contract/core.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { encodeBootstrapMeta } from "../../group/replica.ts";
 import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { completeSplit, declareMerge, declareSplit, hasSameEpoch } from "../../keyspace/tablet-map.ts";
-import type { Timer } from "../../ports/clock.ts";
+import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { verifyReplica } from "../scrub/verify-replica.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
@@ -103,6 +107,7 @@ export interface TabletControllerOptions extends Omit<MergeDriverOptions, "clock
   /** The cluster's nodes with their data directories and addresses: the members of the meta group. */
   readonly nodes: () => readonly Member[];
   readonly features: FeatureGates;
+  readonly consensus: ConsensusEngine;
   readonly load: TabletLoad;
   readonly placement: LeaderPlacement;
   readonly limits: TabletControllerLimits;
@@ -118,6 +123,8 @@ const DECLINED_MS = 30_000;
 /** tablet-control/drain-locks */
 const MOVE_WAITS_MS = 600_000;
 const OVERSIZE = 16;
+/** tablet-control/locks-across-eras: the longest pause of writes for a promotion, which takes two heartbeats. */
+const PROMOTION_MS = 1_000;
 /** Two tablets are merged after they have been small and without much load for this time. */
 const SMALL_MS = 60_000;
 /** Each attempt to merge blocks new locks in the right tablet for a second, so a rejected one is repeated this late. */
@@ -274,12 +281,13 @@ export class TabletController {
       const node = nodes().find(({ id, incarnation }) => id === missing && incarnation !== 0);
       if (node === undefined) return false; // it is not a member of the cluster, or its data directory is not known
       const learner: Member = { ...node, role: "learner", promote: false };
-      await group.changeMembers((now) => [...now, learner].sort((a, b) => a.id - b.id));
+      await this.#changeMembers((now) => [...now, learner].sort((a, b) => a.id - b.id));
       ports.observer.observe({ type: "tablet-replica-added", tablet, node: missing });
       return true;
     }
     const waiting = members.filter(({ id, role, promote }) => role === "learner" && !promote && replicas.includes(id));
-    if (waiting.length > 0) await this.#allowPromotion(waiting.map(({ id }) => id));
+    const ready = waiting.filter(({ id }) => !this.#parksLocks || this.#upToDate(Number.NEGATIVE_INFINITY).has(id));
+    if (ready.length > 0) await this.#allowPromotion(ready.map(({ id }) => id));
     const areVoters = replicas.every((id) => members.some((member) => member.id === id && member.role === "voter"));
     if (!areVoters) return true; // a learner is catching up
     const extras = members.filter(({ id }) => !replicas.includes(id));
@@ -310,7 +318,7 @@ export class TabletController {
       return true; // the members may have changed meanwhile
     }
     if (replica.isDamaged()) return false; // replicas/damage-is-local: the extra member may have the only intact copy
-    await group.changeMembers((now) => now.filter(({ id }) => id !== extra.id));
+    await this.#changeMembers((now) => now.filter(({ id }) => id !== extra.id));
     ports.observer.observe({ type: "tablet-replica-removed", tablet, node: extra.id });
     return true;
   }
@@ -324,11 +332,32 @@ export class TabletController {
     await directory.refresh();
     const allowed = learners.filter((id, i) => responses[i] !== false && !nodeRecord(directory, id).fenced);
     if (allowed.length === 0) return;
-    await replica.group.changeMembers((now) =>
-      now.map((member) =>
-        member.role === "learner" && allowed.includes(member.id) ? { ...member, promote: true } : member,
-      ),
+    const isAllowed = ({ id, role }: Member): boolean => role === "learner" && allowed.includes(id);
+    await this.#changeMembers(
+      (now) => now.map((member) => (isAllowed(member) ? { ...member, promote: true } : member)),
+      isAllowed,
     );
+  }
+
+  get #parksLocks(): boolean {
+    const { consensus, features } = this.#options;
+    return consensus === "paxos" && features.isActive("safe-defaults");
+  }
+
+  /** tablet-control/locks-across-eras */
+  async #changeMembers(
+    change: (members: readonly Member[]) => readonly Member[],
+    awaitsPromotion: (member: Member) => boolean = () => false,
+  ): Promise<void> {
+    const { replica, server, ports } = this.#options;
+    const { group } = replica;
+    if (!this.#parksLocks) return await group.changeMembers(change);
+    await server.transferring(async () => {
+      await group.changeMembers(change);
+      const untilMs = ports.clock.monotonicMs() + PROMOTION_MS;
+      const mayWait = (): boolean => group.isLeader && !this.#isClosed && ports.clock.monotonicMs() < untilMs;
+      while (mayWait() && group.members.some(awaitsPromotion)) await sleep(ports.clock, STEP_MS);
+    });
   }
 
   /** The members that have the state, according to responses that arrived after `sinceMs`. */

@@ -7,6 +7,7 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
+import type { ConsensusEngine } from "../../config/consensus-engine.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
@@ -62,6 +63,7 @@ export interface SharedTabletServices {
   readonly readers: () => ReaderPool | undefined;
   readonly txn: TxnLimits;
   readonly features: FeatureGates;
+  readonly consensus: ConsensusEngine;
   readonly limits: TabletControllerLimits;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Keeps the row locks and ticket counters of a tablet across a planned change: a transfer of its leadership, a split or
- * a merge. The leader *parks* them in the log before the change. Whichever leader has their keys afterwards *adopts*
- * them with their grant numbers, so the commits of their holders pass (row-lock/lost-lock).
+ * Keeps the row locks and ticket counters of a tablet across a planned change: a transfer of its leadership, a split, a
+ * merge, or new members under Paxos. The leader *parks* them in the log before the change. Whichever leader has their
+ * keys afterwards *adopts* them with their grant numbers, so the commits of their holders pass (row-lock/lost-lock).
  * Owns    when the leader is suspended, and the commands `park` and `unpark`.
  * Leaves  the rows to `parked-locks.ts`; what a suspended leader rejects to `tablet-leader.ts`.
  * Source  leadership transfer: Ongaro 2014, section 3.10. Beyond it: the volatile state travels through the log.
