@@ -4,9 +4,9 @@
  *
  *     60 00000000 · fffffff4 · OID of the role       the serial of a role that is about to be removed
  *
- * role-locks/shared-by-users. A transaction that adds a name to a catalog or to the row of a database takes a shared
- *     lock on it, and then checks that the role still exists. DROP ROLE takes the exclusive lock before it looks for
- *     uses.
+ * role-locks/shared-by-users. A transaction that adds a name to a catalog or to the row of a database, or gives a role
+ *     a member, takes a shared lock on it, and then checks that the role still exists. DROP ROLE and a rename take the
+ *     exclusive lock before they look for uses.
  * role-locks/unused-when-removed. A role is removed after the commit, which has released that lock
  *     (session-roles/removal-last). So the commit stores the role's serial under the key, and no later holder of the
  *     lock gives anything to that role. A node before cluster version 3 ignores the serial, so in such a cluster the

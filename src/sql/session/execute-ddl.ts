@@ -266,7 +266,7 @@ async function attemptDdl<T>(
   });
   const before = change.catalog;
   const run = (): Promise<T> => preservingReferences(ddl, statement.node, () => work(ddl));
-  const result = await lockingRoles(ddl, () => session.roles.refresh(), run);
+  const result = await lockingRoles(ddl, run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
   await change.lockChanges();

@@ -60,6 +60,23 @@ test("role-locks/unused-when-removed: of DROP ROLE and a statement that has wait
   ]).toContainEqual([dropped.split(" ")[0], ...(await memory.until(giving)), ...(await dropper.run(EXISTS))]);
 });
 
+test("a membership that is granted during a rename is rejected, or follows the role", async () => {
+  const { memory, dropper, giver } = await setUp();
+  await dropper.run("create role cy");
+  await dropper.run("begin; alter role ann rename to bo");
+  const granting = giver.start("grant ann to cy");
+  await memory.cluster.pass(100);
+  expect(await dropper.run("commit")).toEqual(["COMMIT"]);
+  expect(await memory.until(granting)).toEqual([DROPPED]);
+
+  await giver.run("begin; grant bo to cy");
+  const renaming = dropper.start("alter role bo rename to di");
+  await memory.cluster.pass(100);
+  expect(await giver.run("commit")).toEqual(["COMMIT"]);
+  expect(await memory.until(renaming)).toEqual(["ALTER ROLE"]);
+  expect(await giver.run("select pg_has_role('cy', 'di', 'member')")).toEqual(["t"]);
+});
+
 test.each(["drop role ann", "drop role ann; create role ann superuser"])(
   "the role of SET ROLE gets no new object after %s",
   async (statement) => {

@@ -386,7 +386,7 @@ export class TabletServer {
     return await (command.type === "split" || command.type === "seal" ? this.#handover.during(propose) : propose());
   }
 
-  /** Runs a planned transfer of the leadership, or change of term. The next leader adopts the row locks (`lock-handover.ts`). */
+  /** Runs a planned change of the leader or its term. The next leader adopts the row locks (`lock-handover.ts`). */
   transferring<T>(transfer: () => Promise<T>): Promise<T> {
     return this.lockGate.closeDuring(() => this.#handover.during(transfer));
   }

@@ -74,6 +74,7 @@ export async function addMembers(
     }
     const added = { role: role.name, serial: role.serial, grantor, hasAdminOption };
     roles.put({ ...member, memberOf: [...current.filter((one) => one !== known), added] });
+    roles.groups.add(role.name);
     enrol(ddl, [member.name]);
   }
 }

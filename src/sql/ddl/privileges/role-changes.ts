@@ -45,6 +45,8 @@ export interface RoleClient {
   readonly author: Ownership | undefined;
   /** Fails with 42501 if another user may have written the running function. `action` follows "denied to". */
   requireTrustedCode(action: string): void;
+  /** As `SqlRoleStore.refresh`. */
+  refresh(): Promise<void>;
   /** As `SqlRoleStore.wasRemoved`. */
   wasRemoved(name: string): boolean;
   /** `database` may be `ANY`. */
@@ -65,6 +67,8 @@ export class RoleChanges {
   readonly settingOf: SettingOf;
   /** By name, as of the start of the statement. `catalog` also shows what other sessions have changed since. */
   readonly serials: ReadonlyMap<string, number>;
+  /** The roles that the statement has given members (role-locks/shared-by-users). */
+  readonly groups: Set<string> = new Set();
   /** As of the start of the statement. */
   readonly #initial: Map<string, SqlRole | undefined>;
   readonly #authority: Authority;

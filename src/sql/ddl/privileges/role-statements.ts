@@ -255,6 +255,7 @@ export async function renameRole(ddl: DdlContext, from: string, name: string): P
     throw notSupported("renaming a user who has permissions, keys or tokens of the cluster");
   await ddl.change.lockRole(role);
   await renameUses(ddl, from, name);
+  await roles.client.refresh(); // another node may have added a member before the lock
   const { serial } = roles.identityOfNew(name);
   for (const member of roles.catalog.list()) {
     if (!roles.catalog.membershipsOf(member).some((one) => one.role === from)) continue;

@@ -90,14 +90,10 @@ export async function usesOf(ddl: DdlContext, role: string): Promise<readonly st
 }
 
 /**
- * role-locks/shared-by-users: runs a statement, and locks the roles that it has added. `refresh` updates the roles.
+ * role-locks/shared-by-users: runs a statement, and locks the roles that it has added.
  * Fails with 42704 if one of them has been dropped, or if the current user has been replaced.
  */
-export async function lockingRoles<T>(
-  ddl: DdlContext,
-  refresh: () => Promise<void>,
-  work: () => Promise<T>,
-): Promise<T> {
+export async function lockingRoles<T>(ddl: DdlContext, work: () => Promise<T>): Promise<T> {
   const { change, roles } = ddl;
   const before = change.catalog;
   const { serials } = roles;
@@ -106,12 +102,12 @@ export async function lockingRoles<T>(
   const { user, scope } = ddl.authority;
   const [was, is] = [serials.get(user), scope.roles.role(user)?.serial];
   if (was !== 0 && is !== undefined && is !== was) throw droppedRole(user);
-  const added = new Set([...rolesAddedSince(ddl, before), ...rolesAddedToDatabases(ddl)]);
+  const added = new Set([...rolesAddedSince(ddl, before), ...rolesAddedToDatabases(ddl), ...roles.groups]);
   // These cannot be dropped.
   const names = [...added].filter((name) => name !== PUBLIC && serials.get(name) !== 0);
   if (names.length === 0) return result;
   const values = await change.statement.getLocked(names.map(roleKey), "share");
-  await refresh();
+  await roles.client.refresh();
   for (const [i, name] of names.entries()) {
     const serial = roles.catalog.role(name)?.serial;
     // role-locks/unused-when-removed
