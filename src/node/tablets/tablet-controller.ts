@@ -24,8 +24,8 @@
  *     until the tablet has 16 times its size (design/transactions.md#row-locks). The remaining locks move through the
  *     log (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
  * tablet-control/locks-across-eras. Under Paxos each change of the members ends the leader's term, so the locks move
- *     through the log then too. The group promotes a learner by itself. So that is allowed only when the learner has
- *     the state, and the locks stay parked until it votes.
+ *     through the log then too. The group promotes a learner automatically. So that is allowed only when the learner
+ *     has the state, and the locks stay parked until it votes.
  * tablet-control/follow-at-once. When the oracle has moved to the clients, their tablets follow without a drain, and
  *     pass their locks through the log. Until then every statement pays for two round trips.
  * tablet-control/split-to-spread. A split turns commits into two-phase commits. That is a gain only if the parts can
