@@ -72,6 +72,7 @@ export async function sqlImport(context: CommandContext, path: string, flags: Im
     const { exit, message, next } = failureOf(error);
     throw new CliFailure(exit, `Cannot import ${path}: ${message.replace(/\.$/, "")}${outcome}`, { next });
   } finally {
+    output.progress("");
     signal.removeEventListener("abort", onAbort);
     await client.close(); // file-import/all-or-nothing
   }
