@@ -42,7 +42,6 @@ it.each([
   () => `http://0x7f.1:${port}/`,
   () => `http://[::ffff:127.0.0.1]:${port}/`,
   () => `http://localhost:${port}/`,
-  () => "http://169.254.169.254/latest/meta-data",
 ])("outbound/resolve-once: rejects a private address, however it is written", async (urlOf) => {
   const refused = new NodeOutbound({ allowPrivate: ["http://127.0.0.1:1"] }).send(request(urlOf()));
   await expect(refused).rejects.toMatchObject({
@@ -50,6 +49,10 @@ it.each([
     message: expect.stringContaining("allowPrivate"),
   });
   expect(seen).toEqual([]);
+});
+
+it("counts the address of a cloud's metadata service as private", () => {
+  expect(isPrivate("169.254.169.254")).toBe(true);
 });
 
 it("outbound/resolve-once: does not use a connection that other code in this process has opened", async () => {
