@@ -84,6 +84,15 @@ describe.each([
     );
   });
 
+  test.each(["id < 2", "id < 5", "true"])(
+    "a correlated subquery for %s shows only the plans that ran",
+    async (where) => {
+      const plan = await analyzed(`select (select max(kind) from doc where doc.org = org.id) from org where ${where}`);
+      expect(plan).toMatch(/SubPlan 1\n.*Seq Scan on doc \(rows=\d+ loops=\d+\)/s);
+      expect(plan).not.toContain("never executed");
+    },
+  );
+
   test("changes in WITH and subqueries in RETURNING have nodes", async () => {
     expect(await analyzed("with gone as (delete from wallet where org > 490 returning *) select from gone")).toContain(
       "Delete on wallet (rows=10 loops=1)\n->  Index Scan using wallet_pkey on wallet (rows=10 loops=1)",

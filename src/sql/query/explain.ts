@@ -122,8 +122,15 @@ class PlanTree {
     if (first !== undefined && others.length === 0) return this.nodeOf(first, subplans);
     const shown =
       first === undefined ? info : { ...info, title: "Adaptive Plan", details: [], inputs: [first, ...others] };
-    const inputs = shown.inputs.map((input) => this.nodeOf(input));
+    const unused = this.#unusedOf(info.alternatives ?? []);
+    const inputs = shown.inputs.filter((input) => !unused.includes(input)).map((input) => this.nodeOf(input));
     return { info: shown, measure, inputs, subplans: this.#subplansOf(subplans) };
+  }
+
+  #unusedOf(alternatives: readonly Operator[]): readonly Operator[] {
+    if (this.#measures === undefined) return [];
+    const unused = alternatives.filter(({ info }) => this.#measureOf(info) === undefined);
+    return unused.length === alternatives.length ? unused.slice(1) : unused;
   }
 
   #measureOf(info: OperatorInfo): Measure | undefined {

@@ -72,6 +72,7 @@ function rescan(
   if (own.reads.length > 0 || readCost(correlated) < COST_SHARE_MIN * readCost(operator)) return undefined;
   const layout = planner.layoutOf({ variables: [] }, frame);
   const details = [["Cache Key", all.pairs.map(({ condition }) => condition)] as const];
+  const inputs = [correlated, operator];
   return hashedRescan({
     frame,
     correlated,
@@ -80,7 +81,7 @@ function rescan(
     types: all.pairs.map(({ left }) => left.dataType),
     unmatched: unmatched?.(),
     scannedRows: readCost(operator) / ROW_COST,
-    info: { ...correlated.info, title: "Hashed Rescan", details, inputs: [correlated, operator] },
+    info: { ...correlated.info, title: "Hashed Rescan", details, inputs, alternatives: inputs },
   });
 }
 

@@ -122,6 +122,8 @@ export interface OperatorInfo {
   readonly isSequential?: boolean;
   /** The operators to which it leaves its work at run time. EXPLAIN ANALYZE shows those that ran in its place. */
   readonly delegates?: readonly Operator[];
+  /** Inputs that are plans for the same rows. EXPLAIN ANALYZE shows those that ran, or else the first. */
+  readonly alternatives?: readonly Operator[];
   /** The subqueries of its expressions, which the planner adds. One expression may have been planned several times. */
   subplans?: readonly Subplan[] | undefined;
 }
