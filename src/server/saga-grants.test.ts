@@ -69,3 +69,20 @@ test("saga-grant/by-administrator: not even a superuser of SQL grants what the c
   expect(await outcomeOf(boss.query("grant execute on function althing.start to boss"))).toBe("42501");
   expect(await outcomeOf(sql.exec("grant execute on function althing.start to public"))).toBe("0A000");
 });
+
+test("a denied start names the queue and the GRANT that allows it", async () => {
+  await sql.exec(`create role "Shop" login password 'secret-of-shop'`);
+  const shop = await login("Shop", "secret-of-shop");
+  for (const [args, cause, name] of [
+    ["'mail'", "start", "mail"],
+    ["'mail', queue => 'slow'", "in the queue slow", '"default/*"'],
+  ] as const) {
+    const start = () => shop.query(`select althing.start(${args})`);
+    const grant = `GRANT EXECUTE ON ROUTINE althing_saga.${name} TO "Shop";`;
+    await expect(start()).rejects.toMatchObject({ code: "42501", hint: expect.stringContaining(grant) as unknown });
+    await expect(start()).rejects.toThrow(cause);
+    await sql.exec(grant);
+    expect(await outcomeOf(start())).toBe("ok");
+  }
+  await expect(sql.exec("grant execute on function althing.signal to app")).rejects.toThrow("only althing.start");
+});

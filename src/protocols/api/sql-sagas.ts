@@ -16,7 +16,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { ANY, NODE } from "../../access/principal.ts";
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import { parseJson } from "../../formats/text/json-lines.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -45,6 +45,7 @@ import { checkName } from "../../saga/saga.ts";
 import { ID_BYTES_MAX, isId, optional } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import type * as sql from "../../sql/contract/sql-sagas.ts";
+import { quoteIdentifier } from "../../sql/functions/quote.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { checkShapes } from "./json-depth.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
@@ -83,7 +84,10 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const header = this.#headerOf(call, request);
     const { id } = header;
     const permitted = this.#permitted(call, namespace);
-    const begin = () => Promise.all(permitted.map((runs) => runs.beginStart(header)));
+    const begin = () =>
+      Promise.all(permitted.map((runs) => runs.beginStart(header))).catch((error: unknown) => {
+        throw hasCode(error, "ACCESS_DENIED") ? startDenial(error, call, namespace, header) : error;
+      });
     const confirmGrant = async (): Promise<void> => {
       await this.#access.refreshFor(call.principal ?? NODE); // saga-access/current-at-start
       if (!this.#isGranted(call, namespace, header)) await begin();
@@ -112,10 +116,9 @@ export class NodeSqlSagas implements sql.SqlSagas {
   }
 
   /** sql-sagas/granted-start. As in saga-access/by-queue, a start in a queue needs the whole namespace. */
-  #isGranted(call: sql.SagaCall, namespace: string, { saga, queue }: RunHeader): boolean {
+  #isGranted(call: sql.SagaCall, namespace: string, header: RunHeader): boolean {
     const { principal = NODE } = call;
-    const own = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
-    const names = [ANY, `${namespace}/*`, ...(queue === undefined ? own : [])];
+    const names = grantsFor(namespace, header);
     if (!call.grantedSagas().some((name) => names.includes(name))) return false;
     const isWithinToken = (name: string): boolean =>
       this.#access.isWithinRestrictions(principal, "start", { type: "saga", name });
@@ -231,6 +234,25 @@ export class NodeSqlSagas implements sql.SqlSagas {
   #randomId(bytes: number): string {
     return hexOf(this.#ports.random.bytes(bytes));
   }
+}
+
+/** The names whose grant allows a start, the narrowest last. */
+function grantsFor(namespace: string, { saga, queue }: RunHeader): readonly string[] {
+  const own = namespace === DEFAULT_NAMESPACE ? [`${namespace}/${saga}`, saga] : [`${namespace}/${saga}`];
+  return [ANY, `${namespace}/*`, ...(queue === undefined ? own : [])];
+}
+
+/** Adds the GRANT that would allow the start. */
+function startDenial(denial: AlthingError, call: sql.SagaCall, namespace: string, header: RunHeader): Error {
+  const [names, granted] = [grantsFor(namespace, header), call.grantedSagas()];
+  if (names.some((name) => granted.includes(name))) return denial; // the token excludes it
+  const { saga, queue } = header;
+  const isQueue = grantsFor(namespace, { ...header, queue: undefined }).some((name) => granted.includes(name));
+  const reason = `the grant of this saga does not allow a start in the queue ${queue}`;
+  const grant = `GRANT EXECUTE ON ROUTINE althing_saga.${quoteIdentifier(names.at(-1) ?? ANY)} TO ${quoteIdentifier(call.user)}`;
+  return new SqlError("42501", isQueue ? `Cannot start the saga ${saga}: ${reason}` : denial.message, {
+    hint: `An administrator can allow it${queue === undefined ? "" : ", with all sagas of the namespace"}: ${grant};`,
+  });
 }
 
 const startName = (namespace: string, id: string): string => `start ${namespace} ${id}`;

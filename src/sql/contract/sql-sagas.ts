@@ -28,6 +28,8 @@ export interface SagaClient {
 
 /** The transaction in which a function is called. */
 export interface SagaCall extends SagaClient {
+  /** The current user. */
+  readonly user: string;
   /** Identifies the run, if the transaction is one of its steps. */
   readonly origin: string | undefined;
   /** The names of the sagas that the user of the call may start by GRANT. Later results reflect a REVOKE. */

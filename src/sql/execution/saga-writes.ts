@@ -59,6 +59,7 @@ export function sagaCallOf({ owner, block }: SessionExecution): SagaCall {
   const serial = roles.catalog.role(user)?.serial;
   return {
     ...sagaClientOf(owner),
+    user,
     grantedSagas: () =>
       [...(roles.catalog.role(user)?.serial === serial ? roles.authorityOf(user).inherited : [])]
         .flatMap((name) => roles.catalog.role(name)?.sagaGrants ?? [])

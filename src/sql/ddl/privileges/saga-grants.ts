@@ -25,7 +25,14 @@ function sagasOf({ change }: DdlContext, node: Node): string | undefined {
   const [schema = "", name, ...more] = namesOf(as(node, "ObjectWithArgs")?.objname);
   if (name === undefined || more.length > 0) return undefined;
   if (change.catalog.routines(name).some((it) => change.catalog.schemaOf(it.schema)?.name === schema)) return undefined;
-  if (schema === "althing") return name === "start" ? ANY : undefined;
+  if (schema === "althing" && name === "start") return ANY;
+  if (schema === "althing" && change.catalog.schema(schema) === undefined) {
+    throw new SqlError("0A000", `privileges on althing.${name} are not supported; only althing.start has one`, {
+      hint:
+        "althing.signal and althing.cancel need a user of the cluster with the permission signal, " +
+        "as from: althing user grant USER signal saga:SAGA.",
+    });
+  }
   if (schema !== SAGA_SCHEMA) return undefined;
   if (/^([^/*]+\/)?([^/]+)$/.test(name)) return name;
   throw new SqlError("42602", `invalid saga name "${name}"`, {
