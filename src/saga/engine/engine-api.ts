@@ -28,10 +28,10 @@ export interface SagaEngine extends AsyncDisposable {
    */
   start<I, O>(saga: Saga<I, O>, input: I, options?: StartRunOptions): Promise<Run<O>>;
   /**
-   * Replaces the definitions with the same name and version, as after a hot reload, and adds the others. A run that is
-   * in memory keeps its code until it is evicted. A definition that was replaced before is skipped, so that an older
-   * module cannot bring it back. A new name or version restarts the worker, which waits for attempts as `close` does.
-   * Fails with REQUEST_INVALID if the engine was opened without sagas.
+   * Replaces the definitions with the same name and version, as after a hot reload, and adds the others. A run gets
+   * the new code as soon as it only waits, as for a retry or a signal. A definition that was replaced before is
+   * skipped, so that an older module cannot bring it back. A new name or version restarts the worker, which waits for
+   * attempts as `close` does. Fails with REQUEST_INVALID if the engine was opened without sagas.
    */
   register(sagas: readonly AnySaga[]): Promise<void>;
   /** Returns a handle for a run, which any process may have started. It does not check that the run exists. */

@@ -15,6 +15,8 @@
  *         child     ends. Its message reaches the parent, which is still in memory, and drops it
  *         worker    sees that the parent has had an event, and keeps it
  *
+ * saga-evict/replaced-code. A run whose definition was replaced is evicted as soon as it only waits, however briefly.
+ *     So its next attempt comes from a replay with the new code.
  * saga-evict/hidden-wait. A function that awaits something outside a step looks idle. If it continues after its
  *     eviction, the worker wakes the run, and keeps it in memory when it next claims it. A crash loses this wake-up.
  */
@@ -22,6 +24,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { storedTime } from "../admission/due-list.ts";
 import { pagesOf } from "../journals/journal-rows.ts";
 import type { LiveRun } from "../run/live-run.ts";
+import type { AnySaga } from "../saga.ts";
 
 const SWEEP_MS = 1_000;
 /** When half of `maxRuns` is in use, a run is evicted after this time without an event. */
@@ -50,11 +53,12 @@ export class Evictor {
   /** saga-evict/hidden-wait: the runs that were woken, the oldest first. Other workers may have claimed some. */
   readonly #woken = new Set<string>();
   #timer: Timer | undefined;
-  #state: "idle" | "slow" | "fast" | "busy" | "closed";
+  #state: "idle" | "slow" | "fast" | "busy" | "off" | "closed";
+  #replaced: WeakSet<AnySaga> | undefined;
 
   constructor(host: EvictorHost) {
     this.#host = host;
-    this.#state = Number.isFinite(host.evictAfterMs) ? "idle" : "closed";
+    this.#state = Number.isFinite(host.evictAfterMs) ? "idle" : "off";
   }
 
   /** Called when the worker has got a run. */
@@ -71,6 +75,18 @@ export class Evictor {
   claimed(run: LiveRun): void {
     if (this.#woken.delete(run.run)) run.activity.holds++;
     this.watch();
+  }
+
+  /** saga-evict/replaced-code */
+  replace(sagas: readonly AnySaga[]): void {
+    for (const saga of sagas) (this.#replaced ??= new WeakSet()).add(saga);
+    for (const run of [...this.#host.runs.values()]) this.written(run);
+  }
+
+  /** Called when entries of the run have become durable. */
+  written(run: LiveRun): void {
+    if (this.#replaced?.has(run.saga) !== true) return;
+    this.#evict(run, Number.NEGATIVE_INFINITY).catch((error: unknown) => this.#host.failed(error));
   }
 
   close(): void {

@@ -256,6 +256,7 @@ export class SagaEngine implements api.SagaEngine {
     await this.#subscribe?.(all.filter(({ name }) => changed.some((saga) => saga.name === name)));
     for (const old of replaced) this.#replaced.add(old);
     this.#sagas.splice(0, this.#sagas.length, ...all);
+    this.#worker?.replace(replaced);
     if (replaced.length < changed.length) await this.#restartWorker();
   }
 

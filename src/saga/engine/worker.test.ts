@@ -244,3 +244,37 @@ it("register() replaces a definition for all later runs, and a new saga gets a w
   await expect(engine.register([old, edited])).rejects.toThrow("is there twice");
   await expect(client.register([old])).rejects.toThrow("no worker");
 });
+
+describe.each([undefined, Number.POSITIVE_INFINITY])(
+  "saga-evict/replaced-code with evictAfterMs %s",
+  (evictAfterMs) => {
+    it.each([
+      ["waits for its timer", 0, 5_000],
+      ["is retried by hand", 0, 3_600_000],
+      ["is in an attempt", 1_000, 1],
+    ])("register() reaches a failing step that %s", async (_, attemptMs, delayMs) => {
+      const rig = new SagaRig();
+      const calls: string[] = [];
+      const retry = { initialDelayMs: delayMs, maxDelayMs: delayMs };
+      const define = (text: string) =>
+        saga("edit", async (ctx) => {
+          await ctx.step("first", () => calls.push("first"));
+          const attempt = async (): Promise<string> => {
+            calls.push(text);
+            await sleep(rig.clock, attemptMs);
+            if (text === "old") throw new Error("a typo");
+            return text;
+          };
+          return await ctx.step("second", attempt, { retry });
+        });
+      const old = define("old");
+      const engine = await rig.engine([old], evictAfterMs === undefined ? {} : { evictAfterMs });
+      const run = await rig.until(engine.start(old, undefined));
+      await rig.until(sleep(rig.clock, 500));
+      await rig.until(engine.register([define("new")]));
+      if (delayMs > 60_000) await rig.until(run.retry());
+      expect(await rig.until(run.result(), 20_000)).toBe("new");
+      expect(calls).toEqual(["first", "old", "new"]);
+    });
+  },
+);

@@ -265,6 +265,11 @@ export class Worker implements RunHost {
     for (let isDone = false; !isDone; ) isDone = await journal.release(this.id, this.#sizes.moved);
   }
 
+  /** These definitions are no longer registered. */
+  replace(sagas: readonly AnySaga[]): void {
+    this.#evictor.replace(sagas);
+  }
+
   /** Whether the run is in memory. Its end, or that it leaves, will be reported. */
   has(run: string): boolean {
     return this.#runs.has(run);
@@ -385,6 +390,7 @@ export class Worker implements RunHost {
       this.#host.begun(run.run);
     }
     run.dispatch({ type: "written", entries });
+    this.#evictor.written(run);
     if (!run.isReplaced || entries < run.recorded) return;
     // Its last entry is the checkpoint
     run.releaseSteps();
