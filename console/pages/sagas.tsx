@@ -199,8 +199,8 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
         {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
         <p>
           <State tone={tones[run.status]}>{run.status}</State>
-          {run.note !== undefined && `: ${run.note}`} · {run.saga}, version {run.version} · started{" "}
-          {formatTime(run.createdMs)}
+          {run.note !== undefined && `: ${run.note}`} · {run.saga}
+          {run.version > 0 && `, version ${run.version}`} · started {formatTime(run.createdMs)}
           {run.startedBy !== undefined && ` by ${run.startedBy}`}
           {run.key !== undefined && ` · key ${run.key}`}
           {run.priority !== undefined && ` · priority ${run.priority}`}

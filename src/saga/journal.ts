@@ -275,6 +275,8 @@ export interface Journal {
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */
   inbox(worker: string, run: string): Promise<readonly InboxMessage[]>;
+  /** The names of the signals that the run has not received, in send order. It changes nothing. */
+  pendingSignals(run: string): Promise<readonly string[]>;
   /** One view for each id, or undefined if there is no such run. `isBrief`: long inputs and results may be omitted. */
   views(runs: readonly string[], isBrief?: boolean): Promise<readonly (RunView | undefined)[]>;
   /**

@@ -17,6 +17,8 @@ import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import { workerTimings } from "../../saga/engine/engine-options.ts";
+import { LATEST_VERSION } from "../../saga/journal.ts";
+import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../../saga.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
@@ -79,6 +81,8 @@ test("lists runs, sends signals, and shows what became of a run", async () => {
   ]);
   await expect.poll(async () => (await run("list")).stdout).toMatch(/^t1 .*it waits for the signal approval$/m);
   expect(await json("list")).toMatchObject([{ waitsFor: ["approval"] }, {}]);
+  for (const name of ["aproval", "aproval", "other"]) await engine.run("t1").signal(name);
+  expect((await run("show", "t1")).stdout).toContain("signals sent but not received: aproval (2), other\n");
   expect(await run("signal", "t1", "approval", "yes")).toMatchObject({
     code: 0,
     stdout: "signal approval sent to t1\n",
@@ -126,6 +130,20 @@ test("executes a saga of a file, and starts one that others execute", async () =
   expect((await run("approve", "p1", "bos")).stderr).toContain("p1 has not requested bos yet; it waits for boss");
   expect(await run("approve", "p1", "boss", "--by", "Ann")).toMatchObject({ code: 0, stderr: "" });
   expect(await engine.run("p1").result()).toMatchObject({ ok: true, by: "Ann" });
+});
+
+test("shows no version for a run that will get the latest one", async () => {
+  const header = {
+    id: "u1",
+    saga: "count",
+    version: LATEST_VERSION,
+    input: undefined,
+    seed: "00",
+    createdMs: Date.now(),
+  };
+  await new DatabaseJournal(internalDatabase(client.db), undefined, "unbound").create(header);
+  expect((await run("list", "--namespace", "unbound")).stdout).toMatch(/^u1 +count +parked/m);
+  expect((await run("show", "u1", "--namespace", "unbound")).stdout).toMatch(/^count: parked/);
 });
 
 test("shows a run as parked whose saga or version no process knows", async () => {

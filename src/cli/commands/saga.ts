@@ -3,7 +3,8 @@ import { hasCode } from "../../base/errors.ts";
 import { plainOf, waitsText } from "../../protocols/api/run-json.ts";
 import type { ApprovalDecision, Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
-import type { RunView } from "../../saga/journal.ts";
+import { LATEST_VERSION, type RunView } from "../../saga/journal.ts";
+import { hasEnded } from "../../saga/journals/journal-rules.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { mayWait, parkedStackOf, type RunWait, waitsOf } from "../../saga/waits.ts";
@@ -53,7 +54,7 @@ export async function list(context: CommandContext, options: SagaListOptions): P
       runColumns,
       runs.map((run, index) => [
         run.id,
-        run.version === 1 ? run.saga : `${run.saga} v${run.version}`,
+        run.version === 1 || run.version === LATEST_VERSION ? run.saga : `${run.saga} v${run.version}`,
         run.status,
         showTime(run.createdMs),
         noteOf(run, awaited[index]?.waits ?? []),
@@ -71,18 +72,26 @@ async function awaitedIfRunning(engine: SagaEngine, view: RunView) {
 const signalsOf = (rows: readonly TimelineRow[]): readonly string[] =>
   rows.filter(({ type, state }) => type === "signal" && state === "open").map(({ path }) => nameOfPath(path));
 
+const countedNames = (names: readonly string[]): string =>
+  Array.from(Map.groupBy(names, String), ([name, { length }]) => (length === 1 ? name : `${name} (${length})`)).join(
+    ", ",
+  );
+
 /** Prints the run as a timeline of completed, waiting and compensating steps. */
 export async function show(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await withSagas(context, options, async (engine) => {
+  await withSagas(context, options, async (engine, journal) => {
     const run = engine.run(id);
     const view = await run.status();
     const entries = await run.entries();
     const [rows, waits, stack] = [timelineOf(entries), waitsOf(view, entries), parkedStackOf(view, entries)];
     const state = plainPayload(encodePayload(await run.state()));
-    output.record({ ...recordOf(view), state, waits, stack, steps: rows });
+    const pendingSignals = hasEnded(view.status) ? [] : await journal.pendingSignals(id);
+    output.record({ ...recordOf(view), state, waits, pendingSignals, stack, steps: rows });
     const note = noteOf(view, waits);
-    output.line(`${view.saga}, version ${view.version}: ${view.status}${note === "" ? "" : `: ${note}`}`);
+    const version = view.version === LATEST_VERSION ? "" : `, version ${view.version}`;
+    output.line(`${view.saga}${version}: ${view.status}${note === "" ? "" : `: ${note}`}`);
+    if (pendingSignals.length > 0) output.line(`signals sent but not received: ${countedNames(pendingSignals)}`);
     if (view.startedBy !== undefined) output.line(`started by: ${view.startedBy}`);
     if (view.attributes !== undefined) output.line(`attributes: ${JSON.stringify(view.attributes)}`);
     if (state !== null) output.line(`state: ${JSON.stringify(state)}`);

@@ -38,6 +38,8 @@ interface SagaOptions extends ClientOptions {
   readonly namespace?: string;
 }
 
+type SagaWork = (engine: SagaEngine, journal: Pick<Journal, "pendingSignals">) => Promise<void>;
+
 const RUNS_MAX = 10_000;
 const NOTE_MS = 2_000;
 
@@ -45,7 +47,7 @@ const NOTE_MS = 2_000;
 export async function withSagas(
   context: CommandContext,
   options: SagaOptions,
-  work: (engine: SagaEngine) => Promise<void>,
+  work: SagaWork,
   execution: ExecutionOptions = { sagas: [], allowPrivate: false },
 ): Promise<void> {
   const action = "confirm that the command has completed";
@@ -58,7 +60,7 @@ export async function withSagas(
 async function withEngine(
   context: CommandContext,
   options: SagaOptions,
-  work: (engine: SagaEngine) => Promise<void>,
+  work: SagaWork,
   { sagas, allowPrivate }: ExecutionOptions,
 ): Promise<void> {
   const random = new NodeRandom();
@@ -87,7 +89,7 @@ async function withEngine(
     await engine.open();
     context.signal.throwIfAborted();
     context.signal.addEventListener("abort", stop, { once: true });
-    await Promise.race([work(engine), stopped.promise]);
+    await Promise.race([work(engine, journal), stopped.promise]);
   } finally {
     context.signal.removeEventListener("abort", stop);
     const waiting = clock.timer(NOTE_MS, () => {

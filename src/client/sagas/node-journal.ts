@@ -106,6 +106,11 @@ export class NodeJournal extends DatabaseJournal {
     return (await this.#call("updates", { run, query }, response, READS)).updates;
   }
 
+  /** Empty for a client that may not read the whole namespace. */
+  override async pendingSignals(run: string): Promise<readonly string[]> {
+    return (await this.#mayReadRows()) ? await super.pendingSignals(run) : [];
+  }
+
   override async list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     if (await this.#mayReadRows()) return await super.list(options);
     const response = v.object({ runs: v.array(runView), next: v.nullable(v.string()) });

@@ -89,6 +89,7 @@ import {
   isServedList,
   PAYLOAD_CHARS_MAX,
   released,
+  signalNames,
 } from "./journal-rules.ts";
 import { type PurgePass, purgeRuns, trimEntries } from "./old-rows.ts";
 import { RESTORE_MARK } from "./restore-mark.ts";
@@ -632,6 +633,10 @@ export class DatabaseJournal implements Journal {
       return await Promise.all(found.map(viewOf));
     };
     return await retryIdempotent(() => this.#db.snapshot(read));
+  }
+
+  async pendingSignals(run: string): Promise<readonly string[]> {
+    return signalNames(messagesOf(joinChunks(await scanned(this.#db, { prefix: key("history", run, "inbox") }))));
   }
 
   async entries(run: string): Promise<readonly string[]> {

@@ -145,3 +145,6 @@ export const notParkedError = (run: string, status: RunStatus): AlthingError =>
   new AlthingError("CONFLICT", `Cannot resume the run ${run}: it is not parked or paused, but ${status}`, {
     details: { run, status },
   });
+
+export const signalNames = (messages: readonly InboxMessage[]): readonly string[] =>
+  messages.flatMap(({ type, name }) => (type === "signal" ? name : []));

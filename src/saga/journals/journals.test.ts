@@ -286,6 +286,7 @@ it.each(journalKinds)("the %s journal keeps a pending message in its place if it
   await rig.until(journal.write("one", [started("r")]));
   for (const [sentMs, id] of ["a", "b", "a"].entries())
     await rig.until(journal.send("r", { id, type: "signal", name: "go", data: String(sentMs), sentMs }));
+  expect(await rig.until(journal.pendingSignals("r"))).toEqual(["go", "go"]);
   expect(await rig.until(journal.inbox("one", "r"))).toMatchObject([
     { id: "a", data: "0", sentMs: 0 },
     { id: "b", data: "1", sentMs: 1 },

@@ -28,8 +28,8 @@ import {
   awake,
   becomesFree,
   begun,
-  CLAIMED_CHARS_MAX,
   checkResumable,
+  CLAIMED_CHARS_MAX,
   decidedError,
   descendantIds,
   endedError,
@@ -39,6 +39,7 @@ import {
   released,
   resumedState,
   runEndedError,
+  signalNames,
   unknownRunError,
 } from "./journal-rules.ts";
 import { endUnstarted, mayBeUnstarted } from "./unstarted-runs.ts";
@@ -236,6 +237,11 @@ export class MemoryJournal implements Journal {
     const found = this.#run(run);
     if (found.state.owner === worker) found.isSignaled = false;
     return [...found.inbox.values()];
+  }
+
+  async pendingSignals(run: string): Promise<readonly string[]> {
+    await Promise.resolve();
+    return signalNames([...(this.#runs.get(run)?.inbox.values() ?? [])]);
   }
 
   async views(runs: readonly string[]): Promise<readonly (RunView | undefined)[]> {

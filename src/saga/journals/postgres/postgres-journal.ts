@@ -42,8 +42,8 @@ import { inboxFullError, inboxLimitFor } from "../inbox-limit.ts";
 import {
   becomesFree,
   begun,
-  CLAIMED_CHARS_MAX,
   checkResumable,
+  CLAIMED_CHARS_MAX,
   corruptState,
   decidedError,
   endedError,
@@ -54,6 +54,7 @@ import {
   messageOf,
   PAYLOAD_CHARS_MAX,
   runEndedError,
+  signalNames,
   unknownRunError,
 } from "../journal-rules.ts";
 import { endUnstarted, mayBeUnstarted, type UnstartedEnd } from "../unstarted-runs.ts";
@@ -291,6 +292,10 @@ export class PostgresJournal implements Journal {
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
     return (await this.#link.query(sql.inboxOfMany, [[run], worker])).map(inboxMessageOf);
+  }
+
+  async pendingSignals(run: string): Promise<readonly string[]> {
+    return signalNames(await this.inbox("", run)); // no worker, so nothing is marked as seen
   }
 
   async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
