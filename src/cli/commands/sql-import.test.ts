@@ -53,7 +53,7 @@ async function run(
 test("a file from a German Excel creates a table, and another file fills it by name", async () => {
   const file = 'Umsatz\r\n\r\nName;Preis;Tag\r\nZoë;1.250,75;25.11.2023\r\n"a\\b\tc\nd";;04.03.2024\r\n;;\r\n';
   expect(await run("Sales 2024.csv", Buffer.from(file, "latin1"), { encoding: "windows-1252" })).toBe(
-    "Created sales_2024 (Name text, Preis double precision, Tag date)\nImported 2 rows into sales_2024\n",
+    "Created sales_2024 (Name text, Preis numeric, Tag date)\nImported 2 rows into sales_2024\n",
   );
   const more = gzipSync("preis,name\n9.5,\\N\n");
   expect(await run("more.csv.gz", more, { table: "public.Sales_2024" })).toContain("Imported 1 row");
@@ -66,10 +66,26 @@ test("a file from a German Excel creates a table, and another file fills it by n
   expect(rows).toEqual([{ n: "\\N" }, { n: "Zoë" }, { n: "a\\b\tc\nd" }]);
 });
 
+test("decimals become `numeric`, unless their column has an exponent or is not finite", async () => {
+  expect(await run("cents.csv", "amount;mass;ratio\n0,10 €;1,5;1,5\n0,20 €;2,5E-30;inf\n")).toContain(
+    "(amount numeric, mass double precision, ratio double precision)",
+  );
+  expect(await rowsOf("select sum(amount), round(sum(amount), 1) from cents")).toEqual(["(0.30,0.3)"]);
+  expect(await run("masses.jsonl", '{"a":0.1,"b":1e-30}\n')).toContain("(a numeric, b double precision)");
+});
+
+test("the errors for Windows-1252 and for subtotals name their flags", async () => {
+  expect(await run("cities.csv", Buffer.from("a;b\nKöln;1\n", "latin1"))).toContain("--encoding windows-1252");
+  const file = "a;b\nA;10,10\nA Ergebnis;10,10\nB;20,20\nB Ergebnis;20,20\nGesamtergebnis;30,30\n";
+  expect(await run("groups.csv", file)).toMatch(/line 3.*--skip-totals/);
+  await run("groups.csv", file, { skipTotals: true });
+  expect(await rowsOf("select sum(b) from groups")).toEqual(["(30.30)"]);
+});
+
 const LONG_ROWS = `${"x".repeat(1_000)},1\n`.repeat(1_100);
 
 test("the types of a new table come from all rows", async () => {
-  expect(await run("late.csv", `a,b\n${LONG_ROWS}y,2.5\n`)).toContain("b double precision");
+  expect(await run("late.csv", `a,b\n${LONG_ROWS}y,2.5\n`)).toContain("b numeric");
   expect(await rowsOf("select count(*), sum(b) from late")).toEqual(["(1101,1102.5)"]);
 });
 

@@ -45,7 +45,7 @@ function defineImport(sql: Command): void {
     .option("--no-header", "the first row is data")
     .option("--delimiter <character>", "the delimiter of fields (default: detected)")
     .option("--skip <lines>", "the number of lines above the table (default: detected)", integerIn(0))
-    .option("--skip-totals", "skip rows that begin with a label such as Total")
+    .option("--skip-totals", "skip totals and subtotals")
     .option("--no-skip-totals", "import such rows")
     .addOption(new Option("--decimal-separator <character>", "that of numbers (default: detected)").choices([".", ","]))
     .option("--date-format <format>", "for example %d/%m/%Y (default: detected)")

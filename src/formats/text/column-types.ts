@@ -104,6 +104,7 @@ export const NOT_FINITE: RegExp = /^\s*(?:nan|[+-]?inf(?:inity)?)\s*$/i;
 export const PLACEHOLDER: RegExp = /^\s*(?:n\/?a|n\.a\.|null|nil|none|nan|nat|\\N|[-–—?.]+|#[A-Z/0]+[!?]?)\s*$/i;
 /** Such as `12a`, `007` or `+4930`. Among integers, it shows that they are names too. */
 export const CODE: RegExp = /^(?=.*\d)\+?[\w./-]{1,100}$/;
+export const EXPONENT: RegExp = /e[-+\d]/i;
 const WITH_UNIT = /^\s*[-+]?(?:[$€£¥] ?-?\d[\d.,]{0,30}|\d[\d.,]{0,30}(?:\s?[$€£¥%]|\s[a-zA-Z]{1,3}))\s*$/;
 /** After this many words, a column is text unless it has had more numbers or dates. */
 const WORDS_MAX = 20;
@@ -114,6 +115,8 @@ export class TypeEvidence {
   #types: Candidates;
   readonly #counts = { typed: 0, notFinite: 0, placeholders: 0, units: 0, codes: 0, words: 0 };
   #isText = false;
+  /** Whether a value has an exponent or is not finite, as no amount of money does. */
+  isScientific = false;
 
   constructor(style: ValueStyle) {
     this.#style = style;
@@ -125,10 +128,13 @@ export class TypeEvidence {
     const types = typesOfValue(text, this.#style);
     if (types.length > 0) {
       counts.typed++;
+      if (types === FLOAT) this.isScientific ||= EXPONENT.test(text);
       this.#types = commonTypes(this.#types, types);
       this.#isText = this.#types.length === 0;
-    } else if (NOT_FINITE.test(text)) counts.notFinite++;
-    else if (PLACEHOLDER.test(text)) counts.placeholders++;
+    } else if (NOT_FINITE.test(text)) {
+      counts.notFinite++;
+      this.isScientific = true;
+    } else if (PLACEHOLDER.test(text)) counts.placeholders++;
     else if (WITH_UNIT.test(text)) counts.units++;
     else if (CODE.test(text.trim())) counts.codes++;
     else counts.words++;

@@ -46,6 +46,10 @@ export class CsvColumns {
     return this.#types[column]?.candidates !== undefined;
   }
 
+  isScientific(column: number): boolean {
+    return this.#types[column]?.isScientific === true;
+  }
+
   /** For each row after the first. */
   add(row: Row): void {
     if (this.#next.length < COUNTED_ROWS) this.#next.push(row);

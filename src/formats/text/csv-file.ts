@@ -5,8 +5,9 @@
 import { FormatError } from "../format-error.ts";
 import { type CsvLayout, hasOnlyNames, isBlank, layoutOf, type LayoutOptions } from "./csv-layout.ts";
 import { CsvReader, type CsvRow, distinctNames, type RowSink } from "./csv-reader.ts";
+import { beginsLabel, Totals, unclearTotal } from "./csv-totals.ts";
 import type { Encoding } from "./encoding.ts";
-import { shown, UnclearError } from "./file-options.ts";
+import type { UnclearError } from "./file-options.ts";
 import { RowStarts } from "./quoted-rows.ts";
 import type { Range, RecordReader } from "./record-reader.ts";
 import { emptyReader, TextFile } from "./text-file.ts";
@@ -29,16 +30,15 @@ export interface CsvFileOptions extends LayoutOptions {
 /** `hasFirstRow`: the sink gets the first row of the table, which may be its header. */
 export type SinkOf = (layout: CsvLayout, hasFirstRow: boolean) => Pick<RowSink, "row" | "bad">;
 
-/** With a capital, as in a spreadsheet. */
-const TOTAL =
-  /^(?=[A-Z])(?:(?:[Gg]rand |[Ss]ub-?)?(?:[Tt]otals?|TOTALS?)|GRAND TOTAL|Sum(?:me)?|SUM|Gesamt(?:summe)?):? *$/;
-
 /** Its methods throw UnclearError. */
 export class CsvFile implements RecordReader {
   readonly #file: TextFile;
   readonly #options: CsvFileOptions;
   #reader: CsvReader | undefined;
   #hasLines = true;
+  #hasEnd = true;
+  /** A row that is a total if the file ends before `nextLine`. */
+  #suspect: { readonly error: UnclearError; nextLine: number } | undefined;
 
   constructor(range: Range, options: CsvFileOptions, sinkOf: SinkOf) {
     this.#options = options;
@@ -48,7 +48,11 @@ export class CsvFile implements RecordReader {
       this.#hasLines = start <= layout.start;
       if (!this.#hasLines && options.header === true && layout.rows.length === 0 && !head.isWhole)
         throw new FormatError(`Cannot read ${options.path}: its first row is not within ${CSV_HEAD_BYTES} bytes`);
-      const sink = this.#tidied(layout, sinkOf(layout, this.#hasLines));
+      const sink = this.#tidied(
+        layout,
+        totalsOf(layout, options),
+        sinkOf(withoutTotals(layout, options), this.#hasLines),
+      );
       const { delimiter, isPadded } = layout;
       const line = this.#hasLines ? layout.line : undefined;
       const dialect = { ...options, delimiter, isPadded, line, encoding: head.encoding };
@@ -71,38 +75,49 @@ export class CsvFile implements RecordReader {
   }
 
   push(bytes: Uint8Array): boolean {
-    return this.#file.push(bytes);
+    return (this.#hasEnd = this.#file.push(bytes));
   }
 
   end(): void {
     this.#file.end();
+    if (this.#hasEnd && this.#suspect !== undefined && this.#suspect.nextLine >= (this.#reader?.line ?? 0))
+      throw this.#suspect.error;
   }
 
-  #tidied({ width, rows }: CsvLayout, sink: ReturnType<SinkOf>): RowSink {
-    const { isRaw = false, isEmptyNull = false, header, skipTotals } = this.#options;
+  /** Throws UnclearError for a total, unless totals are skipped. */
+  #isSkipped(fields: CsvRow, totals: Totals): boolean {
+    if (totals.isTotal(fields)) {
+      if (this.#options.skipTotals === true) return true;
+      throw unclearTotal(fields);
+    }
+    if (totals.mayBeLastTotal(fields)) {
+      const error = unclearTotal(fields, this.lineNumber, false);
+      this.#suspect = { error, nextLine: (this.#reader?.line ?? 0) + 1 };
+    }
+    return false;
+  }
+
+  #passEmptyRow(): undefined {
+    if (this.#suspect !== undefined) this.#suspect.nextLine++;
+  }
+
+  #tidied({ width, rows }: CsvLayout, totals: Totals | undefined, sink: ReturnType<SinkOf>): RowSink {
+    const { isRaw = false, isEmptyNull = false, header } = this.#options;
     const nullTexts = this.#options.nullTexts && new Set(this.#options.nullTexts);
     const isSingle = rows[0]?.length === 1;
-    // A label that recurs is a category.
-    const labels = rows.filter(([label = ""]) => TOTAL.test(label)).length;
-    const seeksTotals = skipTotals ?? (!isRaw && header !== false && !isSingle && labels < 2 && rows.length > 2);
+    const checksAllRows = totals?.needsAllRows === true;
     let isFirst = this.#hasLines;
     const row = (fields: CsvRow, numbers: number): string | undefined => {
       const label = fields[0] ?? "";
       const code = label === "" ? 0 : label.charCodeAt(0);
       if (code <= 32 && !isRaw && (!isSingle || (isFirst && header !== false)) && fields.every(isBlank))
-        return undefined;
+        return this.#passEmptyRow();
       if (width !== undefined && fields.length > width && fields.slice(width).every(isBlank)) fields.length = width;
       const isHeader = isFirst && (header ?? hasOnlyNames(fields));
       isFirst = false;
       if (isHeader) return sink.row(fields, numbers);
-      // G, S or T
-      if (seeksTotals && (code === 71 || code === 83 || code === 84) && label.length < 16 && TOTAL.test(label)) {
-        if (skipTotals === true) return undefined;
-        throw new UnclearError(
-          `the row ${shown(label)} can be data or the total of other rows`,
-          (spell) => `Pass ${spell("skipTotals", true)} to skip such rows, or ${spell("skipTotals", false)}`,
-        );
-      }
+      if ((beginsLabel(code) || code <= 32 || checksAllRows) && totals !== undefined && this.#isSkipped(fields, totals))
+        return undefined;
       if (nullTexts !== undefined)
         for (const [i, text] of fields.entries())
           if (nullTexts.has(text?.trim() ?? "")) fields[i] = isEmptyNull ? null : "";
@@ -110,8 +125,21 @@ export class CsvFile implements RecordReader {
     };
     // PostgreSQL and DuckDB write NULL in the only column as a blank line.
     const blank = (): void => void (isSingle && isEmptyNull && !isFirst && sink.row([null], 0));
-    return { row, blank, bad: sink.bad };
+    return { row, blank: isSingle ? blank : () => this.#passEmptyRow(), bad: sink.bad };
   }
+}
+
+function totalsOf(layout: CsvLayout, { skipTotals, isRaw = false, header }: CsvFileOptions): Totals | undefined {
+  const { rows } = layout;
+  const seeksTotals = skipTotals ?? (!isRaw && header !== false && rows[0]?.length !== 1 && rows.length > 2);
+  return seeksTotals ? new Totals(layout, skipTotals === true) : undefined;
+}
+
+/** The labels of skipped rows must not make a column text. */
+function withoutTotals(layout: CsvLayout, { skipTotals }: CsvFileOptions): CsvLayout {
+  if (skipTotals !== true) return layout;
+  const totals = new Totals(layout, true);
+  return { ...layout, rows: layout.rows.filter((row, i) => i === 0 || !totals.isTotal(row)) };
 }
 
 /** The names of the columns that a header defines. A column without one is `column0`, `column1` and so on. */

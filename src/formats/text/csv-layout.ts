@@ -34,6 +34,10 @@ export interface CsvLayout {
   readonly width: number | undefined;
   /** The first rows of the table that are not empty, from its header on. */
   readonly rows: readonly (readonly string[])[];
+  /** As `rows`, to the end of the head. Each call parses it. */
+  readonly headRows: () => readonly (readonly string[])[];
+  /** Whether the head is the whole file. */
+  readonly isWhole: boolean;
   readonly styleOf: (column: number) => ValueStyle;
 }
 
@@ -87,6 +91,8 @@ export function layoutOf(head: FileHead, options: LayoutOptions): CsvLayout {
     line: skip + 1,
     width: isRaw || header === false ? undefined : namedWidth(rows, options),
     rows,
+    headRows: everyRow,
+    isWhole: head.isWhole,
     styleOf: stylesOf({ ...options, delimiter, wasUtf16: head.wasUtf16 }, everyRow),
   };
 }
@@ -242,6 +248,8 @@ function titleRows(rows: readonly SampleRow[], delimiter: string): number {
     return fields.length < width || (2 * count <= width && (width > 2 || !isBlank(fields[0] ?? "")));
   };
   const count = rows.findIndex((row) => !isSparse(row) && !(isComment(row) && row.fields.length !== width));
+  const captions = captionRows(rows, count, delimiter);
+  if (captions > 0) return captions;
   const [first, names] = [rows[0], rows[count]];
   if (count < 1 || count > TITLE_ROWS_MAX || first === undefined || names?.fields.length !== width) return 0;
   const [titles, below] = [rows.slice(0, count), rows.slice(count + 1)];
@@ -250,20 +258,49 @@ function titleRows(rows: readonly SampleRow[], delimiter: string): number {
   // All rows end with a delimiter, except the header.
   if (first.fields.length === width - 1 && rows.every(({ fields }) => isBlank(fields[width - 1] ?? ""))) return 0;
   if (names.isAfterGap || titles.every(isComment)) return count;
-  const hasValues = names.fields.some((name, i) => {
-    const texts = filled(below.map(({ fields }) => fields[i] ?? ""));
-    return !isBlank(name) && texts.length > 0 && texts.every(isValue);
-  });
+  const hasValues = namesValues(names, below);
   // Rows of another width, or rows with empty fields, may be data as well.
   const isTitle = ({ fields }: SampleRow): boolean => filled(fields).length === 1 || count === 1;
   if (hasValues && titles.every(isTitle)) return count;
   if (!hasValues && first.fields.length === width && (width === 2 || filled(first.fields).length > 1)) return 0;
-  throw new UnclearError(
+  throw unclearTitle(first, names, delimiter);
+}
+
+/** As `titleRows`, for a title with lines such as `Date:;05.01.2027`, the first of which is `rows[from]`. */
+function captionRows(rows: readonly SampleRow[], from: number, delimiter: string): number {
+  const [first, caption, width] = [rows[0], filled(rows[from]?.fields ?? []), usualWidth(rows)];
+  const hasColon = caption[0]?.trimEnd().endsWith(":") === true;
+  if (first === undefined || !(hasColon || (from > 0 && caption.some(isValue)))) return 0;
+  const isCaption = ({ fields }: SampleRow, names: SampleRow): boolean =>
+    fields.length > 0 &&
+    (filled(fields).length < filled(names.fields).length ||
+      (fields[0]?.endsWith(":") === true && fields.some(isValue)));
+  const headers = rows.slice(0, TITLE_ROWS_MAX + 1).filter((row, i) => {
+    const { fields } = row;
+    const isHeader = fields.length === width && hasOnlyNames(fields) && !fields.some((name) => PLACEHOLDER.test(name));
+    return i > from && isHeader && rows.slice(0, i).every((above) => isCaption(above, row));
+  });
+  const names = headers.at(-1);
+  if (names === undefined) return 0;
+  const count = rows.indexOf(names);
+  if (!hasColon && !namesValues(names, rows.slice(count + 1))) return 0;
+  if (names.isAfterGap) return count;
+  throw unclearTitle(first, names, delimiter);
+}
+
+/** Whether a name is above a column of numbers or dates. */
+const namesValues = (names: SampleRow, below: readonly SampleRow[]): boolean =>
+  names.fields.some((name, i) => {
+    const texts = filled(below.map(({ fields }) => fields[i] ?? ""));
+    return !isBlank(name) && texts.length > 0 && texts.every(isValue);
+  });
+
+const unclearTitle = (first: SampleRow, names: SampleRow, delimiter: string): UnclearError =>
+  new UnclearError(
     `${shown(first.fields.join(delimiter))} can be a title or the header`,
     (spell) => `Pass ${spell("skip", names.line - 1)} if the header is in line ${names.line}, or ${spell("skip", 0)}`,
     first.line,
   );
-}
 
 /** The number of columns, if each row of the sample ends with empty fields that have no name. */
 function namedWidth(rows: readonly (readonly string[])[], { header, widthMin = 0 }: LayoutOptions): number | undefined {

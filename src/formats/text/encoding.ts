@@ -10,6 +10,15 @@ export const encodings = ["utf-8", "latin1", "windows-1252", "utf-16", "utf-16le
 /** `utf-16` has the byte order of its byte order mark, or little-endian without one. */
 export type Encoding = (typeof encodings)[number];
 
+/** The reason for which a line is a bad record. */
+export const NOT_UTF8 = "it is not UTF-8; convert the file, or pass its encoding, such as windows-1252 for Excel";
+
+export const notUtf8 = (): UnclearError =>
+  new UnclearError(
+    "the line is not UTF-8",
+    (spell) => `Save the file as UTF-8, or pass its encoding, such as ${spell("encoding", "windows-1252")} for Excel`,
+  );
+
 /** Also for the names that PostgreSQL and DuckDB use. */
 export function encodingNamed(name: string): Encoding | undefined {
   const key = (text: string): string => text.toLowerCase().replace(/[-_]/g, "");

@@ -12,7 +12,7 @@ export interface FileOptions {
   readonly nullTexts?: readonly string[] | undefined;
   /** Columns that are text, even if they look like numbers or dates. */
   readonly textColumns?: readonly string[] | undefined;
-  /** Whether rows that begin with a label such as `Total` are skipped. */
+  /** Whether rows that add up other rows are skipped. */
   readonly skipTotals?: boolean | undefined;
 }
 

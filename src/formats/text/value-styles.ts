@@ -28,6 +28,25 @@ function numberWith(text: string, decimal: Decimal): string | undefined {
   return prefix + whole.replace(/\D/g, "") + fraction.replace(",", ".") + exponent;
 }
 
+/** The source of a pattern, which needs the flag `u`. */
+export const CURRENCY = "[A-Z]{0,2}\\p{Sc}|EUR|USD|GBP|CHF";
+const AMOUNT = new RegExp(
+  `^(?<minus>[-−(]?)\\s?(?<before>${CURRENCY})?\\s*(?<open>\\(?)(?<digits>[-+−]?[\\d.,](?:[\\d.,'’\\s]*\\d)?|-)` +
+    `(?<close>\\)?)\\s*(?<after>${CURRENCY})?(?<end>\\)?)$`,
+  "u",
+);
+
+/** Splits `1.250,75 €` or `($11.50)`. In accounting, parentheses are a minus sign, and `$ -` is zero. */
+function amountOf(text: string): { readonly number: string; readonly currency: string | undefined } | undefined {
+  const { minus = "", before, open = "", digits, close = "", after, end = "" } = AMOUNT.exec(text)?.groups ?? {};
+  const [currency, left, right] = [before ?? after, minus + open, close + end];
+  if (digits === undefined || (before !== undefined && after !== undefined)) return undefined;
+  if (left.length > 1 || right !== (left === "(" ? ")" : "")) return undefined;
+  // "(1)" is as likely a footnote.
+  if (currency === undefined && (left !== "(" || !/[.,]\d\d/.test(digits))) return undefined;
+  return { number: left === "" ? (digits === "-" ? "0" : digits.replace("+", "")) : `-${digits}`, currency };
+}
+
 const MONTHS = "january february march april may june july august september october november december".split(" ");
 const DIRECTIVES: Readonly<Record<string, string>> = {
   d: "(?<day>\\d\\d?)",
@@ -101,7 +120,8 @@ export function checkNotSerial(text: string): void {
 export function isValue(field: string): boolean {
   const text = field.trim();
   if (text.length > 100 || !/\d/.test(text)) return false;
-  if ((numberWith(text, ".") ?? numberWith(text, ",")) !== undefined) return true;
+  const number = amountOf(text)?.number ?? text;
+  if ((numberWith(number, ".") ?? numberWith(number, ",")) !== undefined) return true;
   return YEAR_LAST.test(text) || CLEAR_DATES.some((pattern) => pattern.test(text));
 }
 
@@ -109,22 +129,28 @@ export function isValue(field: string): boolean {
 interface Proof {
   readonly decimal: Decimal | undefined;
   readonly order: Order | undefined;
+  /** That of the first amount. Empty: the numbers have none. */
+  readonly currency: string | undefined;
 }
 
 function proofOf(texts: readonly string[]): Proof {
   const votes = { ".": 0, ",": 0, day: 0, month: 0, other: 0 };
+  let currency: string | undefined;
   for (const text of texts) {
     if (!isValue(text)) {
       votes.other++;
       continue;
     }
-    const [point, comma, { day, month }] = [numberWith(text, "."), numberWith(text, ","), datesOf(text)];
+    const amount = amountOf(text);
+    const number = amount?.number ?? text;
+    if (currency === undefined || currency === "") currency = amount?.currency ?? "";
+    const [point, comma, { day, month }] = [numberWith(number, "."), numberWith(number, ","), datesOf(text)];
     if ((point === undefined) !== (comma === undefined)) votes[point === undefined ? "," : "."]++;
     if ((day === undefined) !== (month === undefined)) votes[day === undefined ? "month" : "day"]++;
   }
   const winner = <T extends Decimal | Order>(a: T, b: T): T | undefined =>
     votes[a] + votes[b] === 0 || 2 * votes.other > texts.length + 1 ? undefined : votes[a] >= votes[b] ? a : b;
-  return { decimal: winner(".", ","), order: winner("day", "month") };
+  return { decimal: winner(".", ","), order: winner("day", "month"), currency };
 }
 
 export interface StyleOptions extends Pick<FileOptions, "decimalSeparator" | "dateFormat" | "delimiter"> {
@@ -154,6 +180,7 @@ export function stylesOf(
       return {
         decimal: proofs[column]?.decimal ?? common(proofs.map(({ decimal }) => decimal)),
         order: proofs[column]?.order ?? common(proofs.map(({ order }) => order)),
+        currency: proofs[column]?.currency,
       };
     });
 }
@@ -165,6 +192,7 @@ export class ValueStyle {
   #proof: Proof | undefined;
   /** Whether a point is known to be the decimal separator. */
   #hasPoint: boolean;
+  #currency: string | undefined;
 
   constructor(options: StyleOptions, pattern: RegExp | undefined, prove: () => Proof) {
     this.#options = options;
@@ -195,7 +223,12 @@ export class ValueStyle {
   number(field: string): string | undefined {
     const text = field.trim();
     if (text.length > 1_000) return undefined;
-    const [point, comma] = [numberWith(text, "."), numberWith(text, ",")];
+    let [point, comma] = [numberWith(text, "."), numberWith(text, ",")];
+    const amount = (point ?? comma) === undefined ? amountOf(text) : undefined;
+    if (amount !== undefined) {
+      [point, comma] = [numberWith(amount.number, "."), numberWith(amount.number, ",")];
+      if (amount.currency !== undefined && (point ?? comma) !== undefined) this.#checkCurrency(text, amount.currency);
+    }
     if (point === comma) return point;
     const { decimalSeparator, delimiter, wasUtf16 = false } = this.#options;
     const proven = decimalSeparator ?? (this.#proof ??= this.#prove()).decimal;
@@ -216,6 +249,17 @@ export class ValueStyle {
     throw new UnclearError(`${shown(text)} has a decimal ${own}, but the file is read with a decimal ${other}`, advice);
   }
 
+  /** text-file/no-guess. Amounts in two currencies have no sum. */
+  #checkCurrency(text: string, currency: string): void {
+    this.#currency ??= (this.#proof ??= this.#prove()).currency ?? currency;
+    if (currency === this.#currency) return;
+    const others = this.#currency === "" ? "have no currency" : `are in ${this.#currency}`;
+    throw new UnclearError(
+      `${shown(text)} is in ${currency}, but the first amounts of the column ${others}`,
+      () => "Convert the amounts to one currency, or put the currency in a column of its own",
+    );
+  }
+
   /** As ISO 8601. Undefined: it is no date. Throws UnclearError. */
   date(field: string): string | undefined {
     const text = field.trim();
@@ -231,11 +275,12 @@ export class ValueStyle {
     const [mark = "/"] = /[-/.]/.exec(text) ?? [];
     const format = (order: string): string => `%${order}${mark}%${hasShortYear ? "y" : "Y"}`.replace(" ", `${mark}%`);
     const unclear = (reason: string): UnclearError =>
-      new UnclearError(
-        `${shown(text)} ${reason}`,
-        (spell) =>
-          `Pass ${spell("dateFormat", format("d m"))} or ${spell("dateFormat", format("m d"))}, and write all dates that way`,
-      );
+      new UnclearError(`${shown(text)} ${reason}`, (spell) => {
+        const both = [format("d m"), format("m d")];
+        const fitting = both.filter((one) => isoDate(datePattern(one)?.exec(text)?.groups ?? {}) !== undefined);
+        const options = (fitting.length > 0 ? fitting : both).map((one) => spell("dateFormat", one));
+        return `Pass ${options.join(" or ")}, and write all dates that way`;
+      });
     if (this.#pattern !== undefined) throw unclear(`does not have the date format ${this.#options.dateFormat}`);
     if (hasShortYear) throw unclear("can be several dates, because its year has two digits");
     if (dates.day === dates.month) return dates.day;

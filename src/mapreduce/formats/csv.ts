@@ -22,7 +22,7 @@ export interface CsvOptions extends TextOptions, HiveOptions {
   readonly dateFormat?: string;
   /** Values that become the empty string. */
   readonly nullText?: string | readonly string[];
-  /** Whether rows that begin with a label such as `Total` are skipped. By default, they fail the job. */
+  /** Whether totals and subtotals are skipped. By default, they fail the job. */
   readonly skipTotals?: boolean;
   /** The columns whose values are neither converted nor checked. True: all, and no row or space is removed either. */
   readonly raw?: boolean | readonly string[];
