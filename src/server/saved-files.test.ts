@@ -44,6 +44,10 @@ describe("a file has the rows of the clean one", () => {
     ["with a byte order mark and sep=", `\ufeffsep=;\r\n${GERMAN}`],
     ["with CR alone and a title", `Sales\r${GERMAN.replaceAll("\n", "")}`],
     ["with a title of full width", `Sales, 2024;;\n;;\n${GERMAN}`],
+    ["with a title and a date", `Sales;;\nAs of:;05.01.2027;\n;;\n${GERMAN}`],
+    ["with captions alone", `Author:,Ada,\nAs of,2027-01-05,\n\n${CLEAN}`],
+    ["with euros", GERMAN.replace(/,\d+/g, "$& €")],
+    ["with dollars", CLEAN.replace("1250.75", () => '"$1,250.75 "').replace("9.5", () => "$ 9.5")],
     ["with group names above the header", `Who,,\n${CLEAN}`],
     ["with comments", `# Exported: 2024-05-01\n# Source: shop\n${CLEAN}`],
     ["with a title that is no CSV", `"Sales\n${CLEAN}`, ", skip => 1", { skip: 1 }],
@@ -82,7 +86,12 @@ test.each([
   ["text-file/no-guess", `${many("a\tb", `${LONG}\t1.250`)}y\t2,5\n`, 1_102, "decimal_separator", "decimalSeparator"],
   ["text-file/no-guess", `${many("a,b", `${LONG},04.03.2024`)}y,03.25.2024\n`, 1_102, "dateformat", "dateFormat"],
   ["text-file/no-silent-text", 'a,b\n"x\ny",9.5\ny,n/a\n', 4, "nullstr => 'n/a'", 'nullText: "n/a"'],
-  ["text-file/no-silent-text", "a,b\nx,$9.50\ny,$100.25\n", 2, "text_columns => 'b'", 'raw: ["b"]'],
+  ["text-file/no-silent-text", "a,b\nx,9.5%\ny,100.25%\n", 2, "text_columns => 'b'", 'raw: ["b"]'],
+  ["two currencies", "a,b\nx,$9.50\ny,£100.25\n", 3, "is in £, but the first amounts of the column are in $", "in $"],
+  ["a late currency", `${many("a,b", `${LONG},$1`)}y,2 €\n`, 1_102, "are in $", "are in $"],
+  ["a short year", "a,b\nx,11/25/23\n", 2, "Pass dateformat => '%m/%d/%y', and", 'Pass `dateFormat: "%m/%d/%y"`, and'],
+  ["text-file/certain-title", "Sales;;\nAs of:;05.01.2027;\na;b;c\nx;y;1\nx;y;2\n", 1, "skip => 2", "skip: 2"],
+  ["a late total", `${many("a,b", `${LONG},1`)},1100\n,\n`, 1_102, "Remove the row", "Remove the row"],
   ["text-file/no-silent-text", `${many("a,b", `${LONG},1`)}y,many\n`, 1_102, "nullstr => 'many'", "nullText"],
   ["text-file/certain-title", "Members\na;b\nAda;Ulm\nBo;Kiel\n", 1, "skip => 1", "skip: 1"],
   ["a total", "a,b\nx,1\ny,2\nTotal,3\n", 4, "skip_totals => true", "skipTotals: true"],
@@ -108,6 +117,11 @@ test.each<[string, string, CsvOptions, string]>([
   ["a,b\n25/11/2023,04/03/2024\n", "", {}, "2024-03-04"],
   ["a,b\nx,11/25/2023 3:04:05 PM\n", "", {}, "2023-11-25 15:04:05"],
   ["a,b\nx,n/a\ny,-\nz,1\n", ", nullstr => array['n/a', '-']", { nullText: ["n/a", "-"] }, ""],
+  ["a,b\nx,($11.50)\ny,$3\n", "", {}, "-11.50"],
+  ["a,b\nx,(11.50)\ny,3\n", "", {}, "-11.50"],
+  ["a,b\nx,-$11.50\ny,$ -\n", "", {}, "-11.50"],
+  ["a;b\nx;-11,50 EUR\n", "", {}, "-11.50"],
+  ["a,b\nx,(1)\ny,(2)\n", "", {}, "(1)"],
   ["a,b\nx,inf\ny,1\n", "", {}, "Infinity"],
   ["a,b\nTotal,3\nx,1\ny,2\n", ", skip_totals => false", { skipTotals: false }, "3"],
   ["Members\na;b\nAda;Ulm\n", ", skip => 1", { skip: 1 }, "Ulm"],
@@ -122,6 +136,52 @@ test.each<[string, string, CsvOptions, string]>([
   const [row] = (await sql.query<{ b: string | null; type: string }>(query)).rows;
   expect(row?.b ?? "").toBe(row?.type === "double precision" ? String(Number(value)) : value);
   expect(recordsOf(file, jobOptions)[0]).toMatchObject({ b: value });
+});
+
+describe("rows that add up others", () => {
+  const sumOf = (records: readonly unknown[]): number =>
+    (records as readonly { n: string }[]).reduce((sum, { n }) => sum + Number(n), 0);
+
+  test.each([
+    ["a,b,n\n2023-11-25,A,10.5\n2023-11-26,B,19.5\n,Total,30.0\n", 4],
+    ["a;b;n\n25.11.2023;A;10,50 €\n26.11.2023;B;19,50 €\n;Summe;30,00 €\n", 4],
+    ["a,b,n\n2023-11-25,A,10\n2023-11-26,B,20\n2023-11-30,Total,30\n", 4],
+    ["a;n\nA;10,5\nB;19,5\nErgebnis;30,0\n", 4],
+    ["a,n\nA,10\nA Total,10\nB,5\nB,15\nB Total,20\nGrand Total,30\n", 3],
+    ["a,b,n\nA,x,4\n,y,6\nA Total,,10\nB,x,20\nB Total,,20\n", 4],
+    ["a;b;n\n1;A;10\n;A Ergebnis;10\n2;B;20\n;B Ergebnis;20\n", 3],
+    ["a,n\nA,4\nB,6\nSubtotal,10\nC,20\nSubtotal,20\nTotal,30\n", 4],
+    ["a,n\nA,4\nB,6\nTotal,10\nC,20\nTotal,20\n", 4],
+    ["a;b;n\n25.11.2023;A;41,5\n26.11.2023;B;-11,5\n;;30,0\n", 4],
+    ["n,a\n10,A\n20,B\n30,\n", 4],
+    [`a,n\n${"A,0.25\n".repeat(120)},30\n`, 122],
+    [`a,n\n${"A,0.25\n".repeat(120)}A Total,30\nGrand Total,30\n`, 123],
+  ])("are an error in file %#, or are skipped", async (file, line) => {
+    await put("totals.csv", file);
+    const query = (options = ""): string => `select sum(n)::float8 from read_csv('s3://lake/totals.csv'${options})`;
+    expect(await messageOf(query())).toMatch(new RegExp(`line ${line}: .* total .*skip_totals => true`));
+    expect(await rowsOf(query(", skip_totals => true"))).toEqual(["(30)"]);
+    expect(() => recordsOf(file)).toThrow("skipTotals: true");
+    expect(sumOf(recordsOf(file, { skipTotals: true }))).toBe(30);
+  });
+
+  test.each([
+    ["a,n\nColgate,2\nColgate Total,3\nElmex,25\n"],
+    ["a,b,n\n2023-11-25,Shell,10\n2023-11-26,Total,10\n2023-11-27,Esso,10\n"],
+    ["a,b,c,n\nx,Shell,Ulm,10\n,Total,Paris,10\nx,Esso,Kiel,10\n"],
+    ["a;b;n\nAufgabe;offen;15\nErgebnis;gut;15\n"],
+    ["id,b,n\n1,Shell,10\n2,Esso,10\n3,Total,10\n"],
+    ["a,n\nA,10\nB,12\n,8\n"],
+    ["a,n\nA,5\nB,5\n,10\nC,10\n"],
+    ["id,n,a\n1,5,A\n2,5,B\n3,20,\n"],
+  ])("are not seen in %j", (file) => {
+    for (const options of [{}, { skipTotals: true }]) expect(sumOf(recordsOf(file, options))).toBe(30);
+  });
+
+  test("are not seen in a category, or in a large number before the end of a long file", () => {
+    expect(sumOf(recordsOf("a,n\nTotal,7\nShell,9\nTotal,14\n"))).toBe(30);
+    expect(sumOf(recordsOf(`${many("a,n", `${LONG},1`)},1100\nx,1`, {}, 300_000))).toBe(2_201);
+  });
 });
 
 test("given columns are not split at a decimal comma, with or without a header", async () => {

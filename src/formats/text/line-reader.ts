@@ -1,6 +1,6 @@
 /** Lines of text as strings, without a leading byte order mark. */
 import { fromValidUtf8, textOfFile, utf8 } from "../../base/bytes.ts";
-import { decoderOf, type Encoding } from "./encoding.ts";
+import { decoderOf, type Encoding, NOT_UTF8 } from "./encoding.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
 import { excerptOf, type Range, type RecordReader, type RecordSink } from "./record-reader.ts";
@@ -142,12 +142,11 @@ export class LineReader implements RecordReader, LineTarget {
     this.#moveTo(offset);
     const text = this.#decode(line, offset);
     if (text !== undefined) return this.#deliver(text);
-    const reason = "it is not UTF-8; convert the file, or pass its encoding, such as windows-1252 for Excel";
     // A CSV row may have several lines. Each counts, so `badRecords.max` bounds the number of skipped lines.
     for (let at = 0; at < line.length; ) {
       const newline = line.indexOf(NEWLINE, at);
       const end = newline === -1 ? line.length : newline;
-      if (end > at) this.#sink.bad(reason, excerptOf(line.subarray(at, end)));
+      if (end > at) this.#sink.bad(NOT_UTF8, excerptOf(line.subarray(at, end)));
       at = end + 1;
     }
   }

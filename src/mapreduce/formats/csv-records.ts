@@ -121,7 +121,7 @@ function convert(fields: CsvRow, { at, name, style, type, isTime }: TypedColumn,
     value = /nan/i.test(text) ? "NaN" : `${text.includes("-") ? "-" : ""}Infinity`;
   else if (type === "int8" && CODE.test(text)) value ??= text;
   if (value === undefined) {
-    const reason = `${shown(text)} is not a ${isTime ? "date" : "number"}, unlike the first values of ${shown(name)}`;
+    const reason = `${shown(text)} is not a ${isTime ? "date" : "number"}, as the column ${shown(name)} requires`;
     return `${reason}. ${misfitAdvice(spellForJob, text, name)}`;
   }
   fields[at] = value;

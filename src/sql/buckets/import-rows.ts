@@ -1,11 +1,11 @@
 /** Reads a client's CSV or JSON file by the rules of `read_csv` and `read_json`, and writes it as the data of COPY. */
 import { messageOf } from "../../base/errors.ts";
-import { type Candidates, isNumberType, isTimeType, narrowest } from "../../formats/text/column-types.ts";
+import { type Candidates, EXPONENT, isNumberType, isTimeType, narrowest } from "../../formats/text/column-types.ts";
 import { CsvColumns } from "../../formats/text/csv-columns.ts";
 import { columnNames, CsvFile } from "../../formats/text/csv-file.ts";
 import { type CsvLayout, hasOnlyNames, isBlank } from "../../formats/text/csv-layout.ts";
 import type { CsvRow } from "../../formats/text/csv-reader.ts";
-import type { Encoding } from "../../formats/text/encoding.ts";
+import { type Encoding, NOT_UTF8, notUtf8 } from "../../formats/text/encoding.ts";
 import { type FileOptions, shown, UnclearError, widthAdvice } from "../../formats/text/file-options.ts";
 import { JsonFile } from "../../formats/text/json-file.ts";
 import { RECORD_BYTES_MAX, type RecordReader, WHOLE_FILE } from "../../formats/text/record-reader.ts";
@@ -44,7 +44,8 @@ export interface CopyPass extends FilePass {
   lineOf(line: number): number;
 }
 
-const correct = (reason: string): UnclearError => new UnclearError(reason, () => "Correct the file");
+const correct = (reason: string): UnclearError =>
+  reason === NOT_UTF8 ? notUtf8() : new UnclearError(reason, () => "Correct the file");
 
 function csvPass(
   options: ImportOptions & { readonly widthMin?: number },
@@ -98,23 +99,35 @@ function membersOf(line: string): readonly JsonSlice[] {
   return [...jsonSlices(line)];
 }
 
+/** A table stores plain decimals as `numeric`, because they may be money. */
+const typeOf = (known: Candidates, isScientific: boolean): string =>
+  narrowest(known) === "float8" && !isScientific ? "numeric" : narrowest(known);
+
 /** Infers the columns from all rows. Call `result` after the pass. */
 export function inferencePass(options: ImportOptions): FilePass & { result(): FileColumns } {
-  const typed = (all: readonly (readonly [string, Candidates])[]): readonly ImportColumn[] => {
+  const typed = (all: readonly (readonly [string, string])[]): readonly ImportColumn[] => {
     const { textColumns = [] } = options;
     const unknown = textColumns.find((one) => !all.some(([name]) => name === one));
     if (unknown !== undefined) {
       const advice = (): string => `Its columns are ${all.map(([name]) => name).join(", ")}`;
       throw new UnclearError(`the file has no column ${shown(unknown)}`, advice, 1);
     }
-    return all.map(([name, known]) => ({ name, type: textColumns.includes(name) ? "text" : narrowest(known) }));
+    return all.map(([name, type]) => ({ name, type: textColumns.includes(name) ? "text" : type }));
   };
   if (options.format === "json") {
     const types = new Map<string, Candidates>();
+    const scientific = new Set<string>();
     const pass = jsonPass(options, (line, style) => {
-      for (const { key = "", text } of membersOf(line)) types.set(key, withJson(types.get(key), text, style));
+      for (const { key = "", text } of membersOf(line)) {
+        const known = withJson(types.get(key), text, style);
+        types.set(key, known);
+        if (known?.[0] === "float8" && EXPONENT.test(text)) scientific.add(key);
+      }
     });
-    return { ...pass, result: () => ({ columns: typed([...types]) }) };
+    const result = (): FileColumns => ({
+      columns: typed(Array.from(types, ([key, known]) => [key, typeOf(known, scientific.has(key))])),
+    });
+    return { ...pass, result };
   }
   let evidence: CsvColumns | undefined;
   const pass = csvPass(options, (layout, first) => {
@@ -123,7 +136,10 @@ export function inferencePass(options: ImportOptions): FilePass & { result(): Fi
   });
   const result = (): FileColumns => {
     const { names = [], candidates = [], header } = evidence?.result() ?? {};
-    return { header, columns: typed(names.map((name, i) => [name, candidates[i]])) };
+    return {
+      header,
+      columns: typed(names.map((name, i) => [name, typeOf(candidates[i], evidence?.isScientific(i) === true)])),
+    };
   };
   return { ...pass, result };
 }
