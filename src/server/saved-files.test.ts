@@ -178,6 +178,10 @@ describe("rows that add up others", () => {
     for (const options of [{}, { skipTotals: true }]) expect(sumOf(recordsOf(file, options))).toBe(30);
   });
 
+  test("are not seen in one column with decimal commas and whole numbers", () => {
+    expect(sumOf(recordsOf("n\r\n21,5\r\n-11,5\r\n20\r\n"))).toBe(30);
+  });
+
   test("are not seen in a category, or in a large number before the end of a long file", () => {
     expect(sumOf(recordsOf("a,n\nTotal,7\nShell,9\nTotal,14\n"))).toBe(30);
     expect(sumOf(recordsOf(`${many("a,n", `${LONG},1`)},1100\nx,1`, {}, 300_000))).toBe(2_201);

@@ -181,10 +181,11 @@ function detectedDelimiter(
     return rank === undefined ? [] : { delimiter, ...rank };
   });
   const [only] = fitting;
-  if (only === undefined) return isTsv(path) ? "\t" : ",";
+  if (only === undefined && isTsv(path)) return "\t";
+  if (only === undefined) return present.includes(",") && isOneNumber(sampleWith(",")) ? ";" : ",";
   if (isTsv(path) && (fitting.some(({ delimiter }) => delimiter === "\t") || only.lead > 0)) return "\t";
   if (fitting.length === 1)
-    return only.delimiter === "," && isOneNumber(sampleWith(","), only.lead) ? ";" : only.delimiter;
+    return only.delimiter === "," && only.lead > 0 && isOneNumber(sampleWith(",")) ? ";" : only.delimiter;
   const readings = fitting.map(({ delimiter, rank, lead, width }): Reading => {
     const fields = sampleWith(delimiter).flatMap((row) => row.fields);
     const others = fitting.map((one) => one.delimiter).filter((one) => one !== delimiter);
@@ -225,8 +226,8 @@ function rankOf(
 }
 
 /** A name above numbers with a decimal comma. */
-function isOneNumber(rows: readonly SampleRow[], lead: number): boolean {
-  return lead > 0 && rows.slice(1).every(({ fields }) => isValue(fields.join(",")));
+function isOneNumber(rows: readonly SampleRow[]): boolean {
+  return rows[0]?.fields.length === 1 && rows.slice(1).every(({ fields }) => isValue(fields.join(",")));
 }
 
 /** Whether most fields after a delimiter begin with a space. */
