@@ -180,10 +180,11 @@ test("eight tablets cost no more round trips than one", async () => {
     rounds,
   });
   expect(one).toEqual({
-    "select at the leader": cost(1, 0, 1, 2),
-    "forUpdate at the leader": cost(1, 1, 0, 1),
-    "tpcbBody at the leader": cost(1, 1, 0, 1),
-    "tpcbCommit at the leader": commit(1, 1),
+    // Local transactions send no request and take their timestamps from the tablet's delegation.
+    "select at the leader": cost(1, 0, 0, 2),
+    "forUpdate at the leader": cost(1, 0, 0, 2),
+    "tpcbBody at the leader": cost(1, 0, 0, 2),
+    "tpcbCommit at the leader": { ...commit(0, 0), timestamps: 0 },
     "select at the follower": cost(1, 0, 1, 0),
     "forUpdate at the follower": cost(1, 1, 0, 0),
     "tpcbBody at the follower": cost(4, 4, 0, 0),
@@ -192,8 +193,6 @@ test("eight tablets cost no more round trips than one", async () => {
   // A locked read whose values the client sees checks the lease at a timestamp that it takes concurrently.
   expect(eight).toEqual({
     ...one,
-    "forUpdate at the leader": cost(1, 1, 1, 2),
-    "tpcbBody at the leader": cost(1, 1, 1, 2),
     "tpcbCommit at the leader": commit(4, 1),
     "forUpdate at the follower": cost(1, 1, 1, 0),
     "tpcbBody at the follower": cost(4, 3, 1, 0),

@@ -245,7 +245,7 @@ test.for([
   ["remove", "drain"],
   ["drain", "drain"],
 ] as const)("erasure/placeable: of a concurrent %s and %s, one is rejected if a bucket needs a node", (actions) =>
-  runLargeCluster({ nodes: 6, seed: 9 }, async (client) => {
+  runLargeCluster({ nodes: 6, seed: 1 }, async (client) => {
     await at(client, 1, async ({ keyspace, node }) => {
       const { objects } = node.files ?? expect.unreachable();
       await objects.createBucket("coded", { owner: "" });

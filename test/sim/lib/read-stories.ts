@@ -80,7 +80,10 @@ export async function splitAndGather(
   await client.sleep(100);
 }
 
-/** The round trips between nodes that `read` waits for, after a first call that fills all caches. */
+/**
+ * The round trips between nodes that `read` waits for, after a first call that fills all caches. The median of three
+ * calls, because one may wait behind a node's periodic work.
+ */
 export async function roundTrips(
   client: Client,
   node: number,
@@ -88,9 +91,13 @@ export async function roundTrips(
 ): Promise<number> {
   const call = await client.call(node, async (at) => {
     await read(at);
-    const beganMs = client.nowMs;
-    await read(at);
-    return Math.round((client.nowMs - beganMs) / (2 * ONE_WAY_MS));
+    const trips: number[] = [];
+    while (trips.length < 3) {
+      const beganMs = client.nowMs;
+      await read(at);
+      trips.push(Math.round((client.nowMs - beganMs) / (2 * ONE_WAY_MS)));
+    }
+    return trips.sort((a, b) => a - b)[1] as number;
   });
   assert(call.type === "response", "the read succeeds", call);
   return call.value;
