@@ -96,10 +96,11 @@ export interface FileEvent extends CommittedEvent {
 }
 
 /** An `EventSource` with its defaults. */
-export type ResolvedSource = Resolved<TableSource> | Resolved<BucketSource>;
+export type ResolvedSource =
+  | (Required<Omit<TableSource, "maxDepth" | FlowOption>> & Pick<TableSource, FlowOption>)
+  | (Required<Omit<BucketSource, "maxDepth" | FlowOption>> & Pick<BucketSource, FlowOption>);
 
 type FlowOption = "queue" | "key" | "debounceMs";
-type Resolved<Source extends EventSource> = Required<Omit<Source, "maxDepth" | FlowOption>> & Pick<Source, FlowOption>;
 
 /** A dispatcher of cluster version 2 would ignore these options. */
 export const hasFlowControl = ({ queue, key, debounceMs }: ResolvedSource): boolean =>
