@@ -116,12 +116,13 @@ test("a directory in use is not used through a symbolic link (backup-jobs/one-pe
 test("a target in the data directory of any node is rejected (backup-target/outside-data)", async () => {
   const data = path.join(source.node(2).plan.folder, "data");
   await symlink(path.join(data, "wal"), path.join(folder, "inside"));
-  const before = await readdir(data);
   for (const target of [path.join(data, "new", "backups"), "inside/backups"]) {
     expect(await failure("backup", "create", target)).toContain("it is in the data directory");
     expect(await failure("backup", "schedule", "create", "in", target, "--cron", "@daily")).toContain("data directory");
   }
-  expect(await readdir(data)).toEqual(before);
+  // The running node creates files of its own at any time.
+  expect(await readdir(data)).not.toContain("new");
+  expect(await readdir(path.join(data, "wal"))).not.toContain("backups");
 });
 
 test("an unreachable target is not a usage error, unlike one that rejects the request", async () => {
