@@ -23,6 +23,7 @@ import { readTestReport, type TestFile } from "./lib/test-report.ts";
 
 const NODE_MAJOR_MIN = 24;
 const PARALLEL_MAX = 2;
+const UNIT_SHARDS = 2;
 const PROGRESS_MS = 10_000;
 const SLOWEST_FILES = 30;
 /** These timeouts only stop a step that hangs. */
@@ -54,6 +55,21 @@ function tests(reports: string, tier: Tier, project: Project): Step {
   };
 }
 
+/** A worker retains the fixtures of all files that it has run, and after a hundred it mostly collects garbage. */
+function unitShards(reports: string): readonly Step[] {
+  const whole = tests(reports, "full", "unit");
+  return Array.from({ length: UNIT_SHARDS }, (_, i) => ({
+    ...whole,
+    ...vitest(reports, `unit-${i + 1}`, [
+      "--project",
+      "unit",
+      `--maxWorkers=${availableParallelism()}`,
+      `--shard=${i + 1}/${UNIT_SHARDS}`,
+    ]),
+    fileCount: Math.floor(((whole.fileCount ?? 0) + UNIT_SHARDS - 1 - i) / UNIT_SHARDS),
+  }));
+}
+
 function changedSteps(reports: string): readonly Step[] {
   const changed = changedFiles();
   const modules = changed.filter((path) => /\.tsx?$/.test(path));
@@ -83,7 +99,7 @@ const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
   ],
   full: (reports) => [
     tool("build", ["npm", "run", "--silent", "build"]),
-    tests(reports, "full", "unit"),
+    ...unitShards(reports),
     tool("lint", ["oxlint"], ["build"]),
     tests(reports, "full", "repository"),
     tool("mutants", ["node", "scripts/mutants.ts", "--sample", "3"]),
@@ -220,7 +236,8 @@ if (import.meta.main) {
   const missing = command === "full" ? missingPackages(neededPackages()) : [];
   if (missing.length > 0) fail(missingPackagesText(missing));
   const steps = plan(reports);
-  const unknown = names.find((name) => !steps.some((step) => step.name === name));
+  const isNamed = (step: Step, name: string): boolean => step.name === name || step.name.startsWith(`${name}-`);
+  const unknown = names.find((name) => !steps.some((step) => isNamed(step, name)));
   if (unknown !== undefined) {
     fail(`Cannot run step ${unknown}: the steps are ${steps.map((step) => step.name).join(", ")}`);
   }
@@ -233,7 +250,7 @@ if (import.meta.main) {
   const durations = join(root, `tmp/durations-${command}.log`);
   mkdirSync(dirname(durations), { recursive: true });
   writeFileSync(durations, "");
-  const chosen = steps.filter((step) => names.length === 0 || names.includes(step.name));
+  const chosen = steps.filter((step) => names.length === 0 || names.some((name) => isNamed(step, name)));
   const tally = await check(chosen, { log: (text) => appendFileSync(durations, text) });
   for (const line of tally.failures) say(`FAILED ${line}`);
   say(`${tally.passed} passed, ${tally.failed} failed`);
