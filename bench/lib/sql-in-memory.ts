@@ -22,8 +22,9 @@ const PROGRAM = `
   const inserts = await timed(count, (n) => ["insert into notes (author) values ($1)", ["Zoë " + n]]);
   const updates = await timed(count, (n) => ["update notes set likes = likes + $1 where id = $2", [n % 7, n]]);
   const tables = await timed(${TABLES}, (n) => ["create table t" + n + " (id serial primary key, name text, at timestamptz)"]);
-  const { rows } = await client.query("select md5(string_agg(author || likes, '' order by id)) as sum from notes");
-  console.log(JSON.stringify({ inserts, updates, tables, sum: rows[0].sum }));
+  const result = await client.query("select md5(string_agg(author || likes, '' order by id)) as sum from notes");
+  const [{ sum }] = system === "althing" ? result : result.rows;
+  console.log(JSON.stringify({ inserts, updates, tables, sum }));
   await opened.close();
 `;
 
