@@ -183,7 +183,7 @@ export const keyspaceMutants: readonly Mutant[] = [
         replace: "await shared.write(writes);\n  await shared.write(tombstone.writes);",
       },
     ],
-    why: "a crash leaves the old rows on the disk for good",
+    why: "a crash leaves the old rows on the disk permanently",
   },
   {
     name: "format-not-raised",
