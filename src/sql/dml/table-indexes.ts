@@ -245,7 +245,7 @@ export class TableIndexes {
     this.#recordExclusion(entry, execution);
     if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
       execution.work.recordDeferrable(this.#table, index, { values: valuesOfEntry(key, value) });
-    if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key includes the row's key
+    if (!entry.isUnique) return execution.statement.writes.add(key, value, false); // its key includes the row's key
     if (execution.statement.writes.stream === undefined)
       execution.work.recordUnique(entry.key, this.#table, entry.index, entry.values);
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);

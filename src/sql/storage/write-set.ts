@@ -62,7 +62,7 @@ export interface Change {
   isReplaced: boolean;
   /** A transaction that inserts the same key has to wait. */
   locks: boolean;
-  /** No other transaction can have the key. */
+  /** The key is generated, and the commit fails if it exists. */
   isNew?: boolean;
   strength: "update" | "no-key-update";
 }
@@ -128,13 +128,14 @@ export class WriteSet {
     return true;
   }
 
-  add(key: Uint8Array, value: Uint8Array): void {
+  /** Without `isNew` the commit does not look the key up: it includes the key of a row, which is locked or checked. */
+  add(key: Uint8Array, value: Uint8Array, isNew = true): void {
     if (this.#streamed(WriteKind.insert, key, value)) return;
     const name = keyName(key);
     const change = this.#changes.get(name);
     assert(change?.value === undefined, "a key that no other row can have");
     if (change !== undefined) change.value = value;
-    else this.#changes.set(name, { key, value, isReplaced: false, locks: false, strength: "update", isNew: true });
+    else this.#changes.set(name, { key, value, isReplaced: false, locks: false, strength: "update", isNew });
   }
 
   update(key: Uint8Array, value: Uint8Array, strength: Change["strength"], locks: boolean): boolean {
@@ -293,8 +294,8 @@ export class WriteSet {
 }
 
 function writeOf(change: Change): WriteStatement {
-  const { key, value, strength, isReplaced, locks, isNew } = change;
-  if (isNew === true) return change;
+  const { key, value, strength, isReplaced, locks } = change;
+  if (!isReplaced && !locks) return change;
   return isReplaced
     ? { key, value, strength, locks }
     : { key, value, strength: INSERT_STRENGTH, ifAbsent: true, locks };
