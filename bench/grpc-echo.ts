@@ -16,10 +16,9 @@ import { Ledger } from "../src/base/ledger.ts";
 import { NodeClock } from "../src/host/node-clock.ts";
 import { noopObserver } from "../src/ports/observer.ts";
 import { GrpcServer } from "../src/protocols/grpc/grpc-server.ts";
-import { frameMessage } from "../src/protocols/grpc/message.ts";
-import { FRAME_HEADROOM } from "../src/protocols/grpc/method.ts";
 import { Listener } from "../src/protocols/listener.ts";
 import { testBudget } from "../src/protocols/testing/test-budget.ts";
+import { FRAME_HEADROOM, frameMessage } from "../src/wire/grpc.ts";
 
 const { values } = parseArgs({ options: { port: { type: "string", default: "7411" }, put: { type: "string" } } });
 

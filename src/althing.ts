@@ -19,6 +19,7 @@ import { checkKnownOptions } from "./base/known-options.ts";
 import type { Client } from "./client/client-api.ts";
 import { clock } from "./client/clock.ts";
 import { ownerFilesByEndpoints } from "./client/credentials.ts";
+import { parseOpenUrl } from "./client/open-url.ts";
 import { subscribersByNode } from "./client/sagas/subscribe-sagas.ts";
 import type { ConnectOptions } from "./client.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
@@ -35,14 +36,13 @@ import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import type { EmbeddedNode } from "./embedded/embedded-node.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
-import { parseOpenUrl } from "./client/open-url.ts";
 import { requireUnbundled, withDeploymentAdvice } from "./embedded/package-files.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
 import type { NodeServices } from "./embedded/services.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
 import { Deadline, type WaitOptions } from "./ports/deadline.ts";
 import { isolated, noopObserver, type Observer } from "./ports/observer.ts";
-import { clientUrlOf } from "./protocols/address.ts";
+import { clientUrlOf } from "./wire/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { Client } from "./client/client-api.ts";
@@ -58,10 +58,10 @@ export type { Key } from "./database/database-key.ts";
 export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export type {
+  ChannelListener,
   CopySource,
   ListenOptions,
   Sql,
-  ChannelListener,
   SqlOptions,
   SqlParameter,
   SqlRows,

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { inDoubtAdvice, nextSafeAction, preparedAction } from "../../src/client/health/in-doubt-advice.ts";
-import type { InDoubtJson } from "../../src/protocols/api/two-phase-commit-routes.ts";
+import type { InDoubtJson } from "../../src/tm/in-doubt-json.ts";
 import type { ScanResult, TransactionReport } from "../../src/tm/log/operator-reports.ts";
 import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
 import { cluster } from "../data/cluster.ts";

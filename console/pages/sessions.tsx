@@ -1,6 +1,6 @@
 /** The Sessions page: the SQL sessions and top statements of all nodes, as in `althing session`. */
 import type { JSX } from "preact";
-import type { PartialResult, SessionJson, StatementJson } from "../../src/protocols/api/cluster-sessions.ts";
+import type { PartialResult, SessionJson, StatementJson } from "../../src/services/cluster-sessions.ts";
 import { Alert, ConfirmButton, State, type Tone } from "../components/basics.tsx";
 import { formatCount, formatDuration, formatMs, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -9,6 +9,7 @@
  *     this node has applied, so a revocation also affects sessions and tokens that existed before it.
  * access/tokens-only-narrow. A token allows at most what its issuer is allowed at the time of the check.
  */
+import { type Account, addressAccount, userAccount } from "../base/ledger.ts";
 
 /** The actions on each type of resource. The position of an action is its bit in a stored permission: append only. */
 export const actionsOn = {
@@ -172,3 +173,6 @@ export const isJobToken = ({ tokenKey, restrictions }: Principal): boolean =>
 /** Whether the principal is this user, and not a narrowed token of that user. */
 export const isWholeUser = ({ user, restrictions }: Principal, name: string | undefined): boolean =>
   user === name && restrictions.length === 0;
+
+export const accountOf = ({ user, credential, address }: Principal): Account =>
+  credential.type === "none" ? addressAccount(address) : userAccount(user);

@@ -8,12 +8,12 @@
  *     them also needs `operate`. They go only to the server that the node's environment names, never to the caller's.
  */
 import * as v from "valibot";
+import { BACKUP, MONITOR, OPERATE } from "../access/access-rule.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import { AlthingError } from "../base/errors.ts";
 import { featureVersions } from "../config/cluster-version.ts";
 import { fields, flag, integer, none, parseRequest, type Schema, text } from "../protocols/api/fields.ts";
 import type { ApiCall, ApiRoute } from "../protocols/api/route.ts";
-import { BACKUP, MONITOR, OPERATE } from "../protocols/http/http-access.ts";
 import { canonicalUrl } from "./format/node-backends.ts";
 import { type BackupRequest, DAY_MS } from "./jobs/backup-jobs.ts";
 import type { JobSecrets } from "./jobs/job-rows.ts";

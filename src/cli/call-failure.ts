@@ -3,7 +3,7 @@
 import { GrpcError, grpcStatusName } from "../client/grpc/status.ts";
 import { etcdErrors } from "../coordination/etcd-error.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
-import { REMOVED_TEXT } from "../protocols/grpc/status-mapping.ts";
+import { REMOVED_TEXT } from "../wire/grpc.ts";
 import type { ExitName } from "./exit-codes.ts";
 import { CliFailure, toFailure, unreachableAdvice } from "./failure.ts";
 import { clusterHint } from "./invocation.ts";

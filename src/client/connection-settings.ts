@@ -13,7 +13,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { fileError, readPrivateFile, readPublicFile } from "../host/private-file.ts";
 import { checkKeyPair, commonNameOf, parseCertificates } from "../host/tls/certificate.ts";
-import { isLoopback } from "../protocols/address.ts";
+import { isLoopback } from "../wire/address.ts";
 import { type FoundProfile, findDevProfile, readClientProfile } from "./client-profile.ts";
 import type { Credentials } from "./credentials.ts";
 import { DEFAULT_PORT, parseEndpointUrl } from "./endpoint-url.ts";

@@ -25,7 +25,7 @@ import {
 } from "../fs/inodes/inode-service.ts";
 import type { Clock } from "../ports/clock.ts";
 import { retry } from "../ports/retry.ts";
-import { FOUND_HEADER, INODES_PATH, READ_PATH, WRITE_PATH, writePrefix } from "../protocols/api/inode-wire.ts";
+import { FOUND_HEADER, INODES_PATH, READ_PATH, WRITE_PATH, writePrefix } from "../wire/inode-wire.ts";
 import type { Credentials } from "./credentials.ts";
 import { Failover } from "./http/failover.ts";
 import { jsonOf } from "./http/response-error.ts";

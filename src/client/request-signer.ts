@@ -5,7 +5,7 @@
  * The body is not signed, but its `content-md5` header is.
  */
 import { nodeKernels } from "../host/node-kernels.ts";
-import { ALGORITHM, SignatureVerifier, scopeOf, UNSIGNED_PAYLOAD } from "../protocols/aws/signature.ts";
+import { ALGORITHM, SignatureVerifier, scopeOf, UNSIGNED_PAYLOAD } from "../wire/aws/signature.ts";
 
 /** Create one with `althing key create`. */
 export interface AccessKey {

@@ -8,8 +8,8 @@ import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { redactedUrl } from "../base/redacted-url.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { Retries } from "../ports/retry.ts";
-import { encode } from "../protocols/aws/signature.ts";
-import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
+import { encode } from "../wire/aws/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../wire/aws/xml-reader.ts";
 import { type HttpResponse, HttpTransport } from "./http/transport.ts";
 import { type AccessKey, RequestSigner } from "./request-signer.ts";
 

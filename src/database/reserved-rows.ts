@@ -2,7 +2,7 @@
  * The reserved rows, in which Althing stores its own data next to application rows
  * (design/transactions.md#reserved-rows):
  *
- *     ["althing …", …]     sagas, jobs, held snapshots     nodes and saga workers (`protocols/api/system-rows.ts`)
+ *     ["althing …", …]     sagas, jobs, held snapshots     nodes and saga workers (`services/system-rows.ts`)
  *     ["fs", …]            files                           only nodes read and write them
  *     the byte 60, …       SQL                             only nodes write them; no `Key` is stored there
  *

@@ -16,13 +16,13 @@ import { rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { clientUrlOf } from "../protocols/address.ts";
+import { OWNER_FILE, type Ticket, writeOwnerFile } from "../client/owner-file.ts";
 import type { Server, ServerOptions } from "../server/server.ts";
+import { clientUrlOf } from "../wire/address.ts";
 import { CallServer } from "./call-port.ts";
 import { encodeData } from "./error-wire.ts";
 import { nodeCallNames } from "./node-calls.ts";
 import { openedNodeOf, serveCalls } from "./node-handlers.ts";
-import { OWNER_FILE, type Ticket, writeOwnerFile } from "../client/owner-file.ts";
 import { buildOf, receivesSecret, SECRET_BYTES, SocketPort } from "./socket-port.ts";
 
 export const HANDOVER_MS = 5_000;

@@ -6,8 +6,8 @@
  */
 import type { Duplex } from "node:stream";
 import { deserialize, serialize } from "node:v8";
+import { hasMoreValues, isDeeper } from "../base/json-depth.ts";
 import { pack, validRow } from "../mapreduce/cluster/job-rows.ts";
-import { hasMoreValues, isDeeper } from "../protocols/api/json-depth.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
 
 /** The file descriptor in the executor, and the argument that tells it to use the channel. */

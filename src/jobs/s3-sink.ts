@@ -26,8 +26,8 @@ import {
 } from "../client/s3-client.ts";
 import { PARTS_MAX } from "../fs/objects/object-store.ts";
 import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
-import { encode } from "../protocols/aws/signature.ts";
-import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
+import { encode } from "../wire/aws/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../wire/aws/xml-reader.ts";
 
 export const STARTED = "_STARTED";
 export const SUCCESS = "_SUCCESS";

@@ -17,7 +17,7 @@ import nodeModule, { createRequire, isBuiltin } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../base/errors.ts";
-import { hasMoreValues } from "../protocols/api/json-depth.ts";
+import { hasMoreValues } from "../base/json-depth.ts";
 import {
   PROGRAM_BYTES_MAX,
   PROGRAM_FILES_MAX,

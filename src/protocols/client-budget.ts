@@ -7,8 +7,7 @@
  *     administrator can act, whatever other clients at the same address hold.
  */
 
-import type { Principal } from "../access/principal.ts";
-import { type Account, addressAccount, type Ledger, type Resource, userAccount } from "../base/ledger.ts";
+import type { Ledger, Resource } from "../base/ledger.ts";
 import type { ThreadTime } from "../base/thread-time.ts";
 import type { Limits } from "../config/limits.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
@@ -81,6 +80,3 @@ export function clientBudget(
     time: ledger.time,
   };
 }
-
-export const accountOf = ({ user, credential, address }: Principal): Account =>
-  credential.type === "none" ? addressAccount(address) : userAccount(user);

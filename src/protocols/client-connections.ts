@@ -12,7 +12,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Authorizer } from "../access/authorizer.ts";
-import type { Principal } from "../access/principal.ts";
+import { accountOf, type Principal } from "../access/principal.ts";
 import {
   type Account,
   addressAccount,
@@ -23,7 +23,6 @@ import {
   type Resource,
 } from "../base/ledger.ts";
 import type { Observer } from "../ports/observer.ts";
-import { accountOf } from "./client-budget.ts";
 
 export interface ClientConnectionsOptions {
   readonly ledger: Ledger;

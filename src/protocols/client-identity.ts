@@ -1,8 +1,8 @@
 /** Finds the account for a request of etcd's API, whose message arrives before its method authenticates the caller. */
 import type { Duplex } from "node:stream";
 import type { Authenticator, Client } from "../access/authenticator.ts";
+import { accountOf } from "../access/principal.ts";
 import { type Account, addressAccount } from "../base/ledger.ts";
-import { accountOf } from "./client-budget.ts";
 import { chargeConnectionTo } from "./client-connections.ts";
 
 export interface ClientAccount {

@@ -10,7 +10,7 @@ import { NodeClock } from "../host/node-clock.ts";
 import { NodeCertificates } from "../host/tls/node-certificates.ts";
 import { CertsDirectories, TestAuthority } from "../host/tls/testing/test-certificates.ts";
 import { noopObserver } from "../ports/observer.ts";
-import { crossesNetwork } from "./address.ts";
+import { crossesNetwork } from "../wire/address.ts";
 import { chargeConnection } from "./client-connections.ts";
 import { type ConnectionSecurity, securityOf } from "./connection-security.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";

@@ -20,7 +20,7 @@ import { AlthingError } from "../base/errors.ts";
 import type { Ledger } from "../base/ledger.ts";
 import { formatAddress } from "../host/network/address.ts";
 import type { Observer } from "../ports/observer.ts";
-import { parseAddress } from "./address.ts";
+import { parseAddress } from "../wire/address.ts";
 import { ClientConnections } from "./client-connections.ts";
 import { acceptTls, type ClientTls } from "./client-tls.ts";
 import { recordForeign } from "./connection-security.ts";

@@ -5,8 +5,8 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { Client } from "../access/authenticator.ts";
+import { isForwarded, type TrustedProxies } from "../wire/trusted-proxies.ts";
 import { type ConnectionSecurity, securityOf } from "./connection-security.ts";
-import { isForwarded, type TrustedProxies } from "./trusted-proxies.ts";
 
 export type RequestCredentials = Pick<Client, "token" | "isForwarded">;
 

@@ -9,7 +9,7 @@ import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { type CertificateFiles, type CertificateReport, NodeCertificates } from "../host/tls/node-certificates.ts";
 import type { NodeIdentity } from "../ports/network.ts";
 import type { Observer } from "../ports/observer.ts";
-import { isLoopback, parseAddress } from "../protocols/address.ts";
+import { isLoopback, parseAddress } from "../wire/address.ts";
 
 /** The default of `certsDir`, in the data directory. A node that joins with a token stores its certificates there. */
 export const CERTS_DIRECTORY = "certs";

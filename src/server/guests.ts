@@ -8,7 +8,7 @@ import { hash, randomBytes } from "node:crypto";
 import type { EntranceSettings } from "../access/node-access.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { GuestAccess } from "../config/node-config.ts";
-import { isLoopback, parseAddress } from "../protocols/address.ts";
+import { isLoopback, parseAddress } from "../wire/address.ts";
 
 export interface GuestOptions {
   readonly listen: string | false;

@@ -11,7 +11,7 @@ import { withKey } from "../fs/encryption/encrypted-writes.ts";
 import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
-import { writePrefix } from "../protocols/api/inode-wire.ts";
+import { writePrefix } from "../wire/inode-wire.ts";
 import { type Account, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
 const bucket = "box";

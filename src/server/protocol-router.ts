@@ -3,13 +3,13 @@
 import type { Socket } from "node:net";
 import { assert } from "../base/assert.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
-import { isLoopback, parseAddress } from "../protocols/address.ts";
 import type { ClientBudget } from "../protocols/client-budget.ts";
 import type { AccountFinder } from "../protocols/client-identity.ts";
 import type { etcdServices } from "../protocols/etcd/services.ts";
 import { HttpAccess } from "../protocols/http/http-access.ts";
 import { fixedPaths, HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
-import { TrustedProxies } from "../protocols/trusted-proxies.ts";
+import { isLoopback, parseAddress } from "../wire/address.ts";
+import { TrustedProxies } from "../wire/trusted-proxies.ts";
 import type { DrainStage } from "./client-drain.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 

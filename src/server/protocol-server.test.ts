@@ -12,9 +12,10 @@ import { EtcdError, etcdErrors } from "../coordination/etcd-error.ts";
 import * as m from "../coordination/messages.ts";
 import { statusTrailers } from "../protocols/grpc/response-headers.ts";
 import { grpcStatus } from "../protocols/grpc/status.ts";
-import { explainedStatus, REMOVED_TEXT, removedNodeStatus, unchangedStatus } from "../protocols/grpc/status-mapping.ts";
+import { explainedStatus, removedNodeStatus, unchangedStatus } from "../protocols/grpc/status-mapping.ts";
 import { frame, GrpcClient, type RawResponse, splitFrames } from "../protocols/testing/grpc-client.ts";
 import { type MemoryEtcd, memoryEtcd } from "../protocols/testing/memory-etcd.ts";
+import { REMOVED_TEXT } from "../wire/grpc.ts";
 import type { ProtocolServer } from "./protocol-server.ts";
 import { openTestServer, type TestServerOptions } from "./testing/test-server.ts";
 

@@ -19,7 +19,7 @@ import * as m from "../coordination/messages.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type { Connection, Network } from "../ports/network.ts";
-import { frameMessage } from "../protocols/grpc/message.ts";
+import { frameMessage } from "../wire/grpc.ts";
 import { bucket, type Row, rows, run } from "./testing/matrix-routes.ts";
 import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { type Client, connect } from "../client.ts";
 import { whenInstalled } from "../host/postgres/testing/when-installed.ts";
-import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
+import { RunWaiters } from "../services/run-waiters.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
 
 const PATIENT = { timeout: 60_000 };

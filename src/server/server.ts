@@ -46,9 +46,6 @@ import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
-import { clientUrlOf } from "../protocols/address.ts";
-import { RunWaiters } from "../protocols/api/run-waiters.ts";
-import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
@@ -58,6 +55,8 @@ import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import { eventMessage } from "../protocols/s3/event-messages.ts";
 import type { Subscribed, SubscribeRequest } from "../saga/event-source.ts";
+import { RunWaiters } from "../services/run-waiters.ts";
+import { SessionBuckets } from "../services/session-buckets.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { SqlFiles } from "../sql/contract/sql-files.ts";
@@ -66,6 +65,7 @@ import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { clientUrlOf } from "../wire/address.ts";
 import { activityCalls } from "./activity-calls.ts";
 import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
@@ -419,9 +419,9 @@ function dataServices(
   const self = node.group.nodeId;
   const queryPeers = activityCalls({ self, calls: keyspace.calls, nodes, report: (it) => sql.report(it) });
   const loadSagas = async (): Promise<SqlSagas> =>
-    new (await import("../protocols/api/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
+    new (await import("../services/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
   const loadFiles = async (): Promise<SqlFiles> =>
-    new (await import("../protocols/api/sql-files.ts")).NodeSqlFiles(files.objects, node.access);
+    new (await import("../services/sql-files.ts")).NodeSqlFiles(files.objects, node.access);
   const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
@@ -475,7 +475,7 @@ function dataServices(
   scope.defer(() => changeLogs.task.stop());
   const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription, written) => {
     const parts = { access: node.access, objects: files.objects, sql };
-    await (await import("../protocols/api/subscription-access.ts")).checkOwner(parts, subscription, written);
+    await (await import("../services/subscription-access.ts")).checkOwner(parts, subscription, written);
   };
   return {
     keyspace,

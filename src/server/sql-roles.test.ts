@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { SessionPermissions } from "../protocols/pg/sql-permissions.ts";
+import { SessionPermissions } from "../services/sql-permissions.ts";
 import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
 import { plainRole } from "../sql/catalog/roles.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";

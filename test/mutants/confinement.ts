@@ -19,14 +19,14 @@ export const confinementMutants: readonly Mutant[] = [
     "job-row-output-unchecked",
     "job-access/within-submitter",
     onNode,
-    ["src/protocols/api/job-permissions.ts", "if (rows === null) return [];", "if (rows !== undefined) return [];"],
+    ["src/services/job-permissions.ts", "if (rows === null) return [];", "if (rows !== undefined) return [];"],
     "a job writes rows that its submitter may not write",
   ),
   mutant(
     "saga-namespace-granted-for-all-keys",
     "saga-access/own-namespace",
     onNode,
-    ["src/protocols/api/authorized-service.ts", " || !containsKey(this.#granted.range, key)", ""],
+    ["src/services/authorized-service.ts", " || !containsKey(this.#granted.range, key)", ""],
     "a worker writes the journal of another namespace after one key of its own",
   ),
   mutant(

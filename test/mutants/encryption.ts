@@ -67,7 +67,7 @@ export const encryptionMutants: readonly Mutant[] = [
     test: "src/protocols/s3/sts.test.ts",
     edits: [
       {
-        file: "src/protocols/s3/permission.ts",
+        file: "src/services/files/permission.ts",
         find: "if (!isWithinSession(context, access, settings)) return false;",
         replace: "",
       },

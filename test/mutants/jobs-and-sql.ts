@@ -90,7 +90,7 @@ export const jobSqlMutants: readonly Mutant[] = [
     invariant: "bucket-sql/as-caller",
     edits: [
       {
-        file: "src/protocols/api/session-buckets.ts",
+        file: "src/services/session-buckets.ts",
         find: 'await this.#check(["s3:GetObject", path]);\n    let unchecked',
         replace: "this.#files;\n    let unchecked",
       },

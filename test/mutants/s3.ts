@@ -75,7 +75,7 @@ export const s3Mutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "s3-public/ignored-when-used",
     test: "src/protocols/s3/protection.test.ts",
-    edits: [{ file: "src/protocols/s3/acl.ts", find: "!ignoresPublic && (to", replace: "(to" }],
+    edits: [{ file: "src/services/files/stored-acl.ts", find: "!ignoresPublic && (to", replace: "(to" }],
     why: "objects stay public after IgnorePublicAcls is set",
   },
   {

@@ -34,7 +34,7 @@ export const sagaApiMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga-access/by-name",
     test: "src/server/saga-runs.test.ts",
-    edits: [{ file: "src/protocols/api/saga-access.ts", find: "isHidden ? [] : updates;", replace: "updates;" }],
+    edits: [{ file: "src/services/saga-access.ts", find: "isHidden ? [] : updates;", replace: "updates;" }],
     why: "any user reads the published state of any run",
   },
   {

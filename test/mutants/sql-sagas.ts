@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 
 const functions = "src/server/sql-sagas.test.ts";
 const steps = "src/server/sql-steps.test.ts";
-const bridge = "src/protocols/api/sql-sagas.ts";
+const bridge = "src/services/sql-sagas.ts";
 
 const mutant = (
   [name, invariant, test]: readonly [string, string, string],

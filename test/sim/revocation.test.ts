@@ -10,10 +10,11 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import { LeaderRequest, WatchRequest, WatchResponse } from "../../src/coordination/messages.ts";
 import { etcdServices } from "../../src/protocols/etcd/services.ts";
-import { FRAME_HEADROOM, type StreamCall } from "../../src/protocols/grpc/method.ts";
-import { SessionPermissions } from "../../src/protocols/pg/sql-permissions.ts";
+import type { StreamCall } from "../../src/protocols/grpc/method.ts";
+import { SessionPermissions } from "../../src/services/sql-permissions.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
+import { FRAME_HEADROOM } from "../../src/wire/grpc.ts";
 import { testSeeds } from "./lib/seeds.ts";
 
 const KINDS = ["observer", "session", "transaction", "watcher"];

@@ -5,13 +5,13 @@
  *     chooses the backup. So a restore needs the permission `users` in addition to `backup`.
  */
 import * as v from "valibot";
+import { BACKUP } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { fields, integer, parseRequest, text } from "../../protocols/api/fields.ts";
 import type { ApiRoute } from "../../protocols/api/route.ts";
-import { BACKUP } from "../../protocols/http/http-access.ts";
 import { targetField, targetOf } from "../backup-routes.ts";
 import type { NodeBackups } from "../node-backups.ts";
 import type { RestoredObject, RestoreRequest } from "./restore-job.ts";

@@ -15,7 +15,7 @@ import { etcdErrors } from "../../coordination/etcd-error.ts";
 import type { MemberListResponse } from "../../coordination/messages.ts";
 import { formatAddress } from "../../host/network/address.ts";
 import { showTime } from "../../host/tls/certificate.ts";
-import { isLoopback, parseAddress } from "../../protocols/address.ts";
+import { isLoopback, parseAddress } from "../../wire/address.ts";
 import { apiClient } from "../api-client.ts";
 import { callFailure } from "../call-failure.ts";
 import { CA_KEY_FILE, ClusterDirectory } from "../certs/cluster-directory.ts";

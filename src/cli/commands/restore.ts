@@ -15,9 +15,9 @@ import { type ConsensusEngine, nodeDefaults, PAXOS_ID_MAX } from "../../config/n
 import { makeDirectory } from "../../host/make-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { RELEASE_COMMAND, RESTORE_HOLD_NOTE } from "../../node/restore-hold.ts";
-import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { initialMembersOf, parseInitialCluster, parseNodeConfig } from "../../server/config/node-config.ts";
+import { isLoopback, parseAddress } from "../../wire/address.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
 import { OTHER_OPTIONS_NOTE, subscriberNotes, summaryJson, summaryText } from "../backup/summary.ts";
 import { type TargetOptions, withCollection } from "../backup/target-options.ts";

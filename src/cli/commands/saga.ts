@@ -1,11 +1,11 @@
 /** `althing saga`: inspects and manages saga runs. Applications execute them; see `docs/guide/sagas.md`. */
 import { hasCode } from "../../base/errors.ts";
-import { plainOf, waitsText } from "../../protocols/api/run-json.ts";
 import type { ApprovalDecision, Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { LATEST_VERSION, type RunView } from "../../saga/journal.ts";
 import { hasEnded } from "../../saga/journals/journal-rules.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
+import { plainOf, waitsText } from "../../saga/run-json.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { mayWait, parkedStackOf, type RunWait, waitsOf } from "../../saga/waits.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";

@@ -1,7 +1,7 @@
 /** `althing session list | cancel | terminate | top`: the SQL sessions and statements of all nodes. */
 import * as v from "valibot";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
-import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
+import type { SessionJson } from "../../services/cluster-sessions.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";

@@ -4,7 +4,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
 import { inDoubtAdvice, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
+import type { InDoubtJson } from "../../tm/in-doubt-json.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE } from "../../tm/namespace.ts";
 import { parseTxId, txIdOfListed } from "../../tm/xid.ts";

@@ -1,7 +1,7 @@
 /** The schemas of the responses below `two-phase-commit/`. */
 import * as v from "valibot";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
-import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
+import type { InDoubtJson } from "../../tm/in-doubt-json.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";
 
 const [text, number, flag] = [v.string(), v.number(), v.boolean()];

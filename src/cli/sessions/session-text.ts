@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
-import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
+import type { SessionJson } from "../../services/cluster-sessions.ts";
 import type { KeyName } from "../../sql/contract/activity.ts";
 import { clusterHint } from "../invocation.ts";
 import type { Output } from "../output.ts";

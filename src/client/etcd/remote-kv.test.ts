@@ -3,7 +3,7 @@ import http2 from "node:http2";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { WatchRequest, WatchResponse } from "../../coordination/messages.ts";
-import { frameMessage } from "../../protocols/grpc/message.ts";
+import { frameMessage } from "../../wire/grpc.ts";
 import { RemoteKv } from "./remote-kv.ts";
 
 type Handler = (stream: http2.ServerHttp2Stream) => void;

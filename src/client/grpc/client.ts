@@ -13,7 +13,7 @@ import { constantDelay } from "../../base/backoff.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import { Retries } from "../../ports/retry.ts";
-import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
+import { REMOVED_TEXT } from "../../wire/grpc.ts";
 import { clock } from "../clock.ts";
 import type { Credentials } from "../credentials.ts";
 import { isAboutTls } from "../socket-error.ts";

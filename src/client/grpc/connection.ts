@@ -11,8 +11,7 @@
 import http2 from "node:http2";
 import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
-import { frameMessage } from "../../protocols/grpc/message.ts";
-import { DETAIL_FIELD } from "../../protocols/grpc/status.ts";
+import { DETAIL_FIELD, frameMessage } from "../../wire/grpc.ts";
 import { bearerOf, type Credentials, tlsOptionsOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
 import { FramingError, MessageParser } from "./framing.ts";

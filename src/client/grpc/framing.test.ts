@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { frameMessage } from "../../protocols/grpc/message.ts";
+import { frameMessage } from "../../wire/grpc.ts";
 import { FramingError, MessageParser } from "./framing.ts";
 
 describe("MessageParser", () => {

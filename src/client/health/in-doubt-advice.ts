@@ -3,7 +3,7 @@
  * depend on Node.js. The texts contain names that applications have chosen.
  */
 import { inNamespace } from "../../base/namespace-name.ts";
-import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
+import type { InDoubtJson } from "../../tm/in-doubt-json.ts";
 import type { LogReport, TransactionReport } from "../../tm/log/operator-reports.ts";
 import type { Advice } from "./diagnose-cluster.ts";
 import type { Command } from "./unreachable-remedy.ts";

@@ -12,7 +12,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { NodeClock } from "../../host/node-clock.ts";
-import { readStartup, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
+import { readStartup, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS } from "../http/hang-probe.ts";
 import { HttpTransport } from "../http/transport.ts";

@@ -9,8 +9,8 @@
 import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
 import { AlthingError } from "../../base/errors.ts";
-import { POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
+import { POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
 import { connectionLost } from "./failover-socket.ts";

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Sql } from "../../database/sql-api.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
-import { POOLED_PARAMETER } from "../../protocols/pg/startup.ts";
+import { POOLED_PARAMETER } from "../../wire/pg-startup.ts";
 import { CANCEL_MS } from "./pg-session.ts";
 import { remoteSqlSessions } from "./remote-sql.ts";
 import { openSql } from "./sql.ts";

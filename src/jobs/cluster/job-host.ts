@@ -21,7 +21,7 @@ import { OpenJobs } from "../../mapreduce/cluster/open-jobs.ts";
 import { PollPause } from "../../mapreduce/cluster/poll-pause.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { denialOf, masterPermissions, taskPermissions } from "../../protocols/api/job-permissions.ts";
+import { denialOf, masterPermissions, taskPermissions } from "../../services/job-permissions.ts";
 import { childEnvironment } from "../child-environment.ts";
 import { removeTree } from "../remove-tree.ts";
 import type { Grant } from "./job-grants.ts";

@@ -6,14 +6,14 @@
  */
 
 import * as v from "valibot";
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import type { TabletChange } from "../../keyspace/tablet-descriptor.ts";
 import type { KeyspaceAdmin, NodeInfo, TabletInfo } from "../../node/tablets/keyspace-admin.ts";
+import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { parseTransactionId } from "../../txn/transaction-id.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
-import type { ClusterSessions } from "./cluster-sessions.ts";
 import { boundary, fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
 import { keyToJson } from "./keys-json.ts";
 import { type ApiCall, type ApiRoute, idOf, type JsonObject } from "./route.ts";

@@ -3,11 +3,11 @@
 import { once } from "node:events";
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { finished } from "node:stream/promises";
-import type { Principal } from "../../access/principal.ts";
+import { accountOf, type Principal } from "../../access/principal.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { accountOf, type ClientBudget } from "../client-budget.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type BodyLimits, readBody } from "../http/request-body.ts";
 import { ResponseMemory } from "../http/response-memory.ts";

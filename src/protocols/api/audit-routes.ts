@@ -1,8 +1,8 @@
 /** `GET audit` and `GET audit/verify` of the JSON API: the audit logs of all nodes. */
 import * as v from "valibot";
+import { AUDIT } from "../../access/access-rule.ts";
 import { auditCategories, auditOutcomes } from "../../access/audit/audit-log.ts";
 import type { ClusterAudit } from "../../node/cluster-audit.ts";
-import { AUDIT } from "../http/http-access.ts";
 import { fields, integerText, oneOf, parseRequest, text } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

@@ -14,6 +14,8 @@ import { decodeCall, encodeCallResponse, type TransactionCall } from "../../data
 import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
 import { TransactionSessions } from "../../database/remote/transaction-sessions.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { KeyspaceAccess } from "../../services/authorized-service.ts";
+import type { TableAccess } from "../../services/table-access.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
@@ -22,8 +24,6 @@ import { longPolls, respondBytes } from "../http/respond.ts";
 import { ResponseMemory } from "../http/response-memory.ts";
 import { verified } from "./api.ts";
 import { receiveApiBody } from "./api-body.ts";
-import { KeyspaceAccess } from "./authorized-service.ts";
-import type { TableAccess } from "./table-access.ts";
 
 export interface ClientCallsOptions {
   readonly service: TransactionService;

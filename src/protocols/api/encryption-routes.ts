@@ -1,8 +1,8 @@
 /** The master key of server-side encryption in the JSON API. Requests and responses have only the ids of keys. */
 
 import * as v from "valibot";
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { MasterKeyRotation } from "../../node/master-key-rotation.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { fields, flag, none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

@@ -6,6 +6,7 @@
  * event-access/webhooks. Only an administrator chooses, or sees, a URL that nodes call.
  */
 import * as v from "valibot";
+import { MONITOR, OPERATE, type Requirement } from "../../access/access-rule.ts";
 import { CLUSTER, isUser } from "../../access/principal.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { LogStatus } from "../../database/changes/change-logs.ts";
@@ -15,13 +16,13 @@ import { dropSlot, tableLogs } from "../../node/events/table-logs.ts";
 import { type EventSource, resolvedSource } from "../../saga/event-source.ts";
 import { checkNamespace } from "../../saga/namespace.ts";
 import { checkName } from "../../saga/saga.ts";
+import { allowsNamespace } from "../../services/saga-access.ts";
+import { checkSubscriber, checkSuccessor, sqlClientOf } from "../../services/subscription-access.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
-import { type HttpAccess, MONITOR, OPERATE, type Requirement } from "../http/http-access.ts";
+import type { HttpAccess } from "../http/http-access.ts";
 import { fields, integer, none, parseRequest, text } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
-import { allowsNamespace } from "./saga-access.ts";
-import { checkSubscriber, checkSuccessor, sqlClientOf } from "./subscription-access.ts";
 
 export interface EventRoutesOptions {
   readonly subscriptions: Subscriptions;

@@ -6,7 +6,7 @@
  */
 
 import type { ServerResponse } from "node:http";
-import type { Principal } from "../../access/principal.ts";
+import { accountOf, type Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { Holding } from "../../base/ledger.ts";
@@ -14,7 +14,8 @@ import { type InodeService, WRITE_BYTES_MAX } from "../../fs/inodes/inode-servic
 import type { InodeCaller } from "../../fs/sessions/inode-caller.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { accountOf, type ClientBudget, SMALL_REQUEST_BYTES } from "../client-budget.ts";
+import { FOUND_HEADER, INODES_PATH, REQUEST_BYTES_MAX, unframeWrite } from "../../wire/inode-wire.ts";
+import { type ClientBudget, SMALL_REQUEST_BYTES } from "../client-budget.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { respondJson } from "../http/respond.ts";
 import { ResponseMemory } from "../http/response-memory.ts";
@@ -24,7 +25,6 @@ import { parseRequest } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import { inodeCaller } from "./inode-guard.ts";
 import { readRequest, writeRequest } from "./inode-requests.ts";
-import { FOUND_HEADER, INODES_PATH, REQUEST_BYTES_MAX, unframeWrite } from "./inode-wire.ts";
 
 export interface InodeContentsOptions {
   readonly inodes: NodeInodes;

@@ -16,7 +16,8 @@ import type { S3Action } from "../../access/policy/actions.ts";
 import type { Principal } from "../../access/principal.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts";
-import type { Admitting, FileAccess, FileGuard } from "./file-guard.ts";
+import type { FileAccess } from "../../services/files/file-denial.ts";
+import type { Admitting, FileGuard } from "./file-guard.ts";
 
 export function inodeCaller(guard: FileGuard, request: IncomingMessage, principal: Principal): InodeCaller {
   const [user, scope, { address }] = [guard.ownerOf(principal), guard.scopeOf(principal), principal];

@@ -2,10 +2,11 @@
  * The calls of `fs/inodes/inode-service.ts` as routes, such as `POST inodes/lookup`, and the routes with which
  * operators list and end sessions. Reads and writes of bytes: `inode-contents.ts`.
  */
+
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { InodeCallName } from "../../fs/inodes/inode-service.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { fields, none, parseRequest } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import { inodeCaller } from "./inode-guard.ts";

@@ -6,9 +6,9 @@ import * as v from "valibot";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type JobHeader, unpack } from "../../mapreduce/cluster/job-rows.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
+import type { JobAccess } from "../../services/job-access.ts";
 import { fields, integerText, none, parseRequest, text } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
-import type { JobAccess } from "./job-access.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 
 const JOBS_MAX = 1_000;

@@ -2,9 +2,9 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as v from "valibot";
+import { MONITOR } from "../../access/access-rule.ts";
 import { nodeId } from "../../base/ids.ts";
 import type { Replication } from "../../node/replication/replication.ts";
-import { MONITOR } from "../http/http-access.ts";
 import { respondText } from "../http/respond.ts";
 import { fields, none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";

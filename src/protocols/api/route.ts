@@ -1,9 +1,9 @@
 /** A route of the JSON API: a method, a path with parameters, and a function from one JSON object to another. */
 
 import type { IncomingMessage } from "node:http";
+import type { AccessRule } from "../../access/access-rule.ts";
 import type { Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { AccessRule } from "../http/http-access.ts";
 import type { ResponseMemory } from "../http/response-memory.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;

@@ -14,9 +14,9 @@ import { nodeId } from "../../base/ids.ts";
 import { RUNS_PATH } from "../../database/remote/api-path.ts";
 import type { JobRuns } from "../../node/jobs/job-runs.ts";
 import type { Observer } from "../../ports/observer.ts";
+import type { JobAccess } from "../../services/job-access.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { BINARY_HEADERS, failDownload, sendDownload } from "./api-body.ts";
-import type { JobAccess } from "./job-access.ts";
 
 export interface RunCopySource {
   readonly runs: Pick<JobRuns, "read">;

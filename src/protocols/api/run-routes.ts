@@ -17,16 +17,17 @@ import { decodeEntries } from "../../saga/entry.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { increasingClock, newRunId } from "../../saga/run-ids.ts";
+import { payloadOf, plainJson, plainOf, runJson } from "../../saga/run-json.ts";
 import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import { mayWait, waitsOf } from "../../saga/waits.ts";
+import { RunWaiters } from "../../services/run-waiters.ts";
+import type { PermittedRuns, SagaAccess } from "../../services/saga-access.ts";
 import { EventStream, type ServerEvent } from "./event-stream.ts";
 import { fields, integer, integerText, parseRequest, text } from "./fields.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
-import { payloadOf, plainJson, plainOf, runJson, runQueryOf } from "./run-json.ts";
-import { RunWaiters } from "./run-waiters.ts";
-import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
+import { runQueryOf } from "./run-query.ts";
 
 type RunPorts = Pick<Ports, "clock" | "random">;
 

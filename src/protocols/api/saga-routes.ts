@@ -5,6 +5,7 @@
 import * as v from "valibot";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { checkShapes } from "../../base/json-depth.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { admissionOf, TIME_MS_MAX } from "../../saga/admission/start-options.ts";
@@ -13,10 +14,9 @@ import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
 import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
+import type { PermittedRuns, SagaAccess } from "../../services/saga-access.ts";
 import { fields, flag, integer, oneOf, parseRequest, type Schema, text } from "./fields.ts";
-import { checkShapes } from "./json-depth.ts";
 import type { ApiRoute } from "./route.ts";
-import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
 
 const PAGE_RUNS = 100;
 

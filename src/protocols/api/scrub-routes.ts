@@ -1,7 +1,7 @@
 /** The scrub of tablets in the JSON API. */
 
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { TabletScrub } from "../../node/scrub/tablet-scrub.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

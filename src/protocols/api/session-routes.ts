@@ -1,7 +1,7 @@
 /** The SQL sessions and top statements of the cluster in the JSON API. */
 import * as v from "valibot";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
-import type { ClusterSessions } from "./cluster-sessions.ts";
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
+import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 import { fields, integerText, none, parseRequest } from "./fields.ts";
 import { type ApiRoute, idOf } from "./route.ts";
 

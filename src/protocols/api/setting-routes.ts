@@ -1,7 +1,7 @@
 /** The cluster settings in the JSON API. */
 
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { ReplicatedSettings } from "../../coordination/replicated-settings.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { fields, none, parseRequest, text } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

@@ -7,6 +7,7 @@
  *     `timings.snapshotHoldMs`. So other users delay garbage collection by at most that, plus the TTL of a hold.
  */
 import * as v from "valibot";
+import { OPERATE } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
@@ -15,14 +16,13 @@ import type { Database } from "../../database/database.ts";
 import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
 import { partsIn, SQL_ROWS } from "../../database/reserved-rows.ts";
 import { containsRange, intersectRanges } from "../../keyspace/key-range.ts";
-import { OPERATE } from "../http/http-access.ts";
+import { rowInput } from "../../services/job-permissions.ts";
+import type { TableAccess } from "../../services/table-access.ts";
+import { UserQuota } from "../../services/user-quota.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { boundary, fields, integer, none, parseRequest, text } from "./fields.ts";
-import { rowInput } from "./job-permissions.ts";
 import type { JobSql } from "./job-sql.ts";
 import type { ApiRoute } from "./route.ts";
-import type { TableAccess } from "./table-access.ts";
-import { UserQuota } from "./user-quota.ts";
 
 export interface SnapshotSource {
   readonly keyspace: KeyspaceSource;

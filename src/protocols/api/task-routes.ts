@@ -1,7 +1,7 @@
 /** `GET tasks` of the JSON API: the background tasks of the node that receives the request. */
 
+import { MONITOR } from "../../access/access-rule.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
-import { MONITOR } from "../http/http-access.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

@@ -1,7 +1,7 @@
 /** Waiting and undecided transactions as JSON, with the sessions, tables and rows of those that belong to SQL. */
 import type { TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
+import type { ClusterSessions, SessionJson } from "../../services/cluster-sessions.ts";
 import type { KeyName } from "../../sql/contract/activity.ts";
-import type { ClusterSessions, SessionJson } from "./cluster-sessions.ts";
 import { type KeyJson, keyToJson } from "./keys-json.ts";
 
 export interface WaitJson {

@@ -22,8 +22,8 @@ import {
   type ProtocolTransactions,
 } from "../../database/remote/open-transactions.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
+import { KeyspaceAccess } from "../../services/authorized-service.ts";
 import type { IsolationLevel, TransactionService } from "../../txn/transaction-service.ts";
-import { KeyspaceAccess } from "./authorized-service.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 import { StatementRunner } from "./statement-runner.ts";

@@ -7,40 +7,23 @@
  * tm-access/recorded-user. The node, and not the client, supplies the user who has resolved a transaction.
  */
 import * as v from "valibot";
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
 import type { Database } from "../../database/database.ts";
 import type { LivenessPorts } from "../../database/liveness.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { allowsNamespace } from "../../services/saga-access.ts";
 import { listPreparedTransactions } from "../../sql/storage/prepared-names.ts";
+import type { InDoubtJson, PreparedJson } from "../../tm/in-doubt-json.ts";
 import { IN_DOUBT_MAX, logNamespaces } from "../../tm/log/decision-log.ts";
 import { LogInspector, SCAN_BYTES_MAX, surveyLogs } from "../../tm/log/log-inspector.ts";
 import { checkTxId } from "../../tm/log/log-rows.ts";
-import type { Survey } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE, spaceOf } from "../../tm/namespace.ts";
 import { txIdOfListed } from "../../tm/xid.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { fields, flag, integerText, oneOf, parseRequest, shortName, text } from "./fields.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
-import { allowsNamespace } from "./saga-access.ts";
-
-/** A row of `pg_prepared_xacts`. */
-export interface PreparedJson {
-  readonly gid: string;
-  readonly database: string;
-  readonly owner: string;
-  readonly ageMs: number;
-  /** The transaction of the keyspace that holds its locks. */
-  readonly transaction: string;
-}
-
-/** `transactions` and `prepared` are the same page of their lists. */
-export interface InDoubtJson extends Survey {
-  readonly total: number;
-  readonly prepared: readonly PreparedJson[];
-  readonly preparedTotal: number;
-}
 
 export interface TwoPhaseCommitOptions {
   readonly db: Database;

@@ -1,6 +1,7 @@
 /** `GET upgrade` and `POST upgrade/finalize` of the JSON API: the builds of the members, and the cluster version. */
+
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { ClusterVersion } from "../../node/version/cluster-version.ts";
-import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 

@@ -11,6 +11,7 @@
  *     stolen token would be a permanent takeover.
  */
 import * as v from "valibot";
+import type { Requirement } from "../../access/access-rule.ts";
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
@@ -19,7 +20,6 @@ import { CLUSTER, isWholeUser, type Permission, type Principal } from "../../acc
 import { isOnlyForSql } from "../../access/sql-roles.ts";
 import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { Requirement } from "../http/http-access.ts";
 import { fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
 import { formatResource, permissionJson, permissionList } from "./permission-json.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";

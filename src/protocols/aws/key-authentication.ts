@@ -4,7 +4,7 @@ import type { Authenticator, Origin } from "../../access/authenticator.ts";
 import type { Principal } from "../../access/principal.ts";
 import type { KeySession } from "../../access/temporary-keys.ts";
 import type { Users } from "../../access/users.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 
 /**
  * Calls `identify`, which fails with S3's errors, once this node is current. If it finds no such key, or no users at

@@ -4,6 +4,8 @@
  * console/same-origin. Browsers can call them only from the node's own origin (`http/origin-guard.ts`). A GET never
  *     changes state.
  */
+
+import { OPERATE } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Store } from "../../coordination/store/store.ts";
@@ -11,11 +13,10 @@ import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { ObjectVersion } from "../../fs/objects/object-store.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
+import type { TrustedProxies } from "../../wire/trusted-proxies.ts";
 import { fields, integer, oneOf, parseRequest, text } from "../api/fields.ts";
 import type { FileGuard } from "../api/file-guard.ts";
 import type { ApiRoute } from "../api/route.ts";
-import { OPERATE } from "../http/http-access.ts";
-import type { TrustedProxies } from "../trusted-proxies.ts";
 import { type DevControl, devActions } from "./dev-control.ts";
 import { keyRoutes } from "./key-routes.ts";
 import { sqlRoutes } from "./sql-routes.ts";

@@ -7,6 +7,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { MONITOR } from "../../access/access-rule.ts";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { DirectoryUsage } from "../../host/directory-usage.ts";
@@ -15,7 +16,7 @@ import type { CertificateReport } from "../../host/tls/node-certificates.ts";
 import type { ClusterVersion } from "../../node/version/cluster-version.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
-import { type HttpAccess, MONITOR } from "../http/http-access.ts";
+import type { HttpAccess } from "../http/http-access.ts";
 import { respondJson, respondText } from "../http/respond.ts";
 import type { Traffic } from "../request-metrics.ts";
 import type { DevControl } from "./dev-control.ts";

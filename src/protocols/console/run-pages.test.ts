@@ -12,7 +12,7 @@ import { rowValues } from "../../saga/journals/journal-rows.ts";
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { saga } from "../../saga/saga.ts";
 import { SagaRig } from "../../saga/testing/saga-rig.ts";
-import { SagaAccess } from "../api/saga-access.ts";
+import { SagaAccess } from "../../services/saga-access.ts";
 import { type SagaRun, sagaPageRoutes } from "./run-routes.ts";
 
 const id = "größe-𝄞";

@@ -15,8 +15,8 @@ import { RETENTION_MS } from "../../saga/engine/engine-options.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { saga } from "../../saga/saga.ts";
+import { SagaAccess } from "../../services/saga-access.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { SagaAccess } from "../api/saga-access.ts";
 import { sagaPageRoutes } from "./run-routes.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";

@@ -7,14 +7,15 @@ import type { Run } from "../../saga/engine/run-handle.ts";
 import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { answers, decisionConflict, decisionId, requestsOf } from "../../saga/run/approval.ts";
+import { plainJson, waitsText } from "../../saga/run-json.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { parkedStackOf, waitsOf } from "../../saga/waits.ts";
+import type { JobAccess } from "../../services/job-access.ts";
+import type { PermittedRuns, RunPage, SagaAccess } from "../../services/saga-access.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
-import type { JobAccess } from "../api/job-access.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
-import { plainJson, runQueryOf, waitsText } from "../api/run-json.ts";
+import { runQueryOf } from "../api/run-query.ts";
 import { runHandles } from "../api/run-routes.ts";
-import type { PermittedRuns, RunPage, SagaAccess } from "../api/saga-access.ts";
 
 export interface JobRow extends Pick<JobView["state"], "status" | "reason" | "counters" | "endedMs"> {
   readonly id: string;

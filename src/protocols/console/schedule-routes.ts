@@ -1,15 +1,15 @@
 /**
  * The console's routes for the schedules of sagas, equivalent to `althing saga schedule`.
- * Leaves  permissions to `api/saga-access.ts`.
+ * Leaves  permissions to `services/saga-access.ts`.
  */
 import * as v from "valibot";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { overlapPolicies, type ScheduleView } from "../../saga/schedules/schedule-rows.ts";
 import { Schedules } from "../../saga/schedules/schedules.ts";
+import type { SagaAccess } from "../../services/saga-access.ts";
 import { fields, oneOf, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
-import type { SagaAccess } from "../api/saga-access.ts";
 
 export interface SchedulePage {
   readonly schedules: readonly ScheduleView[];

@@ -6,8 +6,8 @@ import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
+import { TrustedProxies } from "../../wire/trusted-proxies.ts";
 import { recordSecurity, securityOf } from "../connection-security.ts";
-import { TrustedProxies } from "../trusted-proxies.ts";
 import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
 
 const { users, access, addUser } = memoryAccess();

@@ -10,6 +10,7 @@ import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import { SessionPermissions } from "../../services/sql-permissions.ts";
 import type { ClientConnection } from "../../sql/contract/activity.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
 import type {
@@ -20,11 +21,10 @@ import type {
   SqlSessionOptions,
 } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import type { TrustedProxies } from "../../wire/trusted-proxies.ts";
 import { fields, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
 import { connectionOf } from "../pg/client-connection.ts";
-import { SessionPermissions } from "../pg/sql-permissions.ts";
-import type { TrustedProxies } from "../trusted-proxies.ts";
 
 export interface SqlRoutesOptions {
   readonly sql: SqlServer;

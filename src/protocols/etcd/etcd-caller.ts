@@ -19,6 +19,7 @@ import {
   type Action,
   type ActionOn,
   ALL_ETCD_KEYS,
+  accountOf,
   CLUSTER,
   type Principal,
   type Resource,
@@ -29,7 +30,6 @@ import type { Account } from "../../base/ledger.ts";
 import type { LeaseService } from "../../coordination/lease-service.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../../coordination/messages.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
-import { accountOf } from "../client-budget.ts";
 
 type KeyAction = ActionOn<"etcd">;
 

@@ -3,7 +3,8 @@ import { BytesError } from "../../base/bytes.ts";
 import type { Message } from "../../base/protobuf.ts";
 import type { Responder } from "../../coordination/kv-service.ts";
 import type { CallOptions } from "../../group/handle.ts";
-import { FRAME_HEADROOM, type Method, type StreamCall, type UnaryCall } from "../grpc/method.ts";
+import { FRAME_HEADROOM } from "../../wire/grpc.ts";
+import type { Method, StreamCall, UnaryCall } from "../grpc/method.ts";
 import { type GrpcStatus, grpcStatus, OK } from "../grpc/status.ts";
 import { statusOf } from "./etcd-status.ts";
 

@@ -3,8 +3,8 @@ import { expect, it } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { Event, WatchResponse } from "../../coordination/messages.ts";
 import type { WatchListener } from "../../coordination/watch/watch-stream.ts";
+import { FRAME_HEADROOM } from "../../wire/grpc.ts";
 import type { StreamCall } from "../grpc/method.ts";
-import { FRAME_HEADROOM } from "../grpc/method.ts";
 import { watchMethod } from "./watch-method.ts";
 
 /** Opens a watch and records its messages in the pieces in which they were sent. */

@@ -8,13 +8,14 @@ import { AssertionError } from "../../base/assert.ts";
 import { userAccount } from "../../base/ledger.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
+import { FRAME_HEADROOM } from "../../wire/grpc.ts";
 import type { ClientBudget } from "../client-budget.ts";
 import { ErrorCode, Flag, FrameType, Setting } from "../http2/frame.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
 import { blockBytes, frameBytes, Http2Peer } from "../testing/http2-peer.ts";
 import { testBudget } from "../testing/test-budget.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
-import { FRAME_HEADROOM, type Service, type Services, type StreamCall, type UnaryCall } from "./method.ts";
+import type { Service, Services, StreamCall, UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
 
 const LIMIT = 100_000;

@@ -8,7 +8,8 @@
 import { BytesError } from "../../base/bytes.ts";
 import { enumeration, field, message } from "../../base/protobuf.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
-import { FRAME_HEADROOM, type Service, type StreamCall } from "./method.ts";
+import { FRAME_HEADROOM } from "../../wire/grpc.ts";
+import type { Service, StreamCall } from "./method.ts";
 import { grpcStatus } from "./status.ts";
 
 const ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;

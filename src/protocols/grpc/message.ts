@@ -1,13 +1,12 @@
-/** Framing and compression of one gRPC message. Error messages match grpc-go's, which etcd users know. */
+/** Decompression and framing errors of one gRPC message. Error messages match grpc-go's, which etcd users know. */
 
 import { gunzipSync } from "node:zlib";
-import { assert, unreachable } from "../../base/assert.ts";
+import { unreachable } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { type ConnectionEnvironment, rejectionOf } from "./call-environment.ts";
 import type { Deframed } from "./deframer.ts";
-import { FRAME_HEADROOM } from "./method.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type Encoding = "identity" | "gzip";
@@ -15,27 +14,6 @@ export type Encoding = "identity" | "gzip";
 export type Decompressed =
   | { readonly type: "bytes"; readonly bytes: Uint8Array }
   | { readonly type: "rejected"; readonly status: GrpcStatus };
-
-/** One message with its gRPC prefix, uncompressed. */
-export function frameMessage(message: Uint8Array): Uint8Array {
-  const framed = Buffer.allocUnsafe(FRAME_HEADROOM + message.length);
-  framed.set(message, FRAME_HEADROOM);
-  return frameInPlace(framed);
-}
-
-/**
- * Writes the prefix into the headroom in front of a message. `moreBytes` more bytes of the message are sent separately.
- */
-export function frameInPlace(framed: Uint8Array, moreBytes = 0): Uint8Array {
-  const length = framed.length - FRAME_HEADROOM + moreBytes;
-  assert(length >= 0, "a framed message has headroom", { length });
-  framed[0] = 0;
-  framed[1] = length >>> 24;
-  framed[2] = length >>> 16;
-  framed[3] = length >>> 8;
-  framed[4] = length;
-  return framed;
-}
 
 /** The uncompressed bytes of a message, at most `messageBytesMax`, or the status that rejects it. */
 export function decompressMessage(

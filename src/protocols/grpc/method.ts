@@ -19,9 +19,6 @@ export interface CallContext {
   onCancel(callback: () => void): void;
 }
 
-/** Free bytes in front of a message for `replyFramed` and `sendFramed`. The transport writes its own prefix there. */
-export const FRAME_HEADROOM = 5;
-
 export interface UnaryCall extends CallContext {
   /**
    * A read calls this right before it builds its response. False: the response is not needed, because the client has

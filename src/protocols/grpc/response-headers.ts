@@ -2,8 +2,10 @@
  * The headers and trailers of a response. Constant ones are built only once.
  * Source  gRPC over HTTP/2, "Responses" (Trailers-Only, Trailers).
  */
+
+import { DETAIL_FIELD } from "../../wire/grpc.ts";
 import { OK_STATUS, type WireField, wireField } from "../http2/hpack-encoder.ts";
-import { DETAIL_FIELD, encodeGrpcMessage, type GrpcStatus } from "./status.ts";
+import { encodeGrpcMessage, type GrpcStatus } from "./status.ts";
 
 const PLAIN = "application/grpc";
 const PLAIN_HEADERS: readonly WireField[] = [OK_STATUS, wireField("content-type", PLAIN, true)];

@@ -8,12 +8,10 @@ import type { NodeId } from "../../base/ids.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { listed, noMajorityText } from "../../group/members/majority.ts";
+import { REMOVED_TEXT } from "../../wire/grpc.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type StatusMapper = (status: GrpcStatus) => GrpcStatus;
-
-/** Not etcd's text, because its removed members stop. With UNAVAILABLE, etcd's clients try another endpoint. */
-export const REMOVED_TEXT = "etcdserver: this node was removed from the cluster";
 
 export const unchangedStatus: StatusMapper = (status) => status;
 

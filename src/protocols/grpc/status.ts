@@ -12,9 +12,6 @@ export interface GrpcStatus {
   readonly detail?: string;
 }
 
-/** The trailer with `detail`. */
-export const DETAIL_FIELD = "althing-detail";
-
 export const OK: GrpcStatus = { code: grpcCode.ok, message: "" };
 
 export function grpcStatus(code: GrpcCode, message: string): GrpcStatus {

@@ -8,6 +8,7 @@
  */
 import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { clientOf } from "../request-credentials.ts";
 import {
@@ -20,7 +21,7 @@ import {
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
-import { type Decompressed, faultStatus, frameInPlace, frameMessage } from "./message.ts";
+import { type Decompressed, faultStatus } from "./message.ts";
 import type { StreamCall, StreamHandler } from "./method.ts";
 import { statusTrailers } from "./response-headers.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";

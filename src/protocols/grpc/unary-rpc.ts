@@ -10,6 +10,7 @@
  */
 import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
 import { clientOf, type RequestCredentials } from "../request-credentials.ts";
@@ -17,7 +18,7 @@ import { type ArrivingCall, type ConnectionEnvironment, hasSpace, rejectionOf } 
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
-import { type Encoding, faultStatus, frameInPlace, frameMessage } from "./message.ts";
+import { type Encoding, faultStatus } from "./message.ts";
 import type { UnaryCall } from "./method.ts";
 import { OK_TRAILERS, statusTrailers } from "./response-headers.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";

@@ -2,7 +2,8 @@
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decompressMessage, frameInPlace, frameMessage, parseEncoding } from "./message.ts";
+import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
+import { decompressMessage, parseEncoding } from "./message.ts";
 import { statusTrailers } from "./response-headers.ts";
 import { encodeGrpcMessage } from "./status.ts";
 import { parseGrpcTimeout } from "./timeout.ts";

@@ -1,6 +1,6 @@
 /**
  * Authenticates and authorizes the HTTP requests under `/_althing/` and for metrics. A request has a bearer token, a
- * signature with an access key (`aws/signature.ts`), a client certificate, or no credentials.
+ * signature with an access key (`wire/aws/signature.ts`), a client certificate, or no credentials.
  *
  * http-access/rule-first. Every route has a rule, which is checked before any part of the request's body is read. The
  *     client decides when the body ends, so the rule is checked again before the request is executed.
@@ -9,33 +9,18 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { type AccessRule, MONITOR, type Requirement } from "../../access/access-rule.ts";
 import { type Authenticator, fileAudience } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
-import { type Action, ANONYMOUS, atAddress, CLUSTER, type Principal, type Resource } from "../../access/principal.ts";
+import { ANONYMOUS, atAddress, type Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { readClaim, SignatureVerifier } from "../../wire/aws/signature.ts";
+import type { TrustedProxies } from "../../wire/trusted-proxies.ts";
 import { joinedHeaders, principalOfKey, whenCaughtUp } from "../aws/key-authentication.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { readClaim, SignatureVerifier } from "../aws/signature.ts";
 import { chargeConnectionTo } from "../client-connections.ts";
 import { httpClientOf } from "../request-credentials.ts";
-import type { TrustedProxies } from "../trusted-proxies.ts";
-
-export type Requirement = readonly [action: Action, resource: Resource];
-
-export type AccessRule =
-  /** Credentials are ignored, and the principal is anonymous. */
-  | "public"
-  /** Any valid credentials, or a guest. */
-  | "authenticated"
-  /** As `authenticated`, and the handler requires the permissions that depend on the request. */
-  | "handler"
-  | Requirement;
-
-export const MONITOR: Requirement = ["monitor", CLUSTER];
-export const OPERATE: Requirement = ["operate", CLUSTER];
-export const BACKUP: Requirement = ["backup", CLUSTER];
-export const AUDIT: Requirement = ["audit", CLUSTER];
 
 /** A token in this query parameter authorizes the download of a file, for links in a browser. */
 const TOKEN_PARAMETER = /[?&]access_token=([\w-]+)/;

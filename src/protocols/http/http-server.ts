@@ -14,6 +14,7 @@
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { MONITOR } from "../../access/access-rule.ts";
 import { messageOf } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { http } from "../../host/node-http.ts";
@@ -29,7 +30,7 @@ import {
   respondVersion,
   type VersionInfo,
 } from "./health.ts";
-import { type HttpAccess, MONITOR } from "./http-access.ts";
+import type { HttpAccess } from "./http-access.ts";
 import { checkOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
 import { longPolls, respondText } from "./respond.ts";

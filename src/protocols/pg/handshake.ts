@@ -1,9 +1,9 @@
 /** The exchanges that precede a session: the startup message and SCRAM. */
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { readStartup, type Startup } from "../../wire/pg-startup.ts";
 import type { ClientStream } from "./client-stream.ts";
 import type { ScramExchange } from "./scram-exchange.ts";
-import { readStartup, type Startup } from "./startup.ts";
 
 /** A client requests TLS once and GSSAPI once. */
 const ENCRYPTION_REQUESTS_MAX = 2;

@@ -1,9 +1,10 @@
 /** The operations on ACLs, public access blocks and ownership controls. Policies are in `bucket-operations.ts`. */
 import type { BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument } from "../aws/xml-writer.ts";
-import { blockFlags, checkNewAcl, checkOwnership, effectiveAcl, ownerships } from "./access-settings.ts";
+import { blockFlags } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childOf, onlyChildren, readXml, textOf } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../../wire/aws/xml-writer.ts";
+import { checkNewAcl, checkOwnership, effectiveAcl, ownerships } from "./access-settings.ts";
 import { type AclScope, aclDocument, aclOfHeaders, hasGrantHeader, ownerIn, readAcl } from "./acl.ts";
 import { receiveOptionalText, receiveText } from "./body.ts";
 import { documentIn, storeDocument } from "./bucket-operations.ts";

@@ -8,25 +8,11 @@
  * s3-ownership/acls-disabled. With `BucketOwnerEnforced`, ACLs allow nothing and cannot be set.
  */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { areAclsDisabled, type BlockFlag, isBlocked } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { isPrivateAcl, isPublicAcl } from "./acl.ts";
 
-export const blockFlags = [
-  "BlockPublicAcls",
-  "IgnorePublicAcls",
-  "BlockPublicPolicy",
-  "RestrictPublicBuckets",
-] as const;
-export type BlockFlag = (typeof blockFlags)[number];
-
 export const ownerships = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"] as const;
-
-/** The document `public-access-block` lists the flags that are set. */
-export const isBlocked = (settings: BucketSettings | undefined, flag: BlockFlag): boolean =>
-  settings?.documents["public-access-block"]?.includes(flag) === true;
-
-export const areAclsDisabled = (settings: BucketSettings | undefined): boolean =>
-  settings?.documents["ownership"] === "BucketOwnerEnforced";
 
 /** s3-ownership/acls-disabled: the stored ACL is kept, and applies again if the ownership changes. */
 export const effectiveAcl = (settings: BucketSettings | undefined, stored: string | undefined): string | undefined =>

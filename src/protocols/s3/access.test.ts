@@ -9,7 +9,7 @@ import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { AccessKey } from "../../access/users.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { ALGORITHM, SignatureVerifier, scopeOf } from "../aws/signature.ts";
+import { ALGORITHM, SignatureVerifier, scopeOf } from "../../wire/aws/signature.ts";
 import { type RawCall, type RawResponse, rawCall, S3Rig, withV2Urls } from "../testing/s3-rig.ts";
 
 let rig: S3Rig;

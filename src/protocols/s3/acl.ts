@@ -9,40 +9,25 @@
  *     Every ACL starts with one, and it must not outlast the revocation of that user's permissions.
  */
 import { nameInLabel } from "../../access/former-users.ts";
-import type { AclPermission } from "../../access/policy/actions.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childOf, childrenOf, readXml, textOf } from "../aws/xml-reader.ts";
-import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
+import {
+  type Acl,
+  canned,
+  cannedAcl,
+  decodeAcl,
+  type Grant,
+  type Grantee,
+  isGroup,
+} from "../../services/files/stored-acl.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childOf, childrenOf, readXml, textOf } from "../../wire/aws/xml-reader.ts";
+import { element, field, type Xml, xmlDocument } from "../../wire/aws/xml-writer.ts";
 import type { S3Context, S3Request } from "./s3-request.ts";
-
-type Group = "AllUsers" | "AuthenticatedUsers";
-type Grantee = Group | "BucketOwner" | `user:${string}`;
-type Grant = readonly [to: Grantee, permission: AclPermission | "FULL_CONTROL"];
-
-interface Acl {
-  /** The owner of an object, unless it is the owner of the bucket. */
-  readonly owner?: string | undefined;
-  readonly grants: readonly Grant[];
-}
 
 /** What a request's ACL refers to. */
 export interface AclScope extends Pick<Acl, "owner"> {
   readonly bucketOwner: string;
   readonly labelOf: S3Context["labelOf"];
 }
-
-/** The grants of each canned ACL beyond the owner's full control. */
-const canned: Readonly<Record<string, readonly Grant[]>> = {
-  private: [],
-  "bucket-owner-read": [["BucketOwner", "READ"]],
-  "bucket-owner-full-control": [["BucketOwner", "FULL_CONTROL"]],
-  "public-read": [["AllUsers", "READ"]],
-  "public-read-write": [
-    ["AllUsers", "READ"],
-    ["AllUsers", "WRITE"],
-  ],
-  "authenticated-read": [["AuthenticatedUsers", "READ"]],
-};
 
 const permissions = ["READ", "WRITE", "READ_ACP", "WRITE_ACP", "FULL_CONTROL"] as const;
 /** `x-amz-grant-read-acp` and the like, each with its permission. */
@@ -53,22 +38,11 @@ export const grantHeaders: ReadonlyMap<string, Grant[1]> = new Map(
 const GROUPS = "http://acs.amazonaws.com/groups/global/";
 const GRANTS_MAX = 100;
 
-function cannedAcl(name: string, owner?: string): Acl {
-  const own: Grantee = owner === undefined ? "BucketOwner" : `user:${owner}`;
-  return { owner, grants: [[own, "FULL_CONTROL"], ...(canned[name] ?? []).filter(([to]) => to !== own)] };
-}
-
-function decodeAcl(stored = "private"): Acl {
-  return stored.startsWith("{") ? (JSON.parse(stored) as Acl) : cannedAcl(stored); // written by `encodeAcl`
-}
-
 function encodeAcl(acl: Acl): string {
   if (acl.grants.length > GRANTS_MAX) throw new S3Error("MalformedACLError", `An ACL has at most ${GRANTS_MAX} grants`);
   const textOfAcl = ({ owner, grants }: Acl): string => JSON.stringify([owner, grants.map(String).sort()]);
   return Object.keys(canned).find((name) => textOfAcl(cannedAcl(name)) === textOfAcl(acl)) ?? JSON.stringify(acl);
 }
-
-const isGroup = (to: string): to is Group => to === "AllUsers" || to === "AuthenticatedUsers";
 
 /** S3 calls a grant to all users of the cluster public too. */
 export const isPublicAcl = (stored: string | undefined): boolean =>
@@ -81,21 +55,6 @@ export const isPrivateAcl = (stored: string | undefined): boolean =>
 /** The owner of an object. Undefined: the owner of its bucket. */
 export const ownerIn = (stored: string | undefined): string | undefined =>
   stored?.startsWith("{") === true ? decodeAcl(stored).owner : undefined;
-
-/** `user` is a label, or undefined if anonymous. The owner of an object may always read and write its ACL. */
-export function aclGrants(
-  stored: string | undefined,
-  permission: AclPermission,
-  { user, ignoresPublic }: { readonly user: string | undefined; readonly ignoresPublic: boolean },
-): boolean {
-  const { owner, grants } = decodeAcl(stored);
-  if (user !== undefined && user === owner && permission.endsWith("_ACP")) return true;
-  const includesCaller = (to: Grantee): boolean =>
-    isGroup(to)
-      ? !ignoresPublic && (to === "AllUsers" || user !== undefined)
-      : user !== undefined && to === `user:${user}`; // s3-acl/creator-has-no-grant
-  return grants.some(([to, granted]) => (granted === permission || granted === "FULL_CONTROL") && includesCaller(to));
-}
 
 // ---------------------------------------------------------------- requests
 

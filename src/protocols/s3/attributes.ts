@@ -1,7 +1,7 @@
 /** Converts between object attributes and the headers of requests and responses. */
 import { isUtf8 } from "node:buffer";
 import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { httpDate } from "./http-date.ts";
 import { headerBytes, type S3Request, versionText } from "./s3-request.ts";

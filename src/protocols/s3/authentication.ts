@@ -3,12 +3,12 @@ import type { Authenticator, Client } from "../../access/authenticator.ts";
 import { ANONYMOUS, atAddress } from "../../access/principal.ts";
 import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { type S3Caller, s3CallerOf } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../../wire/aws/signature.ts";
 import { type Attempt, principalOfKey, sessionOfKey } from "../aws/key-authentication.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../aws/signature.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { withAllHoistedHeaders } from "./request-checks.ts";
-import { type S3Caller, s3CallerOf } from "./s3-request.ts";
 import { readV2Claim, v2UrlRejected, verifyV2Text, verifyV2Url } from "./signature-v2.ts";
 
 export interface Sender {

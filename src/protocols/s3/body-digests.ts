@@ -18,7 +18,7 @@ import { BodyBuffers, PagedBody } from "../../fs/contents/body-buffers.ts";
 import { BodyMemory } from "../../fs/contents/body-memory.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
 import type { DigestReply, DigestRequest, SignedChunks } from "./digest-thread.ts";
 

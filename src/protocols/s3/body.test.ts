@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { SignatureVerifier, scopeOf } from "../aws/signature.ts";
+import { SignatureVerifier, scopeOf } from "../../wire/aws/signature.ts";
 import { receiveBody, receiveText } from "./body.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import type { ByteSource } from "./s3-request.ts";

@@ -10,8 +10,8 @@
 import { ByteWriter, EMPTY_BYTES, textOfFile } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { hexOf, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { hexOf, UNSIGNED_PAYLOAD } from "../../wire/aws/signature.ts";
 import { isForThread, startDigests, startSignedChunks } from "./body-digests.ts";
 import {
   type BodyAlgorithm,

@@ -5,7 +5,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { checkGrant } from "../../fs/files/browser-access.ts";
 import { fileName } from "../../fs/files/file-path.ts";
 import type { BrowserCalls } from "../../fs/files/stored-files.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { storeDocument } from "./bucket-operations.ts";
 import { corsDocument, readCors } from "./cors.ts";
 import { presignedTarget } from "./presigned-urls.ts";

@@ -2,17 +2,17 @@
 
 import { POLICY_BYTES_MAX, parsePolicy } from "../../access/policy/policy.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
-import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
-import { childOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
-import { blocked, checkOwnership, isBlocked, ownerships } from "./access-settings.ts";
+import { isBlocked, isBucketVisible, POLICY_LABELS } from "../../services/files/permission.ts";
+import { S3Error, type S3ErrorCode } from "../../wire/aws/s3-error.ts";
+import { childOf, onlyChildren, readXml, textOf } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
+import { blocked, checkOwnership, ownerships } from "./access-settings.ts";
 import { aclOfHeaders, ownerXml } from "./acl.ts";
 import { receiveOptionalText, receiveText } from "./body.ts";
 import { corsDocument, readCors } from "./cors.ts";
 import { lifecycleDocument, readLifecycle } from "./lifecycle.ts";
 import { readToken, tokenOf } from "./list-operations.ts";
 import { flagOf } from "./lock-operations.ts";
-import { isBucketVisible, POLICY_LABELS } from "./permission.ts";
 import {
   nameOf,
   noContent,

@@ -5,8 +5,8 @@
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import { startSum } from "../../fs/objects/part-checksums.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { field, type Xml } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { field, type Xml } from "../../wire/aws/xml-writer.ts";
 
 /** By the name in headers, `x-amz-checksum-…`. The second one is the name in XML and in `x-amz-checksum-algorithm`. */
 export const checksumNames: { readonly [Algorithm in ChecksumAlgorithm]: string } = {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { SignatureVerifier } from "../aws/signature.ts";
+import { SignatureVerifier } from "../../wire/aws/signature.ts";
 import { ChunkedBody, type ChunkSigner } from "./chunked-body.ts";
 
 /** The example of the Amazon S3 API reference: 65 KiB of the letter a, in chunks of 64 KiB and 1 KiB. */

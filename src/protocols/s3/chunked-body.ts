@@ -19,14 +19,14 @@
 import { assert } from "../../base/assert.ts";
 import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import {
   hexOf,
   type SignatureClaim,
   type SignatureVerifier,
   scopeOf,
   timingSafeEqualStrings,
-} from "../aws/signature.ts";
+} from "../../wire/aws/signature.ts";
 
 const LINE_BYTES_MAX = 4_096;
 const TRAILERS_MAX = 16;

@@ -3,7 +3,7 @@
  * Source  RFC 9110, sections 13 and 14; "Conditional requests" of the Amazon S3 user guide.
  */
 import type { ObjectInfo, ReadConditions, WriteConditions } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 
 type Headers = Readonly<Record<string, string | undefined>>;
 
@@ -118,6 +118,3 @@ export function isFresh(value: string | undefined, info: Pick<ObjectInfo, "etag"
   const ms = /^(W\/)?"/.test(value) ? Number.NaN : Date.parse(value);
   return Number.isNaN(ms) ? bareEtag(value) === info.etag : Math.floor(info.modifiedMs / 1_000) * 1_000 <= ms;
 }
-
-/** Whether the `If-Match` of a change confirms an ETag, so that it needs the permission to read, as in Amazon S3. */
-export const confirmsEtag = (ifMatch: string | undefined): boolean => ifMatch !== undefined && ifMatch.trim() !== "*";

@@ -14,8 +14,9 @@ import type {
   StoredObject,
 } from "../../fs/objects/object-store.ts";
 import { ObjectStoreError, PUT_BYTES_MAX } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+import { denied, isAllowed, type ObjectChecks } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { field, quoted, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumField, namedAlgorithm, startDigest, typeText } from "./checksums.ts";
 import { readConditions, writeConditions } from "./conditions.ts";
@@ -23,7 +24,6 @@ import { customerKeyOf, encryptionHeaders, markHeaders, namesKey, requestedKey }
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
-import { denied, isAllowed, type ObjectChecks } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
 
 /** The header `x-amz-copy-source`: `/bucket/key?versionId=…`, encoded as in a URL. Fails with InvalidArgument. */

@@ -5,9 +5,9 @@
 
 import { isLike, withinMatchLimit } from "../../access/policy/wildcards.ts";
 import type { CorsRule } from "../../fs/files/browser-access.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../../wire/aws/xml-writer.ts";
 
 const RULES_MAX = 100;
 const methods: ReadonlySet<string> = new Set(["GET", "PUT", "POST", "DELETE", "HEAD"]);

@@ -1,9 +1,9 @@
 /** DeleteObjects: up to 1,000 keys in one request, each with its own result. */
 
 import type { ObjectName } from "../../fs/objects/object-store.ts";
-import { S3Error as Failure, type S3Error, s3Errors } from "../aws/s3-error.ts";
-import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
-import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
+import { S3Error as Failure, type S3Error, s3Errors } from "../../wire/aws/s3-error.ts";
+import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "../../wire/aws/xml-reader.ts";
+import { element, field, type Xml, xmlDocument } from "../../wire/aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
 import { bareEtag, exactConditions } from "./conditions.ts";
 import { type S3Context, type S3Request, type S3Response, versionText, xmlResponse } from "./s3-request.ts";

@@ -2,8 +2,8 @@
 import { parentPort } from "node:worker_threads";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Digest } from "../../ports/kernels.ts";
-import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
-import { SignatureVerifier } from "../aws/signature.ts";
+import { S3Error, type S3ErrorCode } from "../../wire/aws/s3-error.ts";
+import { SignatureVerifier } from "../../wire/aws/signature.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
 import { ChunkedBody, type ChunkSigner } from "./chunked-body.ts";
 

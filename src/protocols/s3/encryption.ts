@@ -12,11 +12,11 @@ import { type EncryptionKey, MANAGED } from "../../fs/encryption/encrypted-conte
 import { KEY_BYTES } from "../../fs/encryption/keyring.ts";
 import { isCustomerMark, MANAGED_MARK } from "../../fs/encryption/object-encryption.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childOf, childrenOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument } from "../aws/xml-writer.ts";
+import { testsEncryption } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childOf, childrenOf, onlyChildren, readXml, textOf } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../../wire/aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
-import { type RequestContext, testsEncryption } from "./permission.ts";
 import {
   noContent,
   type S3Context,
@@ -28,8 +28,8 @@ import {
 
 type Headers = S3Request["headers"];
 
-const AES256 = "AES256";
 const MODE = "x-amz-server-side-encryption";
+const AES256 = "AES256";
 const XML_BYTES_MAX = 16 * 1024;
 
 const customerHeaders = (prefix: string) =>
@@ -128,11 +128,6 @@ export async function withUploadEncryption({ store }: S3Context, request: S3Requ
     [ALGORITHM]: isCustomerMark(mark) ? AES256 : undefined,
   };
   return { ...request, headers: { ...headers, ...declared } };
-}
-
-/** The request as a policy would see an upload with SSE-C. */
-export function withCustomerKey(context: RequestContext): RequestContext {
-  return { ...context, headers: { ...context.headers, [ALGORITHM]: AES256 } };
 }
 
 // ---------------------------------------------------------------- default encryption

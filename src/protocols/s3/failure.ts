@@ -4,7 +4,7 @@ import { AssertionError } from "../../base/assert.ts";
 import { type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import { ObjectStoreError, type ObjectStoreErrorReason } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
+import { S3Error, type S3ErrorCode } from "../../wire/aws/s3-error.ts";
 
 const codeOfReason: { readonly [Reason in ObjectStoreErrorReason]: S3ErrorCode } = {
   "no-such-bucket": "NoSuchBucket",

@@ -5,7 +5,7 @@
  * s3-form/bounded-memory. The total size of the fields is limited, and the file is never in memory as a whole.
  */
 import { ByteWriter, fromUtf8, fromValidUtf8, utf8 } from "../../base/bytes.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
 const FIELDS_BYTES_MAX = 64 * 1024;

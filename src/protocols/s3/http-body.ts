@@ -8,7 +8,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { freeChunk } from "../../base/exclusive-memory.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
 /** The bytes that may be buffered when the reader is slower than the client. */

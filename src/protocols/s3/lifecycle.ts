@@ -5,7 +5,7 @@
 import { expiryOf } from "../../fs/objects/lifecycle-rules.ts";
 import type { BucketSettings, LifecycleRule, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import {
   childOf,
   childrenOf,
@@ -15,8 +15,8 @@ import {
   requiredText,
   textOf,
   type XmlElement,
-} from "../aws/xml-reader.ts";
-import { element, field, type Xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+} from "../../wire/aws/xml-reader.ts";
+import { element, field, type Xml, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 import { httpDate } from "./http-date.ts";
 
 const RULES_MAX = 1_000;

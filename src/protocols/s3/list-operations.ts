@@ -7,9 +7,19 @@
  *     size.
  */
 import type { Checksum, ObjectInfo, ObjectPage, ObjectStore, ObjectVersion } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { encode as uriEncode } from "../aws/signature.ts";
-import { element, escaped, field, joined, many, type Xml, xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { encode as uriEncode } from "../../wire/aws/signature.ts";
+import {
+  element,
+  escaped,
+  field,
+  joined,
+  many,
+  type Xml,
+  xml,
+  xmlDocument,
+  xmlTime,
+} from "../../wire/aws/xml-writer.ts";
 import { effectiveAcl } from "./access-settings.ts";
 import { ownerIn, ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";

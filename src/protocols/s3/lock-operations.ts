@@ -7,11 +7,11 @@ import { parseDate } from "../../access/policy/policy-conditions.ts";
 import { requireObjectLock } from "../../fs/objects/object-lock.ts";
 import type { BucketSettings, ObjectInfo } from "../../fs/objects/object-store.ts";
 import type { BucketLock, Retention, RetentionMode, VersionLock } from "../../fs/objects/retention.ts";
-import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
-import { childOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+import { decisionOf, decisionOn } from "../../services/files/permission.ts";
+import { S3Error, type S3ErrorCode } from "../../wire/aws/s3-error.ts";
+import { childOf, onlyChildren, readXml, textOf, type XmlElement } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
-import { decisionOf, decisionOn } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, versionText, xmlResponse } from "./s3-request.ts";
 
 const XML_BYTES_MAX = 4 * 1024;

@@ -13,8 +13,8 @@ import { compareBytes, concatBytes, utf8 } from "../../base/bytes.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { noopObserver } from "../../ports/observer.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childrenOf, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childrenOf, readXml, requiredText, textOf } from "../../wire/aws/xml-reader.ts";
 import type { ByteSource, S3Response } from "./s3-request.ts";
 import { S3Service } from "./s3-service.ts";
 

@@ -16,9 +16,9 @@ import {
   type UploadInfo,
   type UploadName,
 } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
-import { element, field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "../../wire/aws/xml-reader.ts";
+import { element, field, quoted, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 import { effectiveAcl } from "./access-settings.ts";
 import { ownerIn, ownerXml } from "./acl.ts";
 import { attributesOf } from "./attributes.ts";

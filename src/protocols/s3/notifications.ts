@@ -6,7 +6,7 @@
 import { hash } from "node:crypto";
 import type { ObjectEventType } from "../../fs/objects/subscribers.ts";
 import type { Notification } from "../../node/events/subscription-rows.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import {
   childOf,
   childrenOf,
@@ -15,8 +15,8 @@ import {
   requiredText,
   textOf,
   type XmlElement,
-} from "../aws/xml-reader.ts";
-import { element, field, xmlDocument } from "../aws/xml-writer.ts";
+} from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../../wire/aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
 import { eventNames } from "./event-messages.ts";
 import { nameOf, type S3Context, type S3Request, type S3Response, xmlResponse } from "./s3-request.ts";

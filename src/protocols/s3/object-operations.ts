@@ -14,8 +14,8 @@ import {
   PUT_BYTES_MAX,
   type StoredObject,
 } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { element, field, type Xml, xmlDocument } from "../../wire/aws/xml-writer.ts";
 import { attributesOf, objectHeaders } from "./attributes.ts";
 import { declaredLength, type ReceivedBody, type ReceiveOptions, receiveBody, receiveText } from "./body.ts";
 import { checksumField, checksumHeaders, typeText } from "./checksums.ts";

@@ -8,7 +8,7 @@
 
 import type { S3Action } from "../../access/policy/actions.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import * as access from "./access-operations.ts";
 import * as buckets from "./bucket-operations.ts";
 import { copyObject, uploadPartCopy } from "./copy-operations.ts";

@@ -3,12 +3,12 @@ import { ANONYMOUS } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { firstSettings } from "../../fs/objects/bucket-table.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
-import { NodeSqlFiles } from "../api/sql-files.ts";
+import { isAllowed, isAllowedInTurn, s3CallerOf } from "../../services/files/permission.ts";
+import { NodeSqlFiles } from "../../services/sql-files.ts";
 import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { SAMPLE_PATH, sampleBucket } from "../testing/s3-samples.ts";
 import { corsHeaders } from "./cors.ts";
-import { isAllowed, isAllowedInTurn } from "./permission.ts";
-import { headerBytes, s3CallerOf } from "./s3-request.ts";
+import { headerBytes } from "./s3-request.ts";
 
 test("s3-access/deny-in-snapshots: a file that a policy denies is denied in every snapshot", async () => {
   const permissions = [

@@ -5,9 +5,9 @@
  */
 import { withKey } from "../../fs/encryption/encrypted-writes.ts";
 import { type BucketSettings, PUT_BYTES_MAX } from "../../fs/objects/object-store.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
-import { field, plainDocument } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { UNSIGNED_PAYLOAD } from "../../wire/aws/signature.ts";
+import { field, plainDocument } from "../../wire/aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { encryptionHeaders, requestedKey } from "./encryption.ts";

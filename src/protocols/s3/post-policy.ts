@@ -7,7 +7,7 @@
  */
 import * as v from "valibot";
 import { parseDate } from "../../access/policy/policy-conditions.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { checksumAlgorithms } from "./checksums.ts";
 
 const schema = v.object({

@@ -12,10 +12,11 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { atAddress, type Principal } from "../../access/principal.ts";
 import type { UrlGrant } from "../../fs/files/browser-access.ts";
 import { fileName } from "../../fs/files/file-path.ts";
+import { type S3Caller, s3CallerOf } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { encode } from "../../wire/aws/signature.ts";
 import type { Attempt } from "../aws/key-authentication.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { encode } from "../aws/signature.ts";
-import { type S3Caller, type S3Request, s3CallerOf } from "./s3-request.ts";
+import type { S3Request } from "./s3-request.ts";
 
 export const GRANT_PARAMETER = "X-Althing-Grant";
 const AUDIENCE = "url ";

@@ -1,9 +1,10 @@
 /** What a request needs before it runs: its permissions, the values that policies may test, and its audit record. */
 import type { S3Action } from "../../access/policy/actions.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import { confirmsEtag } from "../../services/files/file-denial.ts";
+import type { Access, DeclaredValues, Listing } from "../../services/files/permission.ts";
 import { sharesWithOthers } from "./acl.ts";
 import { tagsOfHeader } from "./attributes.ts";
-import { confirmsEtag } from "./conditions.ts";
 import {
   bypassesGovernance,
   flagOf,
@@ -15,8 +16,7 @@ import {
 } from "./lock-operations.ts";
 import { receiveTags } from "./object-operations.ts";
 import type { S3Operation } from "./operations.ts";
-import type { Access, Listing } from "./permission.ts";
-import { type DeclaredValues, type S3Context, type S3Request, type S3Response, versionOf } from "./s3-request.ts";
+import { type S3Context, type S3Request, type S3Response, versionOf } from "./s3-request.ts";
 
 /** Operations that take the ACL, tags and lock of a new object from their headers. */
 export const creations: readonly string[] = ["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"];

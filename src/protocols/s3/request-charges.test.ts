@@ -2,10 +2,10 @@ import { PassThrough } from "node:stream";
 import { expect, test, vi } from "vitest";
 import { ANONYMOUS, atAddress } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import type { S3Caller } from "../../services/files/permission.ts";
 import { UPLOAD_BYTES_MAX } from "../client-budget.ts";
 import { testBudget } from "../testing/test-budget.ts";
 import { RequestCharges } from "./request-charges.ts";
-import type { S3Caller } from "./s3-request.ts";
 
 const MIB = 1024 * 1024;
 const { access } = memoryAccess().authenticator;

@@ -1,9 +1,10 @@
 /** Charges an S3 request to its caller (`client-budget.ts`): its connection, its body, and a large response. */
 import type { Duplex } from "node:stream";
+import { accountOf } from "../../access/principal.ts";
 import { type Account, Holding } from "../../base/ledger.ts";
-import { S3Error } from "../aws/s3-error.ts";
+import type { S3Caller } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import {
-  accountOf,
   type ClientBudget,
   DOWNLOAD_BYTES_MAX,
   SMALL_REQUEST_BYTES,
@@ -11,7 +12,7 @@ import {
   UPLOAD_BYTES_MAX,
 } from "../client-budget.ts";
 import { chargeConnectionTo } from "../client-connections.ts";
-import type { ByteSource, S3Caller, S3Response } from "./s3-request.ts";
+import type { ByteSource, S3Response } from "./s3-request.ts";
 
 const slowDown = (reason: string): S3Error => new S3Error("SlowDown", `Cannot serve the request: ${reason}`);
 

@@ -9,8 +9,8 @@
  *     bypass caches.
  */
 import { s3Actions } from "../../access/policy/actions.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { UNSIGNED_PAYLOAD } from "../../wire/aws/signature.ts";
 import { grantHeaders } from "./acl.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";

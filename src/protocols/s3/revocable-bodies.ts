@@ -1,7 +1,8 @@
 /** Ends an upload or a download before its next part once the caller's key or permission is revoked. */
-import { S3Error } from "../aws/s3-error.ts";
-import { type Access, hasOwnPermission } from "./permission.ts";
-import type { S3Caller, S3Request, S3Response } from "./s3-request.ts";
+
+import { type Access, hasOwnPermission, type S3Caller } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import type { S3Request, S3Response } from "./s3-request.ts";
 
 /** `accesses`: all that the request needs, such as the permission for the ACL of an upload. */
 export function revocableRequest(request: S3Request, accesses: readonly Access[]): S3Request {

@@ -4,7 +4,7 @@
  * Source  "Methods for accessing a bucket" of the Amazon S3 user guide.
  */
 
-import { S3Error } from "../aws/s3-error.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
 import { hostName } from "../http/origin-guard.ts";
 
 export interface S3Address {

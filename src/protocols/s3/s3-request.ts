@@ -1,32 +1,12 @@
 /** A request and its response as the operations see them, independent of `node:http`. */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { isUser, type Principal } from "../../access/principal.ts";
+import { isUser } from "../../access/principal.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
-import type { VersionLock } from "../../fs/objects/retention.ts";
 import type { Subscriptions } from "../../node/events/subscriptions.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import type { HttpClient } from "../trusted-proxies.ts";
+import type { DeclaredValues, S3Caller } from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import type { HttpClient } from "../../wire/trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
-
-export interface S3Caller {
-  /**
-   * `guest` has all permissions on files; S3 admits guests only while there are no users. `anonymous` needs a bucket
-   * policy or an ACL.
-   */
-  readonly type: "guest" | "anonymous" | "user";
-  readonly principal: Principal;
-  readonly access: Authorizer;
-  /** Only for temporary credentials. `policy` is the text of their session policy. */
-  readonly session?: { readonly policy: string | undefined };
-  /** Only for a URL of `files.presign`. */
-  readonly grant?: { readonly maxBytes?: number | undefined };
-}
-
-export function s3CallerOf(access: Authorizer, principal: Principal): S3Caller {
-  const { type } = principal.credential;
-  return { type: type === "none" ? "anonymous" : type === "guest" ? "guest" : "user", principal, access };
-}
 
 /** Received bytes. `next` is called only after the previous ones are consumed, which applies backpressure. */
 export interface ByteSource {
@@ -54,12 +34,6 @@ export interface S3Request extends HttpClient {
   readonly acl?: string;
   /** Only if the bucket's policy tests them. A body that has them has been read. */
   readonly declared?: DeclaredValues;
-}
-
-/** The tags and the lock that a request sets. */
-export interface DeclaredValues {
-  readonly tags?: Readonly<Record<string, string>> | undefined;
-  readonly lock?: VersionLock | undefined;
 }
 
 export interface S3Response {

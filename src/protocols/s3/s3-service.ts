@@ -35,26 +35,7 @@ import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { whenCaughtUp } from "../aws/key-authentication.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import type { SignedRequest } from "../aws/signature.ts";
-import { checkOrigin, isLocalHost, isSameOriginScript, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
-import type { HttpClient } from "../trusted-proxies.ts";
-import { aclOfUpload } from "./access-operations.ts";
-import { checkNewAcl } from "./access-settings.ts";
-import { isPublicAcl, ownerId } from "./acl.ts";
-import { Authentication, type Sender } from "./authentication.ts";
-import { hasBody } from "./body.ts";
-import { listBuckets } from "./bucket-operations.ts";
-import { confirmsEtag } from "./conditions.ts";
-import { copySourceOf } from "./copy-operations.ts";
-import { corsHeaders, readCors } from "./cors.ts";
-import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
-import { inheritsEncryption, withUploadEncryption } from "./encryption.ts";
-import { s3Failure } from "./failure.ts";
-import { FormBody } from "./form-body.ts";
-import { bypassesGovernance } from "./lock-operations.ts";
-import { operationOf, type S3Operation } from "./operations.ts";
+import { confirmsEtag } from "../../services/files/file-denial.ts";
 import {
   type Access,
   denied,
@@ -63,8 +44,29 @@ import {
   isAllowedInTurn,
   isWithinSession,
   type ObjectChecks,
+  type S3Caller,
+  s3CallerOf,
   testsDeclaredValues,
-} from "./permission.ts";
+} from "../../services/files/permission.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import type { SignedRequest } from "../../wire/aws/signature.ts";
+import type { HttpClient } from "../../wire/trusted-proxies.ts";
+import { whenCaughtUp } from "../aws/key-authentication.ts";
+import { checkOrigin, isLocalHost, isSameOriginScript, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
+import { aclOfUpload } from "./access-operations.ts";
+import { checkNewAcl } from "./access-settings.ts";
+import { isPublicAcl, ownerId } from "./acl.ts";
+import { Authentication, type Sender } from "./authentication.ts";
+import { hasBody } from "./body.ts";
+import { listBuckets } from "./bucket-operations.ts";
+import { copySourceOf } from "./copy-operations.ts";
+import { corsHeaders, readCors } from "./cors.ts";
+import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
+import { inheritsEncryption, withUploadEncryption } from "./encryption.ts";
+import { s3Failure } from "./failure.ts";
+import { FormBody } from "./form-body.ts";
+import { bypassesGovernance } from "./lock-operations.ts";
+import { operationOf, type S3Operation } from "./operations.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { callerOfUrl, GRANT_PARAMETER } from "./presigned-urls.ts";
 import {
@@ -80,14 +82,7 @@ import {
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { checkedAtEnd, revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
-import {
-  type ByteSource,
-  type S3Caller,
-  type S3Context,
-  type S3Request,
-  type S3Response,
-  s3CallerOf,
-} from "./s3-request.ts";
+import type { ByteSource, S3Context, S3Request, S3Response } from "./s3-request.ts";
 import { isStsRequest, serveSts } from "./sts.ts";
 
 export interface S3ServiceOptions extends Omit<S3Context, "labelOf"> {

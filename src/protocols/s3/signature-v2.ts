@@ -13,8 +13,8 @@
  *     newest version, and a content type with line breaks could supply the lines of the expiry and the path.
  */
 import { createHmac } from "node:crypto";
-import { S3Error } from "../aws/s3-error.ts";
-import { type SignedRequest, timingSafeEqualStrings } from "../aws/signature.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { type SignedRequest, timingSafeEqualStrings } from "../../wire/aws/signature.ts";
 import { METADATA_PREFIX } from "./attributes.ts";
 import { headerBytes } from "./s3-request.ts";
 

@@ -12,14 +12,15 @@ import { parsePolicy } from "../../access/policy/policy.ts";
 import type { Role } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
+import type { S3Caller } from "../../services/files/permission.ts";
+import type { SignedRequest } from "../../wire/aws/signature.ts";
+import { element, field, plainDocument, type Xml, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 import { whenCaughtUp } from "../aws/key-authentication.ts";
-import type { SignedRequest } from "../aws/signature.ts";
-import { element, field, plainDocument, type Xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 import type { Authentication } from "./authentication.ts";
 import { receiveText } from "./body.ts";
 import { s3Failure } from "./failure.ts";
 import type { Domains } from "./s3-address.ts";
-import { type ByteSource, type S3Caller, type S3Response, xmlResponse } from "./s3-request.ts";
+import { type ByteSource, type S3Response, xmlResponse } from "./s3-request.ts";
 
 export interface StsOptions {
   readonly authenticator: Authenticator;

@@ -1,7 +1,7 @@
 /** Tags of buckets and objects. Source: "Categorizing your storage using tags" of the Amazon S3 user guide. */
-import { S3Error } from "../aws/s3-error.ts";
-import { childOf, childrenOf, readXml, type XmlElement } from "../aws/xml-reader.ts";
-import { element, field, xmlDocument } from "../aws/xml-writer.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { childOf, childrenOf, readXml, type XmlElement } from "../../wire/aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../../wire/aws/xml-writer.ts";
 
 const countMax = { object: 10, bucket: 50 };
 

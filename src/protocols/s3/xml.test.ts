@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { readXml, type XmlElement } from "../aws/xml-reader.ts";
-import { element, field, quoted, type Xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
+import { readXml, type XmlElement } from "../../wire/aws/xml-reader.ts";
+import { element, field, quoted, type Xml, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
 
 const codeOf = (text: string): Promise<unknown> =>
   readXml(text, "A").then(

@@ -1,7 +1,7 @@
 /**
  * `ctx.sql`: a SQL transaction in the cluster that commits together with its record in the journal
  * (design/sagas.md#sagas-and-sql).
- * Leaves  the record and the fence to the node (`protocols/api/sql-sagas.ts`), the compensation to `tx-step.ts`.
+ * Leaves  the record and the fence to the node (`services/sql-sagas.ts`), the compensation to `tx-step.ts`.
  *
  *     BEGIN
  *     SELECT althing.begin_step(…)     locks the record; returns it if an earlier attempt has committed

@@ -28,7 +28,7 @@ import { hasFields, OptionError } from "../../config/option-checks.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 import type { CertificateFiles } from "../../host/tls/node-certificates.ts";
-import { clientUrlOf, isLoopback } from "../../protocols/address.ts";
+import { clientUrlOf, isLoopback } from "../../wire/address.ts";
 import type { FirstAdministrator } from "../first-administrator.ts";
 
 export interface InitialMemberConfig {

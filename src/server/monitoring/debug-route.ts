@@ -3,11 +3,11 @@
  * (design/consensus.md#monitoring).
  */
 import { availableParallelism, freemem, loadavg, release, totalmem } from "node:os";
+import { OPERATE } from "../../access/access-rule.ts";
 import type { NodeConfig } from "../../config/node-config.ts";
 import type { RecentLog } from "../../host/observers/recent-log.ts";
 import { none, parseRequest } from "../../protocols/api/fields.ts";
 import type { ApiRoute } from "../../protocols/api/route.ts";
-import { OPERATE } from "../../protocols/http/http-access.ts";
 
 export interface DebugSources {
   readonly config: NodeConfig;

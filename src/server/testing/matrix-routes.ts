@@ -5,7 +5,7 @@ import * as m from "../../coordination/messages.ts";
 import { encodeKey } from "../../database/database-key.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { encodeCall } from "../../database/remote/call-wire.ts";
-import { writePrefix } from "../../protocols/api/inode-wire.ts";
+import { writePrefix } from "../../wire/inode-wire.ts";
 import { permissionsOf } from "./secured-node.ts";
 
 /** Each level may do what those before it may. `tenant` has all data permissions, but on other resources. */

@@ -10,7 +10,7 @@ import { nodeDefaults } from "../../config/node-config.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { PermissionJson } from "../../protocols/api/permission-json.ts";
-import { TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
+import { TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { openAdminToken } from "../config/admin-token.ts";
 import { openServer, type Server, type ServerOptions } from "../server.ts";
 

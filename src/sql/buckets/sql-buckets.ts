@@ -1,4 +1,4 @@
-/** The files of the cluster as one SQL client may use them. `protocols/api/session-buckets.ts` implements it. */
+/** The files of the cluster as one SQL client may use them. `services/session-buckets.ts` implements it. */
 import { isCoreError } from "../../base/errors.ts";
 import type { Compression } from "../../formats/compression.ts";
 import { FormatError } from "../../formats/format-error.ts";

@@ -1,7 +1,8 @@
 /** A PostgreSQL session that sends any messages, finds the end of their responses, and checks every error. */
-import { TOKEN_PARAMETER } from "../../../src/protocols/pg/startup.ts";
+
 import { cancelRequest, message, query, startup, sync } from "../../../src/protocols/pg/testing/raw-client.ts";
 import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
+import { TOKEN_PARAMETER } from "../../../src/wire/pg-startup.ts";
 import { Connection } from "./connection.ts";
 import { cpuMs } from "./engine.ts";
 import { checkMessage, kindOf, type Outcome } from "./target.ts";

@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import type { AccessKey } from "../../../src/access/users.ts";
 import { nodeKernels } from "../../../src/host/node-kernels.ts";
-import { ALGORITHM, SignatureVerifier, scopeOf, UNSIGNED_PAYLOAD } from "../../../src/protocols/aws/signature.ts";
+import { ALGORITHM, SignatureVerifier, scopeOf, UNSIGNED_PAYLOAD } from "../../../src/wire/aws/signature.ts";
 import type { HttpRequest } from "./connection.ts";
 
 const verifier = new SignatureVerifier(nodeKernels);

@@ -1,6 +1,5 @@
 /** The PostgreSQL wire protocol: start-up and SASL; and the messages of a session, with COPY and replication. */
 import type { Prng } from "../../../src/base/prng.ts";
-import { TOKEN_PARAMETER } from "../../../src/protocols/pg/startup.ts";
 import { MessageGenerator, SCHEMA } from "../../../src/protocols/pg/testing/random-messages.ts";
 import {
   cancelRequest,
@@ -9,6 +8,7 @@ import {
   query,
   startup,
 } from "../../../src/protocols/pg/testing/raw-client.ts";
+import { TOKEN_PARAMETER } from "../../../src/wire/pg-startup.ts";
 import { Connection } from "../lib/connection.ts";
 import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeString, mutateBytes, mutateText, mutateValue } from "../lib/mutate.ts";

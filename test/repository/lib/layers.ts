@@ -20,8 +20,9 @@ export const layers: readonly (readonly string[])[] = [
   ["sql", "fs", "mapreduce", "saga", "tm"],
   ["node"],
   ["sim", "host"],
-  ["protocols"],
-  ["client"],
+  ["wire"],
+  ["services"],
+  ["protocols", "client"],
   ["jobs", "backup", "mount"],
   ["server"],
   ["embedded"],
@@ -89,6 +90,8 @@ function sublayerOf(
 /** Directories that touch the world and so compile with Node's types. All others compile with none. */
 export const worldly: ReadonlySet<string> = new Set([
   "host",
+  "wire",
+  "services",
   "protocols",
   "client",
   "jobs",

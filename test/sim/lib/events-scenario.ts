@@ -15,12 +15,12 @@ import { type NodeEvents, openEvents } from "../../../src/node/events/node-event
 import { sleep } from "../../../src/ports/clock.ts";
 import type { Outbound } from "../../../src/ports/outbound.ts";
 import type { Ports } from "../../../src/ports/ports.ts";
-import { NodeSqlFiles } from "../../../src/protocols/api/sql-files.ts";
 import { SagaEngine } from "../../../src/saga/engine/saga-engine.ts";
 import type { EventSource, FileEvent, TableEvent } from "../../../src/saga/event-source.ts";
 import { DatabaseJournal } from "../../../src/saga/journals/database-journal.ts";
 import { decodePayload } from "../../../src/saga/payload.ts";
 import { type AnySaga, saga } from "../../../src/saga/saga.ts";
+import { NodeSqlFiles } from "../../../src/services/sql-files.ts";
 import type { Fault } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import { simKernels } from "../../../src/sim/sim-kernels.ts";

@@ -10,16 +10,16 @@
  *     where it would be a guest with all data. So a node that admits guests runs such jobs only for
  *     administrators.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { type Action, ANY, GUEST, type Permission, type Principal, type Resource } from "../../access/principal.ts";
-import { AlthingError } from "../../base/errors.ts";
-import { defaultLimits } from "../../config/limits.ts";
-import { encodeKey, encodeSpan } from "../../database/database-key.ts";
-import type { Confinement } from "../../host/job-sandbox.ts";
-import { type JobHeader, queueOf } from "../../mapreduce/cluster/job-rows.ts";
-import { fixedPart, type StorageLocation } from "../../mapreduce/job-storage.ts";
-import { keyPrefix } from "../../mapreduce/row-output.ts";
-import { isSqlPath, queryOf, tableNameOf } from "../../mapreduce/sql-locations.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { type Action, ANY, GUEST, type Permission, type Principal, type Resource } from "../access/principal.ts";
+import { AlthingError } from "../base/errors.ts";
+import { defaultLimits } from "../config/limits.ts";
+import { encodeKey, encodeSpan } from "../database/database-key.ts";
+import type { Confinement } from "../host/job-sandbox.ts";
+import { type JobHeader, queueOf } from "../mapreduce/cluster/job-rows.ts";
+import { fixedPart, type StorageLocation } from "../mapreduce/job-storage.ts";
+import { keyPrefix } from "../mapreduce/row-output.ts";
+import { isSqlPath, queryOf, tableNameOf } from "../mapreduce/sql-locations.ts";
 
 /** The permissions of a token are in an HTTP header. Longer lists of prefixes are replaced by their common part. */
 const PREFIX_CHARS_MAX = 2_000;

@@ -18,21 +18,21 @@
  *     paused. The node catches up while the start reads, so that costs no round trip.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import type { ActionOn, Principal } from "../../access/principal.ts";
-import { AlthingError } from "../../base/errors.ts";
-import type { Database } from "../../database/database.ts";
-import { matchesFilter, type RunFilter } from "../../saga/engine/run-filter.ts";
-import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
-import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
-import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
-import { journalRows } from "../../saga/journals/journal-rows.ts";
-import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
-import { readInbox, readNewestEntries } from "../../saga/journals/run-histories.ts";
-import { ALL_WORKERS } from "../../saga/journals/work-notifier.ts";
-import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
-import { isSamePayload } from "../../saga/payload.ts";
-import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import type { ActionOn, Principal } from "../access/principal.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { Database } from "../database/database.ts";
+import { matchesFilter, type RunFilter } from "../saga/engine/run-filter.ts";
+import { withEffectiveStatus } from "../saga/engine/unserved.ts";
+import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../saga/journal.ts";
+import { DatabaseJournal } from "../saga/journals/database-journal.ts";
+import { journalRows } from "../saga/journals/journal-rows.ts";
+import { PAYLOAD_CHARS_MAX, unknownRunError } from "../saga/journals/journal-rules.ts";
+import { readInbox, readNewestEntries } from "../saga/journals/run-histories.ts";
+import { ALL_WORKERS } from "../saga/journals/work-notifier.ts";
+import { checkNamespace, DEFAULT_NAMESPACE } from "../saga/namespace.ts";
+import { isSamePayload } from "../saga/payload.ts";
+import type { StoredUpdate, UpdatesQuery } from "../saga/updates.ts";
 
 type SagaAction = ActionOn<"saga">;
 

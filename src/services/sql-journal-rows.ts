@@ -1,18 +1,18 @@
 /** The rows of one saga namespace, as the statements and the commit of a SQL transaction access them. */
-import { decodeKey, type Key } from "../../database/database-key.ts";
-import type { ScanOptions } from "../../database/database-transaction.ts";
-import { keyIn, spanIn } from "../../database/reserved-rows.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
+import { decodeKey, type Key } from "../database/database-key.ts";
+import type { ScanOptions } from "../database/database-transaction.ts";
+import { keyIn, spanIn } from "../database/reserved-rows.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
 import {
   accessOf,
   type JournalRow,
   type RowReader,
   type RowScanner,
   rowValues,
-} from "../../saga/journals/journal-rows.ts";
-import type { JournalTransaction } from "../../saga/journals/run-writes.ts";
-import type { CommitRows } from "../../sql/contract/sql-sagas.ts";
-import type { StoredRow, StoredValues } from "../../sql/storage/statement-reads.ts";
+} from "../saga/journals/journal-rows.ts";
+import type { JournalTransaction } from "../saga/journals/run-writes.ts";
+import type { CommitRows } from "../sql/contract/sql-sagas.ts";
+import type { StoredRow, StoredValues } from "../sql/storage/statement-reads.ts";
 
 type Get = (keys: readonly Uint8Array[]) => StoredValues | Promise<StoredValues>;
 type Scan = (range: KeyRange, isReversed: boolean, limit: number) => AsyncIterable<readonly StoredRow[]>;

@@ -1,7 +1,7 @@
 /** Checks JSON before parsing: our code and many applications traverse values recursively, and values need memory. */
-import { AlthingError } from "../../base/errors.ts";
-import { findShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-shapes.ts";
-import { runToEnd, SLICE_UNITS, type Steps } from "../../base/slices.ts";
+import { AlthingError } from "./errors.ts";
+import { findShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "./json-shapes.ts";
+import { runToEnd, SLICE_UNITS, type Steps } from "./slices.ts";
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;

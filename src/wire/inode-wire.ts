@@ -4,9 +4,9 @@
  * The body of a write is the length of its JSON request (4 bytes, big-endian), that request, and the bytes. A header
  * could not hold a thousand ranges.
  */
-import { AlthingError } from "../../base/errors.ts";
-import { API_PREFIX } from "../../database/remote/api-path.ts";
-import type { InodeWrite } from "../../fs/inodes/inode-service.ts";
+import { AlthingError } from "../base/errors.ts";
+import { API_PREFIX } from "../database/remote/api-path.ts";
+import type { InodeWrite } from "../fs/inodes/inode-service.ts";
 
 export const INODES_PATH: string = `${API_PREFIX}inodes/`;
 export const READ_PATH: string = `${INODES_PATH}read`;

@@ -7,17 +7,11 @@
  * sessions-api/partial-results. A result names the nodes that have not responded.
  */
 import { setImmediate } from "node:timers/promises";
-import { toBase64 } from "../../base/base64.ts";
-import { AlthingError } from "../../base/errors.ts";
-import type {
-  ActivityReports,
-  ActivityRequest,
-  KeyName,
-  QueryPeers,
-  SessionReport,
-} from "../../sql/contract/activity.ts";
-import { sumStatements } from "../../sql/services/statement-sums.ts";
-import { redactedStatement } from "../../sql/syntax/statement-text.ts";
+import { toBase64 } from "../base/base64.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { ActivityReports, ActivityRequest, KeyName, QueryPeers, SessionReport } from "../sql/contract/activity.ts";
+import { sumStatements } from "../sql/services/statement-sums.ts";
+import { redactedStatement } from "../sql/syntax/statement-text.ts";
 
 export interface SessionJson {
   readonly pid: number;

@@ -13,21 +13,22 @@
  * sql-sagas/step-once. The transaction of a step commits only together with the step's record, only if there was none,
  *     and only while its worker is live (saga-journal/fenced).
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { ANY, NODE } from "../../access/principal.ts";
-import { hexOf } from "../../base/bytes.ts";
-import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
-import type { Database } from "../../database/database.ts";
-import { parseJson } from "../../formats/text/json-lines.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Random } from "../../ports/random.ts";
-import { admissionOf } from "../../saga/admission/start-options.ts";
-import { depthOfStart } from "../../saga/chain-depth.ts";
-import { toBeUndone } from "../../saga/engine/queue-slots.ts";
-import type { JsonValue } from "../../saga/entry.ts";
-import { cut, invalid } from "../../saga/failure.ts";
-import { type InboxMessage, LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
-import { getText, key, putText } from "../../saga/journals/journal-rows.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { ANY, NODE } from "../access/principal.ts";
+import { hexOf } from "../base/bytes.ts";
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { checkShapes } from "../base/json-depth.ts";
+import type { Database } from "../database/database.ts";
+import { parseJson } from "../formats/text/json-lines.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Random } from "../ports/random.ts";
+import { admissionOf } from "../saga/admission/start-options.ts";
+import { depthOfStart } from "../saga/chain-depth.ts";
+import { toBeUndone } from "../saga/engine/queue-slots.ts";
+import type { JsonValue } from "../saga/entry.ts";
+import { cut, invalid } from "../saga/failure.ts";
+import { type InboxMessage, LATEST_VERSION, type RunHeader } from "../saga/journal.ts";
+import { getText, key, putText } from "../saga/journals/journal-rows.ts";
 import {
   endedError,
   hasEnded,
@@ -35,19 +36,18 @@ import {
   PAYLOAD_CHARS_MAX,
   runEndedError,
   unknownRunError,
-} from "../../saga/journals/journal-rules.ts";
-import { isCorrupt, readRuns } from "../../saga/journals/run-rows.ts";
-import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "../../saga/journals/run-writes.ts";
-import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
-import { decodePayload, encodePayload, isSamePayload } from "../../saga/payload.ts";
-import { increasingClock, newRunId } from "../../saga/run-ids.ts";
-import { checkName } from "../../saga/saga.ts";
-import { ID_BYTES_MAX, isId, optional } from "../../saga/stored-data.ts";
-import { isTraceparent } from "../../saga/tracing.ts";
-import type * as sql from "../../sql/contract/sql-sagas.ts";
-import { quoteIdentifier } from "../../sql/functions/quote.ts";
-import { SqlError } from "../../sql/sql-error.ts";
-import { checkShapes } from "./json-depth.ts";
+} from "../saga/journals/journal-rules.ts";
+import { isCorrupt, readRuns } from "../saga/journals/run-rows.ts";
+import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "../saga/journals/run-writes.ts";
+import { DEFAULT_NAMESPACE } from "../saga/namespace.ts";
+import { decodePayload, encodePayload, isSamePayload } from "../saga/payload.ts";
+import { increasingClock, newRunId } from "../saga/run-ids.ts";
+import { checkName } from "../saga/saga.ts";
+import { ID_BYTES_MAX, isId, optional } from "../saga/stored-data.ts";
+import { isTraceparent } from "../saga/tracing.ts";
+import type * as sql from "../sql/contract/sql-sagas.ts";
+import { quoteIdentifier } from "../sql/functions/quote.ts";
+import { SqlError } from "../sql/sql-error.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
 import { committingJournal, rowReader } from "./sql-journal-rows.ts";
 import { SqlRunViews } from "./sql-run-views.ts";

@@ -1,6 +1,6 @@
 /** The requests that wait for a run (run-routes/bounded-waiters). */
-import type { Principal } from "../../access/principal.ts";
-import { Resource, userAccount } from "../../base/ledger.ts";
+import type { Principal } from "../access/principal.ts";
+import { Resource, userAccount } from "../base/ledger.ts";
 
 export class RunWaiters extends Resource {
   constructor(max = 1_000) {

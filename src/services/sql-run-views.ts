@@ -4,22 +4,22 @@
  * saga-views/bounded. A page has at most `PAGE_RUNS` runs without long payloads, or one run with them, or the steps of
  *     one run. Nothing is retained from earlier pages.
  */
-import { BytesError } from "../../base/bytes.ts";
-import { hasCode } from "../../base/errors.ts";
-import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
-import { decodeTuple, encodeTuple, tupleRange } from "../../keyspace/tuple.ts";
-import { isFree, withEffectiveStatus } from "../../saga/engine/unserved.ts";
-import { decodeEntries, type JsonValue } from "../../saga/entry.ts";
-import { LATEST_VERSION, type RunView, type Served } from "../../saga/journal.ts";
-import { getText, key, OUT_OF_LINE, type RowReader, type RowScanner } from "../../saga/journals/journal-rows.ts";
-import { readNewestEntries } from "../../saga/journals/run-histories.ts";
-import { readRuns } from "../../saga/journals/run-rows.ts";
-import { namespaceOf, SAGA_SPACE, spaceOf } from "../../saga/namespace.ts";
-import { isId } from "../../saga/stored-data.ts";
-import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
-import type { RunViews, ViewRequest, ViewRow } from "../../sql/contract/sql-sagas.ts";
-import type { StatementReads } from "../../sql/storage/statement-reads.ts";
-import { failureJson, plainJson } from "./run-json.ts";
+import { BytesError } from "../base/bytes.ts";
+import { hasCode } from "../base/errors.ts";
+import { type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
+import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
+import { isFree, withEffectiveStatus } from "../saga/engine/unserved.ts";
+import { decodeEntries, type JsonValue } from "../saga/entry.ts";
+import { LATEST_VERSION, type RunView, type Served } from "../saga/journal.ts";
+import { getText, key, OUT_OF_LINE, type RowReader, type RowScanner } from "../saga/journals/journal-rows.ts";
+import { readNewestEntries } from "../saga/journals/run-histories.ts";
+import { readRuns } from "../saga/journals/run-rows.ts";
+import { namespaceOf, SAGA_SPACE, spaceOf } from "../saga/namespace.ts";
+import { failureJson, plainJson } from "../saga/run-json.ts";
+import { isId } from "../saga/stored-data.ts";
+import { type TimelineRow, timelineOf } from "../saga/timeline.ts";
+import type { RunViews, ViewRequest, ViewRow } from "../sql/contract/sql-sagas.ts";
+import type { StatementReads } from "../sql/storage/statement-reads.ts";
 import type { PermittedRuns } from "./saga-access.ts";
 import { rowReader, rowScanner } from "./sql-journal-rows.ts";
 

@@ -11,13 +11,13 @@
  *     (design/transactions.md#transaction-managers)
  *     ["althing receipt", …KEY]          with the same permission on KEY (row-output/receipt)
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import type { ActionOn, Principal } from "../../access/principal.ts";
-import { containsRange, type KeyRange } from "../../keyspace/key-range.ts";
-import { tupleRange } from "../../keyspace/tuple.ts";
-import { RECEIPT_SPACE } from "../../mapreduce/row-output.ts";
-import { namespaceOf } from "../../saga/namespace.ts";
-import { logNamespaceOf } from "../../tm/namespace.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import type { ActionOn, Principal } from "../access/principal.ts";
+import { containsRange, type KeyRange } from "../keyspace/key-range.ts";
+import { tupleRange } from "../keyspace/tuple.ts";
+import { RECEIPT_SPACE } from "../mapreduce/row-output.ts";
+import { namespaceOf } from "../saga/namespace.ts";
+import { logNamespaceOf } from "../tm/namespace.ts";
 import { allowsNamespace } from "./saga-access.ts";
 
 /** The keys that begin with one string. */

@@ -9,20 +9,20 @@
  * event-access/withheld-backlog. A new declaration keeps the backlog, so it also needs the permissions for the old
  *     source. The events of a dropped table need `ddl`, because its privileges are no longer known.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { nameInLabel } from "../../access/former-users.ts";
-import { GUEST, isUser, type Principal } from "../../access/principal.ts";
-import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
-import { shellWord } from "../../base/shell-word.ts";
-import type { ObjectStore } from "../../fs/objects/object-store.ts";
-import type { SagaSubscription } from "../../node/events/subscription-rows.ts";
-import { authorizeTableLog, type TableClient } from "../../node/events/table-logs.ts";
-import type { SubscribeRequest } from "../../saga/event-source.ts";
-import type { SqlServer } from "../../sql/contract/sql-session.ts";
-import type { WrittenTable } from "../../sql/contract/table-changes.ts";
-import { SessionPermissions } from "../pg/sql-permissions.ts";
-import type { HttpClient } from "../trusted-proxies.ts";
-import { fileDenial } from "./file-guard.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { nameInLabel } from "../access/former-users.ts";
+import { GUEST, isUser, type Principal } from "../access/principal.ts";
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
+import type { ObjectStore } from "../fs/objects/object-store.ts";
+import type { SagaSubscription } from "../node/events/subscription-rows.ts";
+import { authorizeTableLog, type TableClient } from "../node/events/table-logs.ts";
+import type { SubscribeRequest } from "../saga/event-source.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
+import type { WrittenTable } from "../sql/contract/table-changes.ts";
+import type { HttpClient } from "../wire/trusted-proxies.ts";
+import { fileDenial } from "./files/file-denial.ts";
+import { SessionPermissions } from "./sql-permissions.ts";
 
 export interface SubscriptionAccess {
   readonly access: Authorizer;

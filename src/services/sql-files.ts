@@ -4,11 +4,11 @@
  * sql-files/both-users. After SET ROLE, and in a function with SECURITY DEFINER, both the client and the current user
  *     need the permission.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { type JoiningStore, StagedFiles } from "../../fs/files/staged-files.ts";
-import type { BucketIdentity } from "../../fs/objects/object-store.ts";
-import type { FileClient, SqlFiles, TransactionFiles } from "../../sql/contract/sql-files.ts";
-import { accessesToMatch, fileDenial } from "./file-guard.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { type JoiningStore, StagedFiles } from "../fs/files/staged-files.ts";
+import type { BucketIdentity } from "../fs/objects/object-store.ts";
+import type { FileClient, SqlFiles, TransactionFiles } from "../sql/contract/sql-files.ts";
+import { accessesToMatch, fileDenial } from "./files/file-denial.ts";
 
 export class NodeSqlFiles implements SqlFiles {
   readonly #store: JoiningStore;

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { memoryAccess } from "../../access/testing/memory-access.ts";
-import { MemoryCluster } from "../../database/testing/memory-database.ts";
-import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import { memoryAccess } from "../access/testing/memory-access.ts";
+import { MemoryCluster } from "../database/testing/memory-database.ts";
+import { DatabaseJournal } from "../saga/journals/database-journal.ts";
 import { SagaAccess } from "./saga-access.ts";
 
 test("saga-access/same-run: a signal or a resumption does not reach a later run with the same id", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { Authorizer } from "../../access/authorizer.ts";
-import type { Principal } from "../../access/principal.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import type { Principal } from "../access/principal.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
 
 /** Nothing else is called. */

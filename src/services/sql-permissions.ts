@@ -1,13 +1,13 @@
 /** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
 
-import type { AuditEvent } from "../../access/audit/audit-log.ts";
-import type { Authorizer } from "../../access/authorizer.ts";
-import { CLUSTER, isJobToken, isUser, type Principal, type Resource } from "../../access/principal.ts";
-import type { RoleChange } from "../../access/sql-roles.ts";
-import { defaultSqlAttributes, type SqlAttributes, type SqlRole } from "../../access/sql-roles.ts";
-import { shellWord } from "../../base/shell-word.ts";
-import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
-import { SqlError } from "../../sql/sql-error.ts";
+import type { AuditEvent } from "../access/audit/audit-log.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { CLUSTER, isJobToken, isUser, type Principal, type Resource } from "../access/principal.ts";
+import type { RoleChange } from "../access/sql-roles.ts";
+import { defaultSqlAttributes, type SqlAttributes, type SqlRole } from "../access/sql-roles.ts";
+import { shellWord } from "../base/shell-word.ts";
+import type { SqlAction, SqlPermissions } from "../sql/contract/sql-session.ts";
+import { SqlError } from "../sql/sql-error.ts";
 
 export class SessionPermissions implements SqlPermissions {
   readonly client: SqlPermissions["client"];

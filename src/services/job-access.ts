@@ -8,14 +8,14 @@
  * job-access/bounded-uploads. A user has a limited number of uploads, and only in directories that this user may
  *     delete, also under the bucket's policy. An upload needs no queue, because local jobs have one too.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { CLUSTER, type Principal } from "../../access/principal.ts";
-import { toBase64 } from "../../base/base64.ts";
-import { AlthingError } from "../../base/errors.ts";
-import type { Confinement } from "../../host/job-sandbox.ts";
-import { type JobHeader, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
-import { ABANDONED_MS, type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
-import { isStagingOf } from "../../mapreduce/cluster/row-schemas.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { CLUSTER, type Principal } from "../access/principal.ts";
+import { toBase64 } from "../base/base64.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { Confinement } from "../host/job-sandbox.ts";
+import { type JobHeader, type JobView, outputOf, queueOf } from "../mapreduce/cluster/job-rows.ts";
+import { ABANDONED_MS, type JobStore, unknownJob } from "../mapreduce/cluster/job-store.ts";
+import { isStagingOf } from "../mapreduce/cluster/row-schemas.ts";
 import { denialOf, missingOf, needsNetwork, stagingPermission, taskPermissions } from "./job-permissions.ts";
 import { UserQuota } from "./user-quota.ts";
 

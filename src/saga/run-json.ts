@@ -1,19 +1,15 @@
-/** Runs as plain JSON, for clients in other languages: their payloads, and the filters of listings. */
-import * as v from "valibot";
-import { utf8 } from "../../base/bytes.ts";
-import { AlthingError, messageOf } from "../../base/errors.ts";
-import { checkRunFilter, type RunFilter } from "../../saga/engine/run-filter.ts";
-import type { JsonValue } from "../../saga/entry.ts";
-import type { ErrorRecord } from "../../saga/error-record.ts";
-import type { Failure } from "../../saga/failure.ts";
-import type { RunView } from "../../saga/journal.ts";
-import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
-import { encodePayload, plainPayload } from "../../saga/payload.ts";
-import type { RunStatus } from "../../saga/run/run-events.ts";
-import { isString, objectOf, parseStored } from "../../saga/stored-data.ts";
-import type { RunWait } from "../../saga/waits.ts";
-import { fields, integerText, parseRequest, text } from "./fields.ts";
-import { isDeeper } from "./json-depth.ts";
+/** Runs and their payloads as plain JSON, for clients in other languages. */
+import { utf8 } from "../base/bytes.ts";
+import { AlthingError, messageOf } from "../base/errors.ts";
+import { isDeeper } from "../base/json-depth.ts";
+import type { JsonValue } from "./entry.ts";
+import type { ErrorRecord } from "./error-record.ts";
+import type { Failure } from "./failure.ts";
+import type { RunView } from "./journal.ts";
+import { PAYLOAD_CHARS_MAX } from "./journals/journal-rules.ts";
+import { encodePayload, plainPayload } from "./payload.ts";
+import { isString, objectOf, parseStored } from "./stored-data.ts";
+import type { RunWait } from "./waits.ts";
 
 /** The tags of a payload add levels to its value. */
 const STORED_LEVELS_MAX = 1_000;
@@ -103,31 +99,4 @@ export function waitsText(waits: readonly RunWait[]): string {
   return waits.length === 0
     ? ""
     : `it waits for ${[...waits.slice(0, NAMED_WAITS_MAX).map(waitText), ...more].join(", and ")}`;
-}
-
-const ATTRIBUTE = "attributes.";
-const LISTED_RUNS_MAX = 100;
-
-const listFields = fields({
-  ...{ namespace: v.exactOptional(text), from: v.exactOptional(text) },
-  ...{ saga: v.exactOptional(text), status: v.exactOptional(text) },
-  ...{ sinceMs: v.exactOptional(integerText(0)), untilMs: v.exactOptional(integerText(0)) },
-  limit: v.exactOptional(v.pipe(integerText(1), v.maxValue(LISTED_RUNS_MAX, `must be at most ${LISTED_RUNS_MAX}`))),
-});
-
-export interface RunQuery extends RunFilter {
-  readonly namespace?: string;
-  readonly from?: string;
-  readonly limit?: number;
-}
-
-/** Parses `?saga=order&status=stuck,parked&attributes.customer=17`. Fails with REQUEST_INVALID. */
-export function runQueryOf(input: unknown): RunQuery {
-  const given = Object.entries(input as Readonly<Record<string, string>>); // the query of a GET
-  const { own = [], others = [] } = Object.groupBy(given, ([name]) => (name.startsWith(ATTRIBUTE) ? "own" : "others"));
-  const { status, ...rest } = parseRequest(listFields, Object.fromEntries(others), "list the runs");
-  const attributes = Object.fromEntries(own.map(([name, value]) => [name.slice(ATTRIBUTE.length), value]));
-  const query = { ...rest, attributes, status: status?.split(",") as readonly RunStatus[] | undefined };
-  checkRunFilter(query);
-  return query;
 }

@@ -20,10 +20,12 @@
 
 import { setImmediate } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
+import type { Authorizer } from "../../access/authorizer.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { type BucketPolicy, type PolicyRequest, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
 import { withinMatchLimit } from "../../access/policy/wildcards.ts";
+import type { Principal } from "../../access/principal.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
 import {
   type BucketSettings,
@@ -33,12 +35,11 @@ import {
   type ObjectStore,
   ObjectStoreError,
 } from "../../fs/objects/object-store.ts";
+import type { VersionLock } from "../../fs/objects/retention.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import type { HttpClient } from "../trusted-proxies.ts";
-import { areAclsDisabled, isBlocked } from "./access-settings.ts";
-import { aclGrants } from "./acl.ts";
-import type { DeclaredValues, S3Caller } from "./s3-request.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import type { HttpClient } from "../../wire/trusted-proxies.ts";
+import { aclGrants } from "./stored-acl.ts";
 
 /** The caller of a request, and how it was sent. */
 export interface RequestContext extends HttpClient {
@@ -361,4 +362,45 @@ function policyOf(text: string, bucket: string | undefined): BucketPolicy {
     if (policies.size > POLICIES_MAX && oldest !== undefined) policies.delete(oldest);
   }
   return policy;
+}
+
+export const blockFlags = [
+  "BlockPublicAcls",
+  "IgnorePublicAcls",
+  "BlockPublicPolicy",
+  "RestrictPublicBuckets",
+] as const;
+
+export type BlockFlag = (typeof blockFlags)[number];
+
+/** The document `public-access-block` lists the flags that are set. */
+export const isBlocked = (settings: BucketSettings | undefined, flag: BlockFlag): boolean =>
+  settings?.documents["public-access-block"]?.includes(flag) === true;
+
+export const areAclsDisabled = (settings: BucketSettings | undefined): boolean =>
+  settings?.documents["ownership"] === "BucketOwnerEnforced";
+
+export interface S3Caller {
+  /**
+   * `guest` has all permissions on files; S3 admits guests only while there are no users. `anonymous` needs a bucket
+   * policy or an ACL.
+   */
+  readonly type: "guest" | "anonymous" | "user";
+  readonly principal: Principal;
+  readonly access: Authorizer;
+  /** Only for temporary credentials. `policy` is the text of their session policy. */
+  readonly session?: { readonly policy: string | undefined };
+  /** Only for a URL of `files.presign`. */
+  readonly grant?: { readonly maxBytes?: number | undefined };
+}
+
+export function s3CallerOf(access: Authorizer, principal: Principal): S3Caller {
+  const { type } = principal.credential;
+  return { type: type === "none" ? "anonymous" : type === "guest" ? "guest" : "user", principal, access };
+}
+
+/** The tags and the lock that a request sets. */
+export interface DeclaredValues {
+  readonly tags?: Readonly<Record<string, string>> | undefined;
+  readonly lock?: VersionLock | undefined;
 }

@@ -6,14 +6,14 @@
  * table-access/no-policies. A scan applies no policy, so a user cannot scan a table whose policies apply to that user.
  */
 
-import type { Authorizer } from "../../access/authorizer.ts";
-import { ANY, CLUSTER, isUser, type Principal } from "../../access/principal.ts";
-import type { SqlRoles } from "../../access/sql-roles.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
-import { newSnapshot, rowsAt } from "../../database/held-snapshot.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { RangeAccess, RangeOwners } from "../../sql/catalog/range-owners.ts";
-import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { ANY, CLUSTER, isUser, type Principal } from "../access/principal.ts";
+import type { SqlRoles } from "../access/sql-roles.ts";
+import type { Timestamp } from "../base/timestamp.ts";
+import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
+import type { RangeAccess, RangeOwners } from "../sql/catalog/range-owners.ts";
+import type { TransactionService } from "../txn/transaction-service.ts";
 
 export class TableAccess {
   readonly #service: TransactionService;
@@ -40,7 +40,7 @@ export class TableAccess {
     const roles = isUser(principal) && this.#roles?.role(name)?.isAdmin !== true ? this.#roles : undefined;
     if ((mayRead(ANY) && roles === undefined) || access.allow(principal, "backup", CLUSTER)) return "allowed";
     if (access.allowPart(principal, "database", { action: "read" })) {
-      const owners = (this.#owners ??= new (await import("../../sql/catalog/range-owners.ts")).RangeOwners());
+      const owners = (this.#owners ??= new (await import("../sql/catalog/range-owners.ts")).RangeOwners());
       const now = await newSnapshot(service);
       const scans = {
         current: (part: KeyRange) => rowsAt(service, part, now),

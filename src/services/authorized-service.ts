@@ -7,21 +7,20 @@
  * keyspace-access/application-rows. A permission on the keyspace covers no reserved row (`database/reserved-rows.ts`).
  */
 
-import type { Authorizer } from "../../access/authorizer.ts";
-import type { ActionOn, Principal } from "../../access/principal.ts";
-import type { Account } from "../../base/ledger.ts";
-import type { TransactionCall } from "../../database/remote/call-wire.ts";
-import type { TransactionOwner } from "../../database/remote/open-transactions.ts";
-import { NO_KEYS, SERVICE_ROWS, SQL_ROWS } from "../../database/reserved-rows.ts";
-import { containsKey, containsRange, type KeyRange, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { type ActionOn, accountOf, type Principal } from "../access/principal.ts";
+import type { Account } from "../base/ledger.ts";
+import type { TransactionCall } from "../database/remote/call-wire.ts";
+import type { TransactionOwner } from "../database/remote/open-transactions.ts";
+import { NO_KEYS, SERVICE_ROWS, SQL_ROWS } from "../database/reserved-rows.ts";
+import { containsKey, containsRange, type KeyRange, rangesOverlap, singleKeyRange } from "../keyspace/key-range.ts";
 import type {
   PlainTransaction,
   PlainTransactionOptions,
   TransactionService,
   TransactionStep,
   WriteStatement,
-} from "../../txn/transaction-service.ts";
-import { accountOf } from "../client-budget.ts";
+} from "../txn/transaction-service.ts";
 import { requireSystemRows } from "./system-rows.ts";
 
 type KeyAction = ActionOn<"keyspace">;

@@ -4,22 +4,22 @@
  * bucket-sql/as-caller. Each listing, read and write is checked like an S3 request of the client: its permissions, the
  *     restrictions of its token, and the bucket's policy with the client's address.
  */
-import type { Authorizer } from "../../access/authorizer.ts";
-import { s3Actions } from "../../access/policy/actions.ts";
-import { isJobToken } from "../../access/principal.ts";
-import { concatBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
-import type { Compression } from "../../formats/compression.ts";
-import { bucketAndPrefix } from "../../fs/files/file-path.ts";
-import { StoredFiles } from "../../fs/files/stored-files.ts";
-import type { ObjectStore } from "../../fs/objects/object-store.ts";
-import { nodeCompression } from "../../host/node-compression.ts";
-import { nodeKernels } from "../../host/node-kernels.ts";
-import { unpacked } from "../../host/unpacked.ts";
-import { checkPattern, fixedPart, isHidden, patternOf } from "../../mapreduce/job-storage.ts";
-import type { BucketFile, SqlBuckets } from "../../sql/buckets/sql-buckets.ts";
-import type { SqlSessionOptions } from "../../sql/contract/sql-session.ts";
-import { type FileAccess, fileDenial } from "./file-guard.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { s3Actions } from "../access/policy/actions.ts";
+import { isJobToken } from "../access/principal.ts";
+import { concatBytes } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { Compression } from "../formats/compression.ts";
+import { bucketAndPrefix } from "../fs/files/file-path.ts";
+import { StoredFiles } from "../fs/files/stored-files.ts";
+import type { ObjectStore } from "../fs/objects/object-store.ts";
+import { nodeCompression } from "../host/node-compression.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { unpacked } from "../host/unpacked.ts";
+import { checkPattern, fixedPart, isHidden, patternOf } from "../mapreduce/job-storage.ts";
+import type { BucketFile, SqlBuckets } from "../sql/buckets/sql-buckets.ts";
+import type { SqlSessionOptions } from "../sql/contract/sql-session.ts";
+import { type FileAccess, fileDenial } from "./files/file-denial.ts";
 
 /** The names that are matched in one step. */
 const BATCH_FILES = 100;

@@ -1,5 +1,5 @@
 /** Limits the system rows of one kind that a user can make the nodes write. */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError } from "../base/errors.ts";
 
 export interface QuotaRequest {
   readonly user: string;
