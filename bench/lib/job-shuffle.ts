@@ -9,7 +9,7 @@ import { crc32 } from "node:zlib";
 import sortJob from "../../examples/sort-records.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { DiskRunStore } from "../../src/jobs/disk-run-store.ts";
-import { RunFetcher } from "../../src/jobs/run-fetcher.ts";
+import { ShuffleFetcher } from "../../src/jobs/shuffle-fetcher.ts";
 import { gatherRuns, type RunStorage, storeRuns } from "../../src/jobs/stored-runs.ts";
 import { TaskDisk } from "../../src/jobs/task-disk.ts";
 import { defaultEngineOptions, writeCombined } from "../../src/mapreduce/engine/map-output.ts";
@@ -113,7 +113,7 @@ class Shuffle {
 
   async reduce(stored: readonly StoredRuns[], expected: number): Promise<void> {
     const { url, job } = this.#runStorage;
-    const fetcher = new RunFetcher(url, job, () => undefined);
+    const fetcher = new ShuffleFetcher(url, job, () => undefined);
     const ports = { fetcher, disk: this.#disk, directory: this.#folder };
     const runs = await gatherRuns({ ...this.#runStorage, node: "1" }, ports, stored, 0);
     fetcher.close();

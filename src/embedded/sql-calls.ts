@@ -25,7 +25,7 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
       decodeData<SqlResponse>(
         await (request.copy === undefined
           ? port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal })
-          : runCopy(port, ++copies, request, request.copy, signal)),
+          : shuffleCopy(port, ++copies, request, request.copy, signal)),
       ),
     open: async ({ isUrgent, enclosing } = {}) =>
       decodeData<number>(await port.call("openSql", encodeData({ isUrgent, enclosing }))),
@@ -33,7 +33,7 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
   };
 }
 
-async function runCopy(
+async function shuffleCopy(
   port: PortCaller<SqlCallName>,
   id: number,
   request: SqlRequest,

@@ -269,9 +269,9 @@ class Executor {
     { disk, directory }: EngineFiles,
     heartbeat: () => void,
   ): Promise<readonly Run[]> {
-    const { RunFetcher } = await import("./run-fetcher.ts"); // jobs over local files start faster without it
+    const { ShuffleFetcher } = await import("./shuffle-fetcher.ts"); // jobs over local files start faster without it
     const runStorage = this.#requireRunStorage();
-    const fetcher = new RunFetcher(runStorage.url, runStorage.job, heartbeat, this.#storages.credentials);
+    const fetcher = new ShuffleFetcher(runStorage.url, runStorage.job, heartbeat, this.#storages.credentials);
     try {
       return await gatherRuns(runStorage, { fetcher, disk, directory }, stored, partition);
     } finally {

@@ -19,7 +19,7 @@ import { afterAll, expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { type Run, RunCursor, RunWriter } from "../mapreduce/engine/run-file.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
-import { RunFetcher } from "./run-fetcher.ts";
+import { ShuffleFetcher } from "./shuffle-fetcher.ts";
 import { ADOPTED_RUNS_MAX, adoptRuns, gatherRuns, storeRuns } from "./stored-runs.ts";
 import { TaskDisk } from "./task-disk.ts";
 
@@ -34,7 +34,7 @@ const runStorage = {
   url: "http://127.0.0.1:1",
   reserveBytes: 0,
 };
-const fetcher = new RunFetcher(runStorage.url, "a", () => undefined);
+const fetcher = new ShuffleFetcher(runStorage.url, "a", () => undefined);
 
 test("stored-runs/index-last a reduce finds its part of what a map has left, or says whose run is gone", async () => {
   const disk = new TaskDisk(directory, 0);
@@ -98,7 +98,7 @@ test("a reduce fetches the parts of many maps in few requests, which may break o
     }
   }).listen(0, "127.0.0.1");
   await once(node, "listening");
-  const remote = new RunFetcher(`http://127.0.0.1:${(node.address() as AddressInfo).port}`, "a", () => undefined);
+  const remote = new ShuffleFetcher(`http://127.0.0.1:${(node.address() as AddressInfo).port}`, "a", () => undefined);
   onTestFinished(() => {
     remote.close();
     node.close();

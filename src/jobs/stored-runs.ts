@@ -1,7 +1,7 @@
 /**
  * Map output on the nodes of a cluster: files in a directory of the node that produced them. They outlive the process
  * that wrote them, and are removed with the job. A reduce reads those of its own node in place, and fetches its part of
- * the others (`run-fetcher.ts`).
+ * the others (`shuffle-fetcher.ts`).
  *
  * stored-runs/index-last. A run is complete in the directory, or the attempt is not done: the index is written last.
  * stored-runs/regular-files. The node serves the files of this directory, and follows symbolic links. So a confined
@@ -25,7 +25,7 @@ import {
   type StoredRuns,
 } from "../mapreduce/engine/run-index.ts";
 import { OutputFile } from "./disk-run-store.ts";
-import type { FetchRange, RunFetcher } from "./run-fetcher.ts";
+import type { FetchRange, ShuffleFetcher } from "./shuffle-fetcher.ts";
 import type { TaskDisk } from "./task-disk.ts";
 
 /** Where a task's local node stores the runs of its job. */
@@ -40,7 +40,7 @@ export interface RunStorage {
 }
 
 export interface GatherPorts {
-  readonly fetcher: RunFetcher;
+  readonly fetcher: ShuffleFetcher;
   readonly disk: TaskDisk;
   /** The directory for runs fetched from other nodes. */
   readonly directory: string;
@@ -132,7 +132,7 @@ export async function gatherRuns(
 
 /** Fetches from the maps of one node: first the partition's offsets in all their runs, then those bytes. */
 async function fetchRuns(
-  fetcher: RunFetcher,
+  fetcher: ShuffleFetcher,
   maps: readonly StoredRuns[],
   partition: number,
   target: OutputFile,

@@ -35,7 +35,7 @@ import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { COPY_ADVICE } from "./directory-origin.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
-import { JobRuns } from "./jobs/job-runs.ts";
+import { ShuffleService } from "./jobs/shuffle-service.ts";
 import { memberSpace } from "./member-space.ts";
 import { clusterId, NodeRuntime, type NodeStores } from "./node-runtime.ts";
 import { checkPeerAddress } from "./peer-address.ts";
@@ -97,7 +97,7 @@ export class AlthingNode {
   /** Whether SQL and files can be served. Undefined on an acceptor. */
   readonly readiness: Readiness | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
-  readonly jobRuns: JobRuns | undefined;
+  readonly jobRuns: ShuffleService | undefined;
   /** The audit log of this node, and its rate limit of failed logins. */
   readonly audit: NodeAudit;
   /** The build of this node, the cluster version and its feature gates. */
@@ -123,7 +123,7 @@ export class AlthingNode {
     files: NodeFiles | undefined;
     replication: Replication | undefined;
     readiness: Readiness | undefined;
-    jobRuns: JobRuns | undefined;
+    jobRuns: ShuffleService | undefined;
     version: ClusterVersion;
     audit: NodeAudit;
     tasks: TaskRegistry;
@@ -235,7 +235,7 @@ export class AlthingNode {
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
     let readiness: Readiness | undefined;
-    let jobRuns: JobRuns | undefined;
+    let jobRuns: ShuffleService | undefined;
     if (config.acceptor !== true) {
       scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
@@ -269,7 +269,7 @@ export class AlthingNode {
       if (await hasRetainedState(ports.disk)) scope.own(deleteRetainedState(runtime.taskPorts, engines, isReplaced));
       scope.own(releaseRestoreHold({ ports, directory, settings, database }));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
-      jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
+      jobRuns = new ShuffleService({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
     const { floor, peers, nodeId } = runtime;
     const { callTimeoutMs } = config.timings;

@@ -129,7 +129,9 @@ describe("jobs", () => {
       await expect(jobsOf(bert)[call](id)).rejects.toMatchObject(DENIED);
     expect([await jobsOf(bert).list(100), (await jobsOf(anna).list(100)).length]).toEqual([[], 1]);
     const mapOutput = (account: Account) => node.fetch(account, `runs/1/${id}?ranges=a/b/0/1`);
-    expect([(await mapOutput(bert)).status, (await mapOutput(anna)).status], "run-copy/own-job").toEqual([403, 404]);
+    expect([(await mapOutput(bert)).status, (await mapOutput(anna)).status], "shuffle-copy/own-job").toEqual([
+      403, 404,
+    ]);
     await expect(jobsOf(bert).beginUpload({ id: "x", staging: "bbb/.althing-job-x" })).rejects.toMatchObject(DENIED);
     await jobsOf(await node.addUser("operator", "cancel queue:default")).cancel(id);
   });

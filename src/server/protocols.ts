@@ -17,7 +17,7 @@ import { NodeRandom } from "../host/node-random.ts";
 import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { NodeEvents } from "../node/events/node-events.ts";
-import type { JobRuns } from "../node/jobs/job-runs.ts";
+import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
 import type { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import type { Replication } from "../node/replication/replication.ts";
 import type { TabletScrub } from "../node/scrub/tablet-scrub.ts";
@@ -35,11 +35,11 @@ import { inodeRoutes } from "../protocols/api/inode-routes.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { JobSql, LOAD_PATH, ROWS_PATH } from "../protocols/api/job-sql.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
-import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { RunRoutes } from "../protocols/api/run-routes.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
 import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
 import { settingRoutes } from "../protocols/api/setting-routes.ts";
+import { serveShuffleCopy } from "../protocols/api/shuffle-copy.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { twoPhaseCommitRoutes } from "../protocols/api/two-phase-commit-routes.ts";
 import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
@@ -86,7 +86,7 @@ export interface DataServices {
   readonly events: NodeEvents;
   readonly runWaiters: RunWaiters;
   /** The intermediate output of jobs, for the tasks that run on this node. */
-  readonly runs: Pick<JobRuns, "read">;
+  readonly runs: Pick<ShuffleService, "read">;
   /** etcd's keys, for the console. */
   readonly store: Store;
   readonly sql: SqlServer & JobSessions;
@@ -106,7 +106,7 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     fileContents(port, services),
     inodeContents(port, services),
     stopProbe(services),
-    runCopy(port, services),
+    shuffleCopy(port, services),
     s3(port, services),
     postgresql(port, services),
   ];
@@ -274,12 +274,12 @@ function stopProbe({ replication }: DataServices): Protocol {
   };
 }
 
-export function runCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs" | "keyspace">): Protocol {
+export function shuffleCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs" | "keyspace">): Protocol {
   const jobs = jobAccess(port, openDatabase(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() }));
   const source = { runs, jobs, http: httpAccessOf(port), observer: port.observer };
   return {
     nonBrowserPaths: [RUNS_PATH],
-    mounts: { [RUNS_PATH]: (_, request, response) => serveRunCopy(source, request, response) },
+    mounts: { [RUNS_PATH]: (_, request, response) => serveShuffleCopy(source, request, response) },
   };
 }
 

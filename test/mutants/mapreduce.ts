@@ -418,11 +418,11 @@ export const mapreduceMutants: readonly Mutant[] = [
   {
     name: "parts-of-a-run-out-of-order",
     engine: "unit",
-    invariant: "job-runs/bytes-or-error",
-    test: "src/node/jobs/job-runs.test.ts",
+    invariant: "shuffle-service/bytes-or-error",
+    test: "src/node/jobs/shuffle-service.test.ts",
     edits: [
       {
-        file: "src/node/jobs/job-runs.ts",
+        file: "src/node/jobs/shuffle-service.ts",
         find: "const next = ahead[0];",
         replace: "const next = ahead.at(-1);",
       },

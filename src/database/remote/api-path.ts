@@ -4,7 +4,7 @@ export const API_PREFIX = "/_althing/v1/";
 export const LIMITS_NAME = "limits";
 /** Remote transaction calls in the format of `call-wire.ts`. */
 export const CALLS_PATH: string = `${API_PREFIX}calls`;
-/** The map output of jobs (`protocols/api/run-copy.ts`). */
+/** The map output of jobs (`protocols/api/shuffle-copy.ts`). */
 export const RUNS_PATH: string = `${API_PREFIX}runs/`;
 /** A job, attempt or file in that path. It begins with a letter or a digit, so it is never `..`. */
 export const RUN_NAME: RegExp = /^[a-z0-9][a-z0-9.-]{0,99}$/;

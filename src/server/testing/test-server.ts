@@ -10,7 +10,7 @@ import { noopObserver } from "../../ports/observer.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
-import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCopy, s3 } from "../protocols.ts";
+import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, s3, shuffleCopy } from "../protocols.ts";
 
 export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & {
   readonly subscriptions?: Subscriptions;
@@ -26,7 +26,7 @@ export function openTestServer(
       ...acceptorProtocols(port),
       keyspace && keyspaceApi(port, { keyspace, ...(objects && { objects }) }),
       objects && fileContents(port, { objects }),
-      keyspace && runs && runCopy(port, { runs, keyspace }),
+      keyspace && runs && shuffleCopy(port, { runs, keyspace }),
       objects && s3(port, { objects, settings: options.s3Settings, events: subscriptions && { subscriptions } }),
     ].filter((protocol) => protocol !== undefined);
   };

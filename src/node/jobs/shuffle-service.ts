@@ -4,12 +4,12 @@
  * removes them; a node only reads.
  * Source  Dean & Ghemawat 2004, section 3.1; the shuffle service of Hadoop, which outlives tasks.
  *
- * job-runs/read-credit. Each reader has credit for `READ_AHEAD` chunks, and all readers of a node together for
+ * shuffle-service/read-credit. Each reader has credit for `READ_AHEAD` chunks, and all readers of a node together for
  *     `MEMORY_BYTES_MAX`. So a slow task blocks no other. Chunks are responses to calls, which let heartbeats and votes
  *     pass (node-calls/paced-replies).
- * job-runs/bytes-or-error. A reader gets the requested bytes, in order, or an error: NOT_FOUND if they were deleted,
+ * shuffle-service/bytes-or-error. A reader gets the requested bytes, in order, or an error: NOT_FOUND if they were deleted,
  *     UNREACHABLE if their node has not responded for `TIMEOUT_MS`. A restart of a node takes less.
- * job-runs/disk-error. A disk error while reading a run does not stop the node. The run counts as lost, and its map
+ * shuffle-service/disk-error. A disk error while reading a run does not stop the node. The run counts as lost, and its map
  *     task is rerun.
  */
 import { AssertionError } from "../../base/assert.ts";
@@ -47,7 +47,7 @@ const MEMORY_BYTES_MAX: number = 32 * 1024 * 1024;
 const TIMEOUT_MS = 10_000;
 const PAUSE_MS = 200;
 
-export class JobRuns {
+export class ShuffleService {
   readonly #options: JobRunsOptions;
   readonly #memory = new Semaphore(MEMORY_BYTES_MAX);
 
@@ -114,7 +114,7 @@ export class JobRuns {
     return bytes;
   }
 
-  /** job-runs/disk-error */
+  /** shuffle-service/disk-error */
   async #fill(bytes: Uint8Array, run: RunRange): Promise<void> {
     let length = 0;
     try {

@@ -7,7 +7,7 @@ import { enrolled } from "../../group/testing/test-enrolment.ts";
 import { FakeDisk, FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { RUNS_DIRECTORY } from "./job-directories.ts";
-import { JobRuns } from "./job-runs.ts";
+import { ShuffleService } from "./shuffle-service.ts";
 
 const [ONE, TWO] = [nodeId(1), nodeId(2)];
 const MIB = 1024 * 1024;
@@ -18,15 +18,18 @@ let clock: ManualClock;
 let network: FakeNetwork;
 let disk: FakeDisk;
 /** Of node 1. The run is on the disk of node 2. */
-let runs: JobRuns;
+let runs: ShuffleService;
 
-async function start(self: NodeId, directory: FakeDisk): Promise<{ readonly peers: Peers; readonly runs: JobRuns }> {
+async function start(
+  self: NodeId,
+  directory: FakeDisk,
+): Promise<{ readonly peers: Peers; readonly runs: ShuffleService }> {
   const ports = { clock, network, observer: new FakeObserver(), kernels: fakeKernels, random: fakeRandom(self) };
   const identity = { clusterId: 9, nodeId: self, incarnation: incarnation(100 * self) };
   const peers = new Peers(ports, { ...identity, consensus: "raft", enrolment: enrolled });
   await peers.listen(`n${self}`);
   const calls = new PeerCalls({ peers, clock, nodeId: self, callTimeoutMs: 1_000 });
-  return { peers, runs: new JobRuns({ self, calls, disk: directory, clock }) };
+  return { peers, runs: new ShuffleService({ self, calls, disk: directory, clock }) };
 }
 
 beforeEach(async () => {
@@ -50,7 +53,7 @@ async function all(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array | stri
   }
 }
 
-test("job-runs/read-credit, job-runs/bytes-or-error: a reader gets its part in order, and a slow one has few pieces under way", async () => {
+test("shuffle-service/read-credit, shuffle-service/bytes-or-error: a reader gets its part in order, and a slow one has few pieces under way", async () => {
   const bytes = Uint8Array.from({ length: 5 * MIB }, (_, i) => (i * 7) ^ (i >> 11));
   disk.files.set(path, bytes);
   let reads = 0;
@@ -63,14 +66,14 @@ test("job-runs/read-credit, job-runs/bytes-or-error: a reader gets its part in o
   const first = pieces.next();
   await clock.advance(1_000);
   const { value } = await first;
-  expect(reads, "job-runs/read-credit: the reader has taken one piece").toBeLessThanOrEqual(5);
+  expect(reads, "shuffle-service/read-credit: the reader has taken one piece").toBeLessThanOrEqual(5);
   const rest = all(pieces);
   await clock.advance(1_000);
   const got = Buffer.concat([value as Uint8Array, (await rest) as Uint8Array]); // a piece; a string would fail below
   expect(got.equals(bytes.subarray(100, 5 * MIB - 100))).toBe(true);
 });
 
-test("job-runs/bytes-or-error: ranges of several runs come one after the other, wherever a call ends among them", async () => {
+test("shuffle-service/bytes-or-error: ranges of several runs come one after the other, wherever a call ends among them", async () => {
   const files = [0, 1, 2].map((file) => Uint8Array.from({ length: MIB }, (_, i) => file + i + (i >> 8)));
   for (const [i, bytes] of files.entries()) disk.files.set(path.replace("run-0", `run-${i}`), bytes);
   const ranges = [7, MIB / 2 - 7, 300_000, 900_000, 1].map((size, i) => ({
@@ -85,7 +88,7 @@ test("job-runs/bytes-or-error: ranges of several runs come one after the other, 
   expect(expected.equals((await read) as Uint8Array)).toBe(true); // a string would throw
 });
 
-test("job-runs/bytes-or-error: a node that comes back is waited for, and one that does not is away", async () => {
+test("shuffle-service/bytes-or-error: a node that comes back is waited for, and one that does not is away", async () => {
   disk.files.set(path, new Uint8Array(100).fill(7));
   for (const { connection } of network.dialled) connection.close();
   const read = all(runs.read(TWO, [{ ...run, from: 0, to: 100 }]));
@@ -99,7 +102,7 @@ test("job-runs/bytes-or-error: a node that comes back is waited for, and one tha
   expect(await away).toBe("UNREACHABLE node-unreachable");
 });
 
-test("job-runs/bytes-or-error, job-runs/disk-error: a run that is gone, cut or on a bad disk is not waited for", async () => {
+test("shuffle-service/bytes-or-error, shuffle-service/disk-error: a run that is gone, cut or on a bad disk is not waited for", async () => {
   const read = async (from: number, to: number, name = run): Promise<Uint8Array | string> => {
     const read = all(runs.read(TWO, [{ ...name, from, to }]));
     await clock.advance(1);

@@ -23,7 +23,7 @@ const IDLE_TIMEOUT_MS = 60_000;
 const RETRY_POLICY = { ...constantDelay(500), maxAttempts: 5 };
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
 
-export class RunFetcher {
+export class ShuffleFetcher {
   readonly #url: string;
   readonly #job: string;
   readonly #heartbeat: () => void;
