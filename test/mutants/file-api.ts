@@ -48,7 +48,7 @@ export const fileApiMutants: readonly Mutant[] = [
     test: "src/client/signed-files.test.ts",
     edits: [
       {
-        file: "src/protocols/api/file-guard.ts",
+        file: "src/services/files/file-denial.ts",
         find: "return hasAll && access.isAuthenticated(principal);",
         replace: "return hasAll || access.isAuthenticated(principal);",
       },

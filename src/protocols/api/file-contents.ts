@@ -13,6 +13,7 @@
  */
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import { accountOf } from "../../access/principal.ts";
 import { EMPTY_BYTES, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Resource } from "../../base/ledger.ts";
@@ -24,8 +25,9 @@ import { isOrigin } from "../../fs/files/traced-service.ts";
 import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { accountOf, UPLOAD_BYTES_MAX } from "../client-budget.ts";
+import { accessesToMatch } from "../../services/files/file-denial.ts";
+import { S3Error } from "../../wire/aws/s3-error.ts";
+import { UPLOAD_BYTES_MAX } from "../client-budget.ts";
 import { isSameOriginScript } from "../http/origin-guard.ts";
 import { respondJson } from "../http/respond.ts";
 import { ResponseMemory } from "../http/response-memory.ts";
@@ -34,7 +36,7 @@ import { startDigests } from "../s3/body-digests.ts";
 import { bareEtag, isFresh, readConditions } from "../s3/conditions.ts";
 import { discardBody, HttpBody } from "../s3/http-body.ts";
 import { failDownload, sendDownload } from "./api-body.ts";
-import { accessesToMatch, type FileGuard, signedDigest } from "./file-guard.ts";
+import { type FileGuard, signedDigest } from "./file-guard.ts";
 
 export const FILES_PATH: string = `${API_PREFIX}files/`;
 

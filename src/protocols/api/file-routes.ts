@@ -1,12 +1,12 @@
 /** The calls of `fs/files/file-service.ts` as routes, such as `POST files/stat`. Contents: `file-contents.ts`. */
 
 import * as v from "valibot";
+import { MONITOR } from "../../access/access-rule.ts";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import { isRecordOfStrings } from "../../fs/files/attribute-checks.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
-import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
 import { accessesOf, type FileGuard, type ObjectLockChange } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";

@@ -11,8 +11,8 @@ import { LONG_VALUE_LENGTH } from "../../sql/budget/steps.ts";
 import type { ResultLimits } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
+import { SAFE_INTEGER_ROWS } from "../../wire/pg-startup.ts";
 import { formatOf } from "./server-messages.ts";
-import { SAFE_INTEGER_ROWS } from "./startup.ts";
 
 /** Bounds one step of `appendCopyData`, because messages may be empty. */
 const APPENDED_MESSAGES_MAX = 2_000;

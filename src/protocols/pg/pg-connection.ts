@@ -19,6 +19,7 @@ import { isCoreError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import { SessionPermissions } from "../../services/sql-permissions.ts";
 import { limitErrorOf } from "../../sql/budget/budget.ts";
 import { runSteps } from "../../sql/budget/steps.ts";
 import type {
@@ -43,6 +44,7 @@ import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
+import { POOLED_PARAMETER, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { chargeConnectionTo } from "../client-connections.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
@@ -58,8 +60,7 @@ import { authenticate } from "./pg-login.ts";
 import { parseReplicationCommand, type ReplicationCommand } from "./replication-commands.ts";
 import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
-import { SessionPermissions } from "./sql-permissions.ts";
-import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
+import { isReplication, settingsOf } from "./startup.ts";
 import { WireCall } from "./statement-call.ts";
 import { UnreadOutput } from "./unread-output.ts";
 
