@@ -18,11 +18,53 @@ export const sqlObjectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/query/plan/barriers.ts",
-        find: "return COMPARISONS.test(e.call.name) && e.call.origin?.isOperator === true && childrenOf(e).every(isOperand);",
+        find: "return isComparison(e) && childrenOf(e).every(isLeakproof);",
         replace: "return true;",
       },
     ],
     why: "an error of the user's condition reveals a hidden row",
+  },
+  {
+    name: "hidden-row-computed",
+    engine: "unit",
+    invariant: "barrier/stored-columns",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/plan/barriers.ts",
+        find: "computed === undefined || readsAny(e, computed)",
+        replace: "computed === undefined",
+      },
+    ],
+    why: "the error of a view's column reveals a hidden value",
+  },
+  {
+    name: "operand-evaluated-by-row",
+    engine: "unit",
+    invariant: "barrier/operands-first",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/plan/barriers.ts",
+        find: "operands.length === 0 ? barrier.input",
+        replace: "operands.length >= 0 ? barrier.input",
+      },
+    ],
+    why: "an operand's error reveals how a hidden value compares",
+  },
+  {
+    name: "spilled-view-join-unordered",
+    engine: "unit",
+    invariant: "barrier/ordered-joins",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/plan/join-plans.ts",
+        find: '(planner.hasBarrierView && kind !== "right" && kind !== "full")',
+        replace: "false",
+      },
+    ],
+    why: "the order of a view's rows reveals how many hidden ones match",
   },
   {
     name: "no-policy-admits-all",

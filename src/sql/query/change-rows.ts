@@ -17,7 +17,7 @@ import type {
 import type { Authority } from "../catalog/authority.ts";
 import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, eachInOrder, type MaybePromise } from "../maybe-promise.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -27,8 +27,8 @@ import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, checkDistinctNames, findRelation, join, REFRESHED } from "./bind/from.ts";
-import { isOn, requireOnColumns, type TargetUse } from "./bind/privileges.ts";
-import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts";
+import { requireOnColumns, type TargetUse } from "./bind/privileges.ts";
+import { type PolicyCommand, viewRows, visibleRows } from "./bind/row-security.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery, withSets } from "./bind/select.ts";
 import { expressionsOf } from "./bind/set-operations.ts";
@@ -53,7 +53,7 @@ import { withCheckOptions } from "./check-options.ts";
 import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
 import { planNode } from "./plan-query.ts";
-import { type CheckedRow, type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
+import { barrierChecks, type CheckedRow, type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
 import {
   type Assigned,
   type ChangePlan,
@@ -352,13 +352,17 @@ export class ChangeBinding {
   ): { readonly input: QueryNode; readonly identity: { readonly key: Variable; readonly stored: Variable } } {
     const { binding } = this;
     const shown = (input: QueryNode): QueryNode =>
-      levels.reduce((rows, { view, condition }): QueryNode => {
-        const filtered: QueryNode = condition === undefined ? rows : { type: "filter", input: rows, condition };
-        return isOn(view, "security_barrier") ? barrier(binding, filtered) : filtered;
-      }, input);
+      levels.reduce(
+        (rows, { view, condition }) =>
+          viewRows(binding, view, condition ? { type: "filter", input: rows, condition } : rows),
+        input,
+      );
     if (node.type === "scan") {
       const table = this.#isRecheck ? givenRowsTable(node.table) : node.table;
-      const commands = this.#commands(this.#operation === "DELETE" ? "delete" : "update");
+      const command = this.#operation === "DELETE" ? "delete" : "update";
+      // The condition of a view reads the row, as that of the statement does.
+      const isRead = levels.some(({ condition }) => condition !== undefined && variablesInAll([condition]).size > 0);
+      const commands = isRead ? ([command, "select"] as const) : this.#commands(command);
       const rows = binding.as(this.#authority, () =>
         visibleRows(binding, { ...node, table, unread }, node.table, commands),
       );
@@ -530,7 +534,7 @@ export class ChangeBinding {
   /** ON CONFLICT … DO UPDATE SET … WHERE …, over the stored row, the proposed row and the key of the stored row. */
   conflict({ targetList = [], whereClause }: OnConflictClause, relation: RangeVar, table: Table): ConflictUpdate {
     const { binding } = this;
-    const { scope, row } = this.#rowScope(relation, true);
+    const { scope, row, target } = this.#rowScope(relation, true);
     binding.updatedTables.push(table.oid);
     binding.hasUpsert = true;
     const before = this.scope.tables;
@@ -538,11 +542,14 @@ export class ChangeBinding {
     const update = this.rowUpdate(table, targetList, [...row, this.#keyOf(scope)], whereClause);
     this.scope.tables = before;
     this.#use.isRead = true; // the arbiter index reads it
-    const check = this.policyCheck(table, "update", "conflict");
-    if (check === undefined) return update;
+    const checks = [this.policyCheck(table, "update", "conflict") ?? [], barrierChecks(binding, target)].flat();
+    if (checks.length === 0) return update;
     // Before WHERE, which could otherwise reveal a hidden row.
     const evaluate: ConflictUpdate["evaluate"] = (stored, execution) =>
-      andThen(check(stored, execution), () => update.evaluate(stored, execution));
+      andThen(
+        eachInOrder(checks, (check) => check(stored, execution)),
+        () => update.evaluate(stored, execution),
+      );
     return { ...update, evaluate };
   }
 

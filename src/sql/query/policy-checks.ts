@@ -5,9 +5,11 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { Binding } from "./bind/binding.ts";
 import { scanOf } from "./bind/from.ts";
+import { isOn } from "./bind/privileges.ts";
 import { isRestricted, type PolicyCommand, policyConditions } from "./bind/row-security.ts";
 import type { Execution } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
+import type { BoundTarget } from "./view-targets.ts";
 
 /** Fails with 42501. The row has the columns of the table. */
 export type PolicyCheck = (row: SqlRow, execution: Execution) => MaybePromise<void>;
@@ -42,6 +44,27 @@ export function planPolicyCheck(
         throw new SqlError("42501", `${message} for table "${table.name}"`);
       }),
     );
+}
+
+/**
+ * ON CONFLICT DO UPDATE finds its row in the table, so it must check that the views show it. Only those with
+ * `security_barrier` and the views beneath them count, and not for their owners.
+ */
+export function barrierChecks(binding: Binding, { levels, variables }: BoundTarget): readonly PolicyCheck[] {
+  const last = levels.findLastIndex(
+    ({ view, authority }) => isOn(view, "security_barrier") && authority?.owns(view) === false,
+  );
+  const name = levels[last]?.view.name;
+  return levels.slice(0, last + 1).flatMap(({ condition }): readonly PolicyCheck[] => {
+    if (condition === undefined) return [];
+    const { evaluate } = rowExpression(binding, condition, variables);
+    return [
+      (row, execution) =>
+        andThen(evaluate(row, execution), (isShown) => {
+          if (isShown !== true) throw new SqlError("42501", `new row conflicts with a row that view "${name}" hides`);
+        }),
+    ];
+  });
 }
 
 /** Passes on the row that `make` returns, after checking it. */

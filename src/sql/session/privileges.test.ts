@@ -178,6 +178,76 @@ test("barrier/no-adaptive-joins: hidden rows do not change the order of visible 
   expect(await resultsByHiddenRows(2_000, inAcl, query)).toHaveLength(1);
 });
 
+/** The view hides row 2, and no tablet can evaluate its condition. */
+async function setUpView(query = "select id, secret, secret::int as n from memo where org in (select 1)") {
+  const session = await new MemoryServer([], { disk: new MemoryDisk() }).connect();
+  const created = await session.run(`create table memo (id int primary key, org int, secret text);
+    insert into memo values (1, 1, '10'), (2, 2, 'hidden'); create view shown with (security_barrier) as ${query};
+    create role clerk; grant all on shown to clerk; set role clerk`);
+  expect(created.at(-1)).toBe("SET");
+  return session;
+}
+
+test("barrier/stored-columns: a view computes no column of a hidden row", async () => {
+  const session = await setUpView();
+  expect(await session.run("select id from shown where id = 2 and n = 1")).toEqual([""]);
+  expect(await session.run("select id from (values (2, 1)) v (id, n) join shown using (id, n)")).toEqual([""]);
+  expect((await session.run("explain select n from shown where id = 2")).join()).toContain("memo_pkey");
+});
+
+test("barrier/operands-first: no hidden row decides whether an operand fails", async () => {
+  const zero = "(length(current_date::text) - 10)";
+  for (const [session, from] of [
+    [await setUpView(), "shown where id = 2"],
+    [await setUpHidden("org = (select 1)"), "doc where id = 2"],
+  ] as const) {
+    for (const operator of ["and", "or"]) {
+      const run = (bound: string) =>
+        session.run(`select from ${from} and (secret < '${bound}' ${operator} id < 1 / ${zero})`);
+      expect(await run("a"), `${from} ${operator}`).toEqual(await run("z"));
+    }
+    expect(await session.run(`select from ${from} and ${zero} <> 0 and id < 1 / ${zero}`)).toEqual([""]);
+  }
+});
+
+test("barrier/no-sampled-values: the plan does not show which hidden values of a view are frequent", async () => {
+  const session = await setUpView("select * from memo where org < 2");
+  await session.run(`reset role; insert into memo select i, 2, 'often' from generate_series(3, 2000) i;
+    create index on memo (secret); analyze; set role clerk`);
+  const planOf = async (value: string): Promise<string> =>
+    (await session.run(`explain select * from shown where secret = '${value}'`)).join().replaceAll(value, "");
+  expect(await planOf("often")).toBe(await planOf("never"));
+});
+
+test("barrier/ordered-joins: the rows that a view hides by a join do not change the order of the others", async () => {
+  const session = await setUpView("table memo");
+  await session.run(`reset role; create table acl (org int); insert into acl select generate_series(1, 7000);
+    truncate memo; insert into memo select i, -i, repeat('x', 100) from generate_series(1, 3000) i;
+    insert into memo select -i, i, '' from generate_series(1, 8) i; analyze;
+    create or replace view shown with (security_barrier) as select memo.* from acl join memo using (org);
+    set role clerk; set work_mem = '64kB'`);
+  const run = (last: number) => session.run(`select id, secret from shown where id <= ${last}`);
+  expect(await run(3_000)).toEqual(await run(0));
+});
+
+test("ON CONFLICT DO UPDATE neither reads nor changes a row behind a security barrier", async () => {
+  const session = await setUpView();
+  const upsert = (id: number) =>
+    session.run(`insert into shown values (${id}, '') on conflict (id) do update set secret = '7'
+      where shown.secret::int > 0 returning n`);
+  expect(await upsert(2)).toEqual(['42501 new row conflicts with a row that view "shown" hides']);
+  expect(await upsert(1)).toEqual(["7"]);
+});
+
+test("the condition of a view sees no row that the policies for SELECT hide from UPDATE or DELETE", async () => {
+  const session = await setUpView();
+  await session.run(`reset role; grant all on memo to clerk; alter table memo enable row level security;
+    create policy reads on memo for select using (org = 1); create policy updates on memo for update using (true);
+    create policy deletes on memo for delete using (true);
+    set role clerk; create temp view probe as select * from memo where secret::int > 0`);
+  expect(await session.run("update probe set org = 1; delete from probe")).toEqual(["UPDATE 1", "DELETE 1"]);
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

@@ -116,6 +116,8 @@ export class Binding {
   /** By the id of a scan's key: checks that its rows may be locked, and returns those that may. */
   readonly onLock: Map<number, () => QueryNode> = new Map();
   hasBarrier = false;
+  /** It reads a `security_barrier` view, and its user is no administrator. */
+  hasBarrierView = false;
   /** The names being resolved come from the catalog, and were checked when they were stored. */
   isStored: boolean;
   /** Called for each reference to a column by its name. */

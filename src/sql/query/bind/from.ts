@@ -29,10 +29,10 @@ import { coerceTo, commonTypmod, resolveUnknown, toBoolean, unify } from "./coer
 import { columnName } from "./column-names.ts";
 import { fileCallOf, fileScan } from "./file-scans.ts";
 import { operation } from "./operations.ts";
-import { guardReads, isOn, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
+import { guardReads, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
-import { barrier, readableRows } from "./row-security.ts";
+import { readableRows, viewRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 import { sessionSet } from "./session-sets.ts";
 
@@ -280,8 +280,7 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
     ...tableOf(binding, alias, view.name, variables),
     view: stored?.kind === "view" ? stored : undefined,
   };
-  const input = isOn(view, "security_barrier") ? barrier(binding, query.node) : query.node;
-  const node: QueryNode = { type: "project", input, outputs };
+  const node: QueryNode = { type: "project", input: viewRows(binding, view, query.node), outputs };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
 

@@ -9,7 +9,7 @@
 import type { Node } from "@pgsql/types";
 import { PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
-import type { Policy, Table } from "../../catalog/relation.ts";
+import type { Policy, Table, View } from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
@@ -20,7 +20,7 @@ import { conjunction, constantOf, mapChildren, mapSubqueries, variableOf } from 
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { toBoolean } from "./coercion.ts";
-import { requireOnColumns } from "./privileges.ts";
+import { isOn, requireOnColumns } from "./privileges.ts";
 import { NameScope } from "./scope.ts";
 
 export type PolicyCommand = Exclude<Policy["command"], "all">;
@@ -134,10 +134,20 @@ function withStableCalls(binding: Binding, original: Expression): Expression {
 }
 
 /** No condition that could reveal a row is evaluated before those of `input` (`plan/barriers.ts`). */
-export function barrier(binding: Binding, input: QueryNode): QueryNode {
+function barrier(binding: Binding, input: QueryNode): QueryNode {
   binding.hasBarrier = true;
-  if (binding.context.authority?.ownsAll === false) binding.context.onHiddenRows?.();
   return { type: "limit", input, count: undefined, offset: undefined, ties: undefined, isBarrier: true };
+}
+
+/** The rows of a view, behind a barrier if it has `security_barrier`. */
+export function viewRows(binding: Binding, view: Pick<View, "parameters">, rows: QueryNode): QueryNode {
+  if (!isOn(view, "security_barrier")) return rows;
+  if (binding.context.authority?.ownsAll === false) {
+    binding.hasBarrierView = true;
+    binding.usesSession = true; // row-security/main-thread
+    binding.context.onHiddenRows?.();
+  }
+  return barrier(binding, rows);
 }
 
 /** The rows of the scan that the USING clauses for all of these commands admit. */

@@ -240,6 +240,8 @@ export type QueryNode =
       readonly unread?: ReadonlySet<number>;
       /** Only the rows with these keys are read (`plan/split-query.ts`). */
       readonly range?: KeyRange | undefined;
+      /** Evaluated before any row is read (barrier/operands-first). */
+      readonly operands?: readonly Expression[];
     }
   | {
       readonly type: "virtual-scan";
@@ -260,7 +262,13 @@ export type QueryNode =
       readonly ordinality: Variable | undefined;
       readonly alias: string;
     }
-  | { readonly type: "project"; readonly input: QueryNode; readonly outputs: readonly Computed[] }
+  | {
+      readonly type: "project";
+      readonly input: QueryNode;
+      readonly outputs: readonly Computed[];
+      /** As for a scan. */
+      readonly operands?: readonly Expression[];
+    }
   /** Each input row yields as many rows as its longest set. Rows keep the input's variables. */
   | { readonly type: "project-set"; readonly input: QueryNode; readonly sets: readonly SetFunction[] }
   /** `isGuard`, also of a semi or anti join: it applies a security condition (barrier/guards-first). */

@@ -146,7 +146,9 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   }
   // The hash table is built on the right input, so that should be the smaller one.
   const isSmaller = pairs.length > 0 && !isOrdered && SWAP_RATIO * left.operator.info.rows < right.info.rows;
-  const isMirrored = hasHiddenRows ? pairs.length > 0 : isSmaller && !hasVolatile(node.left) && !hasLocks(node.left);
+  // barrier/ordered-joins: a right join has no order to keep.
+  const isBetter = planner.hasBarrierView && kind !== "inner" ? kind === "right" : isSmaller;
+  const isMirrored = hasHiddenRows ? pairs.length > 0 : isBetter && !hasVolatile(node.left) && !hasLocks(node.left);
   const mirrored = isMirrored ? mirroredKinds[kind] : undefined;
   if (mirrored !== undefined) {
     const swapped = pairs.map((pair) => ({ ...pair, left: pair.right, right: pair.left }));
@@ -256,7 +258,8 @@ function joined(
     types: pairs.map((pair) => pair.left.dataType),
   };
   if (method === "merge") return mergeJoin({ ...base, info }, keys);
-  const isOrderNeeded = method === "ordered-hash";
+  // barrier/ordered-joins
+  const isOrderNeeded = method === "ordered-hash" || (planner.hasBarrierView && kind !== "right" && kind !== "full");
   // barrier/hidden-rows-probe
   if (node.hasHiddenRows === true) return hashJoin({ ...base, info }, { ...keys, isOrderNeeded });
   const mayStopEarly = rowGoal !== undefined && (order === undefined || isOrderNeeded);
@@ -268,7 +271,7 @@ function joined(
     needed,
     layoutOf: (variables) => all.over(positionsOf(variables)),
     // barrier/hidden-rows-probe: reading ahead may build the hash table on the left input.
-    mayReadAhead: () => !mayStopEarly && node.isGuard !== true && hasNoEffects(node.left),
+    mayReadAhead: () => !mayStopEarly && node.isGuard !== true && !planner.hasBarrierView && hasNoEffects(node.left),
   });
 }
 

@@ -37,6 +37,7 @@ import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
 import { type PlanContext, withoutPrivileges } from "../query-plan.ts";
 import { changeOperator } from "../run/change-operator.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
+import { evaluatingFirst } from "../run/evaluating-first.ts";
 import { lockRows } from "../run/lock-rows.ts";
 import { batchRows, type Operator, type OperatorInfo, positionsOf, type Subplan } from "../run/operator.ts";
 import { type Frame, RowLayout, Slots } from "../run/row-layout.ts";
@@ -95,6 +96,10 @@ export class Planner implements Planning {
     return this.#binding.hasBarrier;
   }
 
+  get hasBarrierView(): boolean {
+    return this.#binding.hasBarrierView;
+  }
+
   readonly planInner = (node: QueryNode, frame: Frame, expression: Expression): Operator => {
     const { operator } = this.plan(node, { needed: idsOf(variablesOf(node)), frame });
     if (this.#depth > 0) this.#subplans.push({ expression, operator, frame });
@@ -136,7 +141,7 @@ export class Planner implements Planning {
     // A table that was empty is usually about to be filled.
     const statistics = this.#context.statistics?.tables.get(table.rows.storage);
     if (statistics === undefined || statistics.rowCount === 0) return undefined;
-    return shownStatistics(this.#context, table, statistics);
+    return shownStatistics(this.#context, table, statistics, this.hasBarrierView);
   }
 
   scannableIndexes({ indexes }: Table): readonly Index[] {
@@ -165,7 +170,12 @@ export class Planner implements Planning {
     this.#depth--;
     const { info } = planned.operator;
     if (this.#subplans.length > before) info.subplans = [...(info.subplans ?? []), ...this.#subplans.splice(before)];
-    return planned;
+    const source = node.type === "filter" && node.input.type === "scan" ? node.input : node;
+    if (!("operands" in source)) return planned;
+    // barrier/operands-first
+    const layout = this.layoutOf({ variables: [] }, required.frame);
+    const operands = source.operands.map((e) => compile(e, layout));
+    return { ...planned, operator: evaluatingFirst(planned.operator, operands) };
   }
 
   #plan(node: QueryNode, required: RequiredProperties): Planned {

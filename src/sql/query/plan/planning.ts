@@ -40,6 +40,8 @@ export interface Planning extends Tables {
   readonly isAnalysis: boolean;
   /** A policy or a `security_barrier` view hides rows from the statement. */
   readonly hasBarrier: boolean;
+  /** Such a view hides rows that the user may not read. */
+  readonly hasBarrierView: boolean;
   readonly types: SqlTypes;
   readonly slots: Slots;
   readonly cardinality: Cardinality;

@@ -26,7 +26,7 @@ import {
   variablesIn,
 } from "../bound/expression.ts";
 import { idsOf, inputsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
-import { isLeakproof } from "./barriers.ts";
+import { crossBarrier } from "./barriers.ts";
 import { factoredConjuncts } from "./or-factors.ts";
 import { pullUp } from "./pull-up.ts";
 import { asSemiJoin } from "./semi-joins.ts";
@@ -37,8 +37,8 @@ type Conditions = readonly Expression[];
 export function pushDown(original: QueryNode, conditions: Conditions = []): QueryNode {
   const node = pullUp(original);
   if (node.type === "limit" && node.isBarrier === true) {
-    const [below, above] = split(conditions, isLeakproof); // barrier/leakproof-only
-    return filtered({ ...node, input: pushDown(node.input, below) }, above);
+    const { input, below, above } = crossBarrier(node, conditions); // barrier/leakproof-only
+    return filtered({ ...node, input: pushDown(input, below) }, above);
   }
   switch (node.type) {
     case "filter":
