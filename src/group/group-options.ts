@@ -58,7 +58,7 @@ export interface GroupSettings {
    * may have left.
    */
   readonly holders?: () => readonly NodeId[];
-  /** While true, no entry is trimmed from the log unless the disk is short of space. */
+  /** While true, no entry is trimmed from the log (checkpoint/retained-across-restarts). */
   readonly retainsLog?: (() => boolean) | undefined;
   /** The data directory may be an old copy (abstention/until-caught-up). */
   readonly isCopy?: boolean;

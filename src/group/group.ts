@@ -111,7 +111,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     });
     this.#checkpoints = new Checkpoints(this.#driver, recovered, {
       state: this.#applier,
-      encodeMeta: (start) => replica.encodeMeta(start, this.#members.leaving(start.configuration)),
+      encodeMeta: (start, retained) => replica.encodeMeta(start, this.#members.leaving(start.configuration), retained),
       trimmable: (target) => this.#snapshots.trimmable(target),
       spaceChanged: () => this.#leaderTracker.changed(),
     });

@@ -3,8 +3,8 @@
  * the members, writes due checkpoints, and checks whether the group may become quiescent.
  * Owns    the timer between two rounds.
  *
- * A quiescent group runs rounds for only two reasons: its last changes are not checkpointed yet, or a caller is waiting
- * for the group.
+ * A quiescent group runs rounds only while its last changes are not checkpointed, its log is retained, or a caller is
+ * waiting for the group.
  */
 
 import type { Timer } from "../ports/clock.ts";
@@ -72,7 +72,7 @@ export class Housekeeping {
     const lateMs = quiescence.isSaturated ? SATURATED_ROUND_MS : QUIESCENT_ROUND_MS;
     const timer = this.#driver.timer(isShort ? ROUND_MS + this.#driver.slackMs : lateMs, () => {
       this.#next = undefined;
-      if (this.#isBusy || !checkpoints.isUpToDate) this.schedule();
+      if (this.#isBusy || !checkpoints.isUpToDate || checkpoints.isRetaining) this.schedule();
       this.#round();
     });
     this.#next = { timer, isShort };

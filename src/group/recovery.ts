@@ -47,7 +47,7 @@ export async function recoverGroup<Result, Query, QueryResult>(
 
   const replica = new GroupReplica(machine, { sessionsMax: options.sessionsMax });
   const bootstrap = options.inherits === true ? undefined : options.bootstrap;
-  const { start, leaving }: MetaHead = meta === undefined ? emptyHead(bootstrap) : replica.restoreMeta(meta);
+  const { start, leaving, retained }: MetaHead = meta === undefined ? emptyHead(bootstrap) : replica.restoreMeta(meta);
   const damagedUpTo = findDamage(options, start);
   if (damagedUpTo !== undefined) {
     const voters = incomingVoters(start.configuration);
@@ -61,13 +61,16 @@ export async function recoverGroup<Result, Query, QueryResult>(
     const isAborted = options.damage.length > 0 && options.damage.every((damage) => damage.isAborted === true);
     ports.observer.observe({ type: "log-damaged", level: isAborted ? "debug" : "warn", group, upTo: damagedUpTo });
   }
-  const core = createCore(ports, options, start, damagedUpTo);
-  const configurations = configurationsOf(records);
   const recordedEnd = records.findLast(({ kind }) => kind === RecordKind.start)?.index;
+  const isIntact = options.damage.length === 0 && damagedUpTo === undefined;
+  const isRetained = isIntact && retained !== undefined && retained.index >= (recordedEnd ?? 0);
+  const core = createCore(ports, options, start, damagedUpTo, isRetained ? retained : undefined);
+  const configurations = configurationsOf(records);
   // The WAL does not persist trims across a restart. After this call no recovered body can be read.
   const isRecorded = recordedEnd === start.index;
   const isEnd = isRecorded && damagedUpTo === undefined && core.status().last === start.index;
-  options.wal.trim(group, isRecorded ? start.index : walTrimIndex(start.index), isEnd ? start.index : undefined);
+  const logStart = isRetained ? logIndex(core.status().first - 1) : start.index;
+  options.wal.trim(group, isRecorded ? start.index : walTrimIndex(logStart), isEnd ? start.index : undefined);
   // Otherwise each start would find harmless damage again. A checkpoint of the whole log removes those segments.
   const isHarmless = options.damage.length > 0 && damagedUpTo === undefined;
   const cleanUpTo = isHarmless ? newestIndex(records, start.index) : undefined;
@@ -151,12 +154,14 @@ function createCore(
   options: RecoveryOptions,
   start: LogStart,
   damagedUpTo: LogIndex | undefined,
+  retained?: LogStart,
 ): ConsensusCore {
   const { damage, group, lag, limits, records, timings, wal } = options;
   const lostVoteTerm = findLostVote(damage);
   const recovered: Recovered = {
     start,
-    records: ownCopies(records, start.index),
+    retained,
+    records: ownCopies(records, (retained ?? start).index),
     damagedUpTo,
     abstains: options.isCopy === true,
     ...(lostVoteTerm === undefined ? {} : { lostVoteTerm }),
@@ -179,6 +184,7 @@ function createCore(
       inflightBytesMax: limits.inflightBytesMax,
       messageBytesMax: 1024 * 1024,
       lazyMs: options.isThrifty === true ? Math.min(10, timings.heartbeatMs / 2) : 0,
+      recordsChosen: options.retainsLog !== undefined, // checkpoint/retained-across-restarts
       random: () => ports.random.unit(),
       crc32: (bytes) => ports.kernels.crc32(bytes),
     },

@@ -30,14 +30,19 @@ export interface ReplicaListener<Result> {
   noSession(session: SessionId): void;
 }
 
-/** Version 2 adds the addresses of voters that a joint configuration removes. It is written only if there are any. */
-const META_VERSION_MAX = 2;
+/**
+ * Version 2 adds the addresses of voters that a joint configuration removes, and version 3 `retained`, which only the
+ * checkpoints of tablets have. Each is written only if needed.
+ */
+const META_VERSION_MAX = 3;
 
 /** The contents of a meta other than the sessions. */
 export interface MetaHead {
   readonly start: LogStart;
   /** Addresses of voters that the active configuration is about to remove. The configuration has only their ids. */
   readonly leaving: readonly PeerAddress[];
+  /** Where the log is to begin after a restart, if before `start` (checkpoint/retained-across-restarts). */
+  readonly retained?: LogStart;
 }
 
 export function encodeStart(out: ByteWriter, start: LogStart): void {
@@ -146,15 +151,17 @@ export class GroupReplica<Result, Query, QueryResult> {
   }
 
   /** Encodes everything except the machine's own state, as of the applied index. `start` describes that index. */
-  encodeMeta(start: LogStart, leaving: readonly PeerAddress[] = []): Uint8Array {
+  encodeMeta(start: LogStart, leaving: readonly PeerAddress[] = [], retained?: LogStart): Uint8Array {
     const isComplete = start.index === this.#applied && !this.#isMidEntry;
     assert(isComplete, "group/sessions-with-state: a checkpoint is taken at the applied point", { start: start.index });
-    const out = new ByteWriter(1024).u8(leaving.length === 0 ? 1 : 2);
+    const version = retained !== undefined ? 3 : leaving.length === 0 ? 1 : 2;
+    const out = new ByteWriter(1024).u8(version);
     encodeStart(out, start);
-    if (leaving.length > 0) {
+    if (version > 1) {
       out.varint(leaving.length);
       for (const { id, address, incarnation } of leaving) out.varint(id).text(address).u53(incarnation);
     }
+    if (retained !== undefined) encodeStart(out, retained);
     return out.bytes(this.sessions.encode(this.machine.results)).finish();
   }
 
@@ -202,5 +209,5 @@ function decodeHead(input: ByteReader): MetaHead {
     if (id === 0) throw new BytesError("a voter without an id");
     leaving.push({ id: nodeId(id), address: input.text(), incarnation: input.u53() });
   }
-  return { start, leaving };
+  return version < 3 ? { start, leaving } : { start, leaving, retained: decodeStart(input) };
 }

@@ -167,12 +167,34 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: checkpoints,
-        find: "await this.#durable.checkpoint(this.#port.encodeMeta(start));\n    this.#last = start.index;",
+        find: "await this.#durable.checkpoint(this.#port.encodeMeta(start, this.#retainedStart()));\n    this.#last = start.index;",
         replace:
-          "const meta = this.#port.encodeMeta(start);\n    this.#trim(start.index);\n    await this.#durable.checkpoint(meta);\n    this.#last = start.index;",
+          "const meta = this.#port.encodeMeta(start, undefined);\n    this.#trim(start.index);\n    await this.#durable.checkpoint(meta);\n    this.#last = start.index;",
       },
     ],
     why: "entries are dropped while the checkpoint that replaces them is still being written",
+  },
+  {
+    name: "retained-log-lost-at-restart",
+    engine: "unit",
+    invariant: "checkpoint/retained-across-restarts",
+    test: "test/sim/split-restarts.test.ts",
+    edits: [{ file: checkpoints, find: "if (!this.isRetaining) return undefined;", replace: "return undefined;" }],
+    why: "after a restart during a split both followers get a snapshot without the new tablet's keys",
+  },
+  {
+    name: "chosen-slots-forgotten-before-a-split",
+    engine: "unit",
+    invariant: "checkpoint/retained-across-restarts",
+    test: "test/sim/split-restarts.test.ts",
+    edits: [
+      {
+        file: "src/group/recovery.ts",
+        find: "recordsChosen: options.retainsLog !== undefined,",
+        replace: "recordsChosen: false,",
+      },
+    ],
+    why: "followers that restart need slots from before the split, which the leader's WAL has dropped",
   },
   {
     name: "checkpoint-not-synced",

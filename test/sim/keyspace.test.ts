@@ -18,7 +18,7 @@ import { defaultNetwork } from "../../src/sim/network/sim-network.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong, upperLayerEngines } from "../../src/sim/testing/engines.ts";
-import type { Engine, EngineOpener } from "../../src/storage/engine/engine.ts";
+import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import {
   firstShapeOf,
@@ -29,7 +29,7 @@ import {
   type Tally,
 } from "./lib/keyspace-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
-import { lead, splitOfGivenUpTablet, toFirst } from "./lib/tablet-stories.ts";
+import { lead, slowWrites, splitHere, splitOfGivenUpTablet, toFirst } from "./lib/tablet-stories.ts";
 
 async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
   const scenario = keyspaceScenario(seed, options);
@@ -182,40 +182,6 @@ const slowEngines =
       },
     };
   };
-
-/** Writes to the engine of the tablets take this time, which may change during the run. */
-const slowWrites =
-  (writeMs: (node: number) => number) =>
-  (ports: Ports, node: number): EngineOpener => {
-    const inner = memoryEngineOpener(ports);
-    const open = async (folder: string): Promise<Engine> => {
-      const engine = await inner.open(folder);
-      const write = engine.write.bind(engine);
-      engine.write = async (batch) => {
-        const ms = folder.startsWith("tablets") ? writeMs(node) : 0;
-        if (ms > 0) await sleep(ports.clock, ms);
-        await write(batch);
-      };
-      return engine;
-    };
-    return { ...inner, open };
-  };
-
-/** Splits the first tablet, and continues when `node` has the new half, even if that will not serve for a long time. */
-const splitHere = async (client: SimClient<KeyspaceNode>, node: number, at: Uint8Array): Promise<void> => {
-  const newest = async (): Promise<number> => {
-    const call = await client.call(node, async ({ keyspace }) => [...keyspace.replicas].map(({ tablet }) => tablet));
-    assert(call.type === "response", "the node answers", call);
-    return Math.max(...call.value);
-  };
-  const before = await newest();
-  void client.call(node, async ({ keyspace: { admin } }) => {
-    const [first] = await admin.tablets();
-    assert(first !== undefined, "the keyspace exists");
-    await admin.split(first.tablet, at);
-  });
-  while ((await newest()) === before) await client.sleep(5);
-};
 
 /** Splits and merges whatever there is, without a pause. Rejected operations are part of it. */
 async function splitAndMerge(client: SimClient<KeyspaceNode>): Promise<void> {

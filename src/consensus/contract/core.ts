@@ -209,6 +209,12 @@ export interface ConsensusCore {
 export interface Recovered {
   /** The newest log start that the checkpoint of the state machine covers. */
   readonly start: LogStart;
+  /**
+   * An earlier log start. If `records` lead from it to `start`, the log begins there, so that other replicas can still
+   * get those entries. They are not applied again. Raft ignores it: a majority has every committed entry, and needs no
+   * earlier one to learn that it is committed.
+   */
+  readonly retained?: LogStart | undefined;
   /** The records of this group in WAL order. */
   readonly records: readonly LogRecord[];
   /**
@@ -251,6 +257,8 @@ export interface CoreOptions {
   readonly messageBytesMax: number;
   /** Voters that the quorum does not need may get their entries in batches of this many milliseconds. Default 0. */
   readonly lazyMs?: number;
+  /** Paxos: each write also records which slots are chosen, so a restart forgets none before it. Default false. */
+  readonly recordsChosen?: boolean;
   /** Uniform in [0, 1), from the seeded port. */
   readonly random: () => number;
   readonly crc32: (bytes: Uint8Array) => number;

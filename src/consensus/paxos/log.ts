@@ -159,6 +159,14 @@ export class PaxosLog {
     this.#start = start;
   }
 
+  /** Undoes a trim, if the chosen slots of `earlier` end where this log begins. */
+  prepend(earlier: PaxosLog): void {
+    if (earlier.last !== this.#start.index || earlier.startAt(earlier.last)?.chain !== this.#start.chain) return;
+    this.#slots = earlier.#slots.concat(this.#slots);
+    this.#configurations = earlier.#configurations.concat(this.#configurations);
+    this.#start = earlier.#start;
+  }
+
   /** A snapshot replaced everything up to `start.index`. Values above stay: they may have been acknowledged. */
   install(start: LogStart): void {
     assert(start.index > this.#chosen, "a snapshot goes forward", { index: start.index, chosen: this.#chosen });

@@ -9,7 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex } from "../../base/ids.ts";
 import type { Recovered } from "../contract/core.ts";
 import { isSlot, type LogRecord, RecordKind } from "../contract/record.ts";
-import type { PaxosLog } from "./log.ts";
+import { PaxosLog } from "./log.ts";
 import { readAccepted, readPromise } from "./value.ts";
 
 export interface RecoveredSlots {
@@ -47,4 +47,16 @@ export function restoreSlots(log: PaxosLog, { start, records, damagedUpTo }: Rec
   const trusted = damagedUpTo === undefined ? chosen : start.index;
   while (log.chosen < trusted && log.slot(logIndex(log.chosen + 1)) !== undefined) log.choose();
   return { promise, chosen };
+}
+
+/** Extends `log` back to `Recovered.retained`, unless a slot is missing. The checkpoint proves that all are chosen. */
+export function restoreRetained(log: PaxosLog, { start, retained, records }: Recovered): void {
+  if (retained === undefined) return;
+  const earlier = new PaxosLog(retained);
+  for (const record of records) {
+    if (isSlot(record.kind) && record.index > retained.index && record.index <= start.index)
+      earlier.put(record.index, record.term, readAccepted(record), 0);
+  }
+  while (earlier.slot(logIndex(earlier.chosen + 1)) !== undefined) earlier.choose();
+  log.prepend(earlier);
 }

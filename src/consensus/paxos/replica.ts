@@ -46,7 +46,7 @@ import { type Ballot, eraOf, isChosenBallot, NO_BALLOT } from "./ballot.ts";
 import { PaxosLog } from "./log.ts";
 import type { PaxosAccept } from "./messages.ts";
 import { Outbox } from "./outbox.ts";
-import { restoreSlots } from "./recovery.ts";
+import { restoreRetained, restoreSlots } from "./recovery.ts";
 import { mayGrant } from "./single-decree.ts";
 import { acceptedRecord, chosenRecord, promiseRecord, type SlotValue, sameValue, slotEra, ValueTag } from "./value.ts";
 
@@ -132,6 +132,7 @@ export class Replica {
     this.#recoverable = this.log.start.index;
     if (lost !== undefined && lost >= this.#promised) this.#recordPromise(lost); // its own record is damaged
     this.#checkRepaired();
+    restoreRetained(this.log, recovered);
   }
 
   // ---------------------------------------------------------------- this node and its group
@@ -382,7 +383,8 @@ export class Replica {
 
   /** Records the chosen watermark occasionally, piggybacked on records that are written anyway. */
   appendChosenRecord(): void {
-    if (this.out.hasRecords && this.log.chosen - this.#recordedChosen >= CHOSEN_RECORD_EVERY) this.#recordChosen();
+    const every = this.options.recordsChosen === true ? 1 : CHOSEN_RECORD_EVERY;
+    if (this.out.hasRecords && this.log.chosen - this.#recordedChosen >= every) this.#recordChosen();
   }
 
   #recordChosen(): void {

@@ -15,6 +15,10 @@
  * If no entry follows for a while, a record "the log starts after 100" replaces entry 100 (`#recordEnd`). The WAL
  * copies such a record into new segments. The entry itself would pin its segment and all later ones, which all groups
  * share.
+ *
+ * checkpoint/retained-across-restarts. While `retainsLog` holds, the core keeps its entries, and each checkpoint says
+ *     where those in the WAL begin, so that a restart restores them. A follower needs no earlier ones: in Paxos it
+ *     records with each slot which earlier ones are chosen. A disk that is short of space keeps them in memory only.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -37,7 +41,7 @@ export const RETAINED_ENTRIES_MAX = 8_192;
 
 export interface CheckpointsPort {
   readonly state: Pick<Applier, "applied" | "isComplete" | "isMidEntry" | "entryEnded">;
-  encodeMeta(start: LogStart): Uint8Array;
+  encodeMeta(start: LogStart, retained: LogStart | undefined): Uint8Array;
   /** How far the log may be trimmed, at most to `target` (transfer/log-retained). */
   trimmable(target: LogIndex): LogIndex;
   /** The disk has become full, or has free space again. */
@@ -77,6 +81,8 @@ export class Checkpoints {
   #cleanUpTo: LogIndex | undefined;
   /** The index of the newest "the log starts after" record (checkpoint/only-applied). */
   #recordedEnd: LogIndex | undefined;
+  /** The WAL may have dropped the entries up to here, although the core still has them. */
+  #droppedUpTo = 0;
 
   constructor(driver: CoreDriver, recovered: CheckpointsStart, port: CheckpointsPort) {
     this.#driver = driver;
@@ -97,6 +103,11 @@ export class Checkpoints {
   /** False if applied changes, and a compaction's deletions of old records, are only in memory. */
   get isUpToDate(): boolean {
     return this.#last >= this.#port.state.applied && !(this.#durable.dirtyBytes() > 0 && this.space.needsReclaim);
+  }
+
+  /** checkpoint/retained-across-restarts: true while the WAL must keep the entries below the checkpoint. */
+  get isRetaining(): boolean {
+    return this.#driver.settings.retainsLog?.() === true && !this.space.needsReclaim;
   }
 
   /** Called by housekeeping, so that the other nodes learn of a full disk quickly: until then they send new data. */
@@ -181,12 +192,18 @@ export class Checkpoints {
     const { core, ports, settings } = this.#driver;
     const start = core.startAt(applied);
     assert(start !== undefined, "checkpoint/only-applied: the applied point is in the log", { applied });
-    await this.#durable.checkpoint(this.#port.encodeMeta(start));
+    await this.#durable.checkpoint(this.#port.encodeMeta(start, this.#retainedStart()));
     this.#last = start.index;
     this.#lastMs = ports.clock.monotonicMs();
     this.space.checkpointEnded(true);
     ports.observer.observe({ type: "checkpoint", group: settings.group, index: start.index });
     if (!this.#driver.closed) this.#trim(start.index);
+  }
+
+  #retainedStart(): LogStart | undefined {
+    if (!this.isRetaining) return undefined;
+    const { core } = this.#driver;
+    return core.startAt(logIndex(Math.max(core.status().first - 1, this.#droppedUpTo)));
   }
 
   /**
@@ -200,8 +217,9 @@ export class Checkpoints {
     const { core, ports, settings } = this.#driver;
     const status = core.status();
     const start = status.last === last && !status.damaged ? core.startAt(last) : undefined;
-    if (start === undefined) return;
+    if (start === undefined || this.isRetaining) return;
     this.#recordedEnd = last;
+    this.#droppedUpTo = last;
     settings.wal.trim(settings.group, walTrimIndex(last), last);
     settings.wal.append(settings.group, [startRecord(start, (bytes) => ports.kernels.crc32(bytes))]);
     settings.wal.flush().then(
@@ -219,13 +237,14 @@ export class Checkpoints {
     if (this.#driver.closed || this.#cleanUpTo === undefined || this.#last < this.#cleanUpTo) return;
     this.#cleanUpTo = undefined;
     const { settings } = this.#driver;
+    this.#droppedUpTo = this.#last;
     settings.wal.trim(settings.group, this.#last);
   }
 
   /** Trims the log up to the checkpoint, but retains some entries for lagging followers. */
   #trim(checkpoint: LogIndex): void {
     const { core, settings } = this.#driver;
-    if (settings.retainsLog?.() === true && !this.space.needsReclaim) return;
+    if (this.isRetaining) return;
     let retainedBytes = 0;
     let keepFrom = this.#recent.length;
     while (keepFrom > 0) {
@@ -242,8 +261,11 @@ export class Checkpoints {
     if (last === undefined) return;
     const start = core.startAt(this.#port.trimmable(logIndex(Math.min(last.index, checkpoint))));
     if (start === undefined) return;
-    this.#recent = this.#recent.slice(keepFrom);
-    this.#driver.step({ type: "trim", start });
+    if (settings.retainsLog?.() === true) this.#droppedUpTo = Math.max(this.#droppedUpTo, start.index);
+    else {
+      this.#recent = this.#recent.slice(keepFrom);
+      this.#driver.step({ type: "trim", start });
+    }
     settings.wal.trim(settings.group, walTrimIndex(start.index));
   }
 }

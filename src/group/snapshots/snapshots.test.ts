@@ -280,7 +280,12 @@ test("replicas/split-stays-in-log: a checkpoint trims nothing while the log is t
     return rig.core.inputs.filter(({ type }) => type === "trim").length;
   };
   expect(await trims(1)).toBe(0);
+  await rig.clock.advance(500);
+  expect([rig.wal.trims.at(-1), rig.wal.carried.size], "the WAL keeps the last entry too").toEqual([0, 0]);
+  rig.wal.isSpaceNeeded = true;
+  expect(await trims(2)).toBe(0);
+  expect(rig.wal.trims.at(-1), "short of space, only the core keeps them").toBe(1);
   retains = false;
-  expect(await trims(2)).toBe(1);
+  expect(await trims(3)).toBe(1);
   await rig.group.close();
 });

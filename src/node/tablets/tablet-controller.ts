@@ -50,8 +50,9 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { ConsensusEngine } from "../../config/consensus-engine.ts";
-import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
+import { type Configuration, incomingVoters, type Member } from "../../consensus/contract/configuration.ts";
 import type { PeerStatus } from "../../consensus/contract/core.ts";
+import { hasQuorum } from "../../consensus/quorum/quorum.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { encodeBootstrapMeta } from "../../group/replica.ts";
 import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
@@ -493,8 +494,12 @@ export class TabletController {
     const metadata = replica.group.query({ type: "metadata" });
     const isSplit = metadata.type === "metadata" && metadata.epoch > descriptor.epoch;
     if (!isSplit) {
-      const { configuration, configurationIndex, commit } = replica.group.status();
+      const { configuration, configurationIndex, commit, checkpoint, peers, nodeId } = replica.group.status();
       if (configuration.outgoing.length > 0 || configurationIndex > commit) return true;
+      // replicas/split-stays-in-log: in Paxos a voter that needs a snapshot can still accept the split.
+      const follows = (id: NodeId): boolean =>
+        id === nodeId || peers.some(({ peer, match }) => peer === id && match >= checkpoint);
+      if (!hasQuorum({ incoming: incomingVoters(configuration), outgoing: [] }, follows)) return true;
       const meta = encodeBootstrapMeta(withoutQuorums(configuration));
       const outcome = await server.propose({ type: "split", at, child, epoch: descriptor.epoch + 1, meta });
       if (outcome.type === "committed") server.lockGate.open();

@@ -23,9 +23,9 @@
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
  *     were empty, they would wait for a leader forever. So a node ignores messages for a tablet while it is to
  *     bootstrap it, has split it off, or still has its keys as a part of the parent.
- * replicas/split-stays-in-log. A tablet's log is not trimmed until its split is complete. So the majority that has
- *     committed the split catches up from entries, and each of them creates the new tablet. A later snapshot would lack
- *     its keys, and could leave them on the leader's disk alone.
+ * replicas/split-stays-in-log. A tablet's log is not trimmed until its split is complete, not even by a restart. So the
+ *     majority that has committed the split catches up from entries, and each of them creates the new tablet. A later
+ *     snapshot would lack its keys, and could leave them on the leader's disk alone.
  * replicas/bounded-work. The work after a change does not grow with the number of tablets. A tablet is checked only
  *     from a change of its descriptor or its replica until the two agree.
  */
@@ -420,10 +420,10 @@ export class TabletReplicas<Service extends ReplicaService> {
         if (group.status().removedAsOf !== undefined) this.scheduleReconcile();
       });
     };
-    // replicas/split-stays-in-log. The map may not have the declaration yet.
+    // replicas/split-stays-in-log. The map may not have the declaration yet, or after a restart even the tablet.
     const retainsLog = (): boolean => {
       const descriptor = map().descriptorOf(tablet);
-      if (descriptor === undefined || !store.isReady) return false;
+      if (descriptor === undefined || !store.isReady) return store.isReady;
       const metadata = machine.query({ type: "metadata" });
       return descriptor.change?.type === "split" || (metadata.type === "metadata" && metadata.epoch > descriptor.epoch);
     };

@@ -4,7 +4,11 @@ import { type GroupId, nodeId } from "../../../src/base/ids.ts";
 import type { ConsensusEngine } from "../../../src/config/node-config.ts";
 import { encodeKey } from "../../../src/database/database-key.ts";
 import type { KeyspaceAdmin } from "../../../src/node/tablets/keyspace-admin.ts";
+import { sleep } from "../../../src/ports/clock.ts";
+import type { Ports } from "../../../src/ports/ports.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
+import type { Engine, EngineOpener } from "../../../src/storage/engine/engine.ts";
+import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
 import type { KeyspaceNode, KeyspaceRunOptions } from "./keyspace-scenario.ts";
 
 /** Runs an operation on the first tablet. */
@@ -19,6 +23,40 @@ export const toFirst = async (
     await work(admin, first.tablet);
   });
   assert(call.type === "response", "the operator gets an answer", call);
+};
+
+/** Writes to the engine of the tablets take this time, which may change during the run. */
+export const slowWrites =
+  (writeMs: (node: number) => number) =>
+  (ports: Ports, node: number): EngineOpener => {
+    const inner = memoryEngineOpener(ports);
+    const open = async (folder: string): Promise<Engine> => {
+      const engine = await inner.open(folder);
+      const write = engine.write.bind(engine);
+      engine.write = async (batch) => {
+        const ms = folder.startsWith("tablets") ? writeMs(node) : 0;
+        if (ms > 0) await sleep(ports.clock, ms);
+        await write(batch);
+      };
+      return engine;
+    };
+    return { ...inner, open };
+  };
+
+/** Splits the first tablet, and continues when `node` has the new half, even if that will not serve for a long time. */
+export const splitHere = async (client: SimClient<KeyspaceNode>, node: number, at: Uint8Array): Promise<void> => {
+  const newest = async (): Promise<number> => {
+    const call = await client.call(node, async ({ keyspace }) => [...keyspace.replicas].map(({ tablet }) => tablet));
+    assert(call.type === "response", "the node answers", call);
+    return Math.max(...call.value);
+  };
+  const before = await newest();
+  void client.call(node, async ({ keyspace: { admin } }) => {
+    const [first] = await admin.tablets();
+    assert(first !== undefined, "the keyspace exists");
+    await admin.split(first.tablet, at);
+  });
+  while ((await newest()) === before) await client.sleep(5);
 };
 
 /** Makes a node the leader of a tablet, or of the meta group if `tablet` is undefined. */
