@@ -29,6 +29,7 @@
  * If a gateway does not know a holder, that transaction has ended and the message that releases its lock was lost: the
  * gateway resends it.
  */
+import { RenewedMap } from "../base/renewed-map.ts";
 import { keyName } from "./key-name.ts";
 import type { LockStrength, TransactionId } from "./tablet-protocol.ts";
 import { compareAges, processOf } from "./transaction-id.ts";
@@ -132,7 +133,7 @@ const NOTHING: readonly DeadlockEffect[] = [];
 export class DeadlockDetector {
   readonly #options: DeadlockOptions;
   /** This gateway's transactions, and the edges of each. */
-  readonly #waits = new Map<TransactionId, { readonly locks: OwnLocks; readonly edges: Map<string, Edge> }>();
+  readonly #waits = new RenewedMap<TransactionId, { readonly locks: OwnLocks; readonly edges: Map<string, Edge> }>();
   readonly #seen = new Set<string>();
   #rounds = 0;
   readonly #totals = { waits: 0, waitedMs: 0, deadlocks: 0 };

@@ -23,9 +23,11 @@
  *
  * T fails with 40001. Otherwise its row would be missing from the index.
  */
+
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { RenewedMap } from "../../base/renewed-map.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { ignoreOperatingError, LivenessSession } from "../../database/liveness.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
@@ -35,6 +37,8 @@ import { hasState } from "../sql-error.ts";
 import type { HeldLease, LeaseHold } from "../storage/lease-hold.ts";
 import { decodeHeader } from "./catalog-store.ts";
 import { ignoreSqlError, type LeaseGrant, type LeaseRows } from "./lease-rows.ts";
+
+type Holds = RenewedMap<Hold, true>;
 
 export interface CatalogLeaseOptions {
   readonly id: string;
@@ -68,7 +72,7 @@ export class CatalogLease implements HeldLease {
   readonly #options: CatalogLeaseOptions;
   readonly #from: Timestamp;
   readonly #session: LivenessSession;
-  readonly #holds = new Set<Hold>();
+  readonly #holds: Holds = new RenewedMap();
   /** Aborted when the lease is no longer open. */
   readonly #watch = new AbortController();
   #grant: LeaseGrant;
@@ -182,7 +186,7 @@ export class CatalogLease implements HeldLease {
   async #transferLocks(): Promise<void> {
     const { clock, leaseMs } = this.#options;
     const done = new AbortController();
-    void Promise.all([...this.#holds].map((hold) => hold.transfer())).then(() => done.abort());
+    void Promise.all([...this.#holds.keys()].map((hold) => hold.transfer())).then(() => done.abort());
     await sleep(clock, leaseMs / RENEWALS_PER_LEASE, done.signal);
   }
 
@@ -208,14 +212,15 @@ export class CatalogLease implements HeldLease {
 class Hold implements LeaseHold {
   readonly of: CatalogLease;
   readonly #transfer: () => Promise<boolean>;
-  readonly #holds: Set<Hold>;
+  readonly #holds: Holds;
   #hasLocks = false;
   #ended: Deferred<void> | undefined;
 
-  constructor(lease: CatalogLease, transfer: () => Promise<boolean>, holds: Set<Hold>) {
+  constructor(lease: CatalogLease, transfer: () => Promise<boolean>, holds: Holds) {
     this.of = lease;
     this.#transfer = transfer;
-    this.#holds = holds.add(this);
+    this.#holds = holds;
+    holds.set(this, true);
   }
 
   get isOpen(): boolean {

@@ -75,7 +75,7 @@ export class WriteSet {
   sendCount = 0;
   readonly #context: WriteContext;
   readonly #snapshot: SnapshotSource;
-  readonly #changes = new Map<string, Change>();
+  #changes = new Map<string, Change>();
   /** The bytes in `#changes`. */
   #bytes = 0;
   #stream: WriteStream | undefined;
@@ -244,7 +244,7 @@ export class WriteSet {
 
   #clear(): void {
     this.sendCount++;
-    this.#changes.clear();
+    if (this.#changes.size > 0) this.#changes = new Map(); // `clear` retains the entries: see `RenewedMap`
     this.#bytes = 0;
   }
 

@@ -21,6 +21,7 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { RenewedMap } from "../../base/renewed-map.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -120,7 +121,7 @@ export class Gateway implements TransactionService {
   readonly #gateway: GatewayContext;
   readonly #routing: ObservedRouting;
   readonly #detector = new DeadlockDetector();
-  readonly #transactions = new Map<TransactionId, GatewayTransaction>();
+  readonly #transactions = new RenewedMap<TransactionId, GatewayTransaction>();
   /** Transactions that wait for their first timestamp, and so have no id yet. */
   #unregistered = 0;
   #counter = 0;

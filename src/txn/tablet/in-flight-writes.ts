@@ -10,7 +10,9 @@
  *     when an entry that was proposed later is applied, because the entries of one leader are applied in the order of
  *     their proposals.
  */
+
 import { assert } from "../../base/assert.ts";
+import { RenewedMap } from "../../base/renewed-map.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { LocalCommit } from "../local/local-commit.ts";
@@ -48,9 +50,9 @@ interface Entry extends InFlightEntry {
 }
 
 export class InFlightWrites {
-  readonly #byName = new Map<string, InFlightSlot>();
+  readonly #byName = new RenewedMap<string, InFlightSlot>();
   /** In the order of proposals. */
-  readonly #byTransaction = new Map<TransactionId, Entry>();
+  readonly #byTransaction = new RenewedMap<TransactionId, Entry>();
   #abandoned = 0;
 
   /** Entries of unknown outcome. */

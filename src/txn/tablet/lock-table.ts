@@ -32,7 +32,9 @@
  * allow. T3 waits behind T2: otherwise a stream of readers could starve T2. T1 requests `update`: it goes before
  * T2, because T2 waits for T1.
  */
+
 import { assert } from "../../base/assert.ts";
+import { RenewedMap } from "../../base/renewed-map.ts";
 import { combineRanks, rankCovers, rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
 import type { LockEpoch, LockStrength, PartialUnlock, TransactionId } from "../tablet-protocol.ts";
 
@@ -135,10 +137,10 @@ const blocks = (waiter: Waiter, rank: StrengthRank): boolean => isInLine(waiter)
 export class LockTable {
   readonly #entriesMax: number;
   readonly #runHolders: RunHolders;
-  readonly #locks = new Map<string, Lock>();
+  readonly #locks = new RenewedMap<string, Lock>();
   /** The locks that each transaction holds. */
-  readonly #held = new Map<TransactionId, Set<Lock>>();
-  readonly #waiters = new Map<number, Waiter>();
+  readonly #held = new RenewedMap<TransactionId, Set<Lock>>();
+  readonly #waiters = new RenewedMap<number, Waiter>();
   #hints = 0;
   #nextGrant: number;
 

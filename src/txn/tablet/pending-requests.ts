@@ -4,6 +4,7 @@
  *         requests that wait for something that may never come.
  * Source  Birrell & Nelson 1984, section 3 (the server's half of a call, at most once).
  */
+import { RenewedMap } from "../../base/renewed-map.ts";
 import type { TermConfirmation } from "../../group/handle.ts";
 import type { TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 
@@ -27,8 +28,8 @@ interface Completed {
 
 export class PendingRequests {
   #ids = 0;
-  readonly #open = new Map<number, PendingRequest>();
-  readonly #waiting = new Map<number, PendingRequest>();
+  readonly #open = new RenewedMap<number, PendingRequest>();
+  readonly #waiting = new RenewedMap<number, PendingRequest>();
   /** Responses that are delivered in one batch, after the current step. */
   #completed: Completed[] = [];
 

@@ -21,8 +21,10 @@
  * gets the lock of m from the new leader. If T1 could commit, both would have worked under "their" lock of m. But the
  * commit names the number of T1's grant, and the new leader does not know that number: T1 must retry.
  */
+
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
+import { RenewedMap } from "../../base/renewed-map.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
@@ -98,7 +100,7 @@ export class RowLocks {
   readonly #table: LockTable;
   readonly #heartbeats: TransactionHeartbeats;
   /** Requests that wait for their lock. */
-  readonly #waiting = new Map<number, RowLockRequest>();
+  readonly #waiting = new RenewedMap<number, RowLockRequest>();
   /** local-commit/early-release: the transactions whose waiting request follows local commits, and a calling one. */
   readonly #following = new Set<TransactionId>();
   #calling: TransactionId | undefined;
