@@ -38,7 +38,7 @@ describe("sequence/in-order", () => {
     const commits = sent("one-phase-commit");
     for (let i = 0; i < 480; i++) await next(a);
     expect(sent("one-phase-commit") - commits).toBeLessThan(8);
-    await server.cluster.pass(100);
+    await server.cluster.pass(10_000);
     link.changeLeaders();
     const first = await next(a);
     link.changeLeaders();

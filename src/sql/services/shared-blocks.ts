@@ -9,14 +9,14 @@
  * sequence/runs. A statement that needs many values takes a *run* of them with one request. No other statement uses
  *     them. The rest is returned with this node's next request, after `RUN_MS` at the latest. It is skipped if another
  *     call has taken a later value by then.
- * sequence/growing-blocks. All calls wait for the commit of the next block. So a block that follows the previous one
- *     within `GROWTH_MS` is twice as large, and any other has the smallest size again.
+ * sequence/growing-blocks. All calls wait for the commit of the next block. So a block has the size that would
+ *     last `BLOCK_MS` at the rate of the previous one, and at most twice its size.
  */
 import { backoffMs } from "../../base/backoff.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
-import type { LocalCalls } from "../../txn/transaction-service.ts";
 import type { DrawRequest, Tickets } from "../../txn/tablet-protocol.ts";
+import type { LocalCalls } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import { decodeCatalogValue } from "../catalog/catalog-store.ts";
 import type { Sequence } from "../catalog/relation.ts";
@@ -84,7 +84,7 @@ interface Source {
   reserved: { readonly atMs: number; readonly size: number } | undefined;
 }
 
-const GROWTH_MS = 50;
+const BLOCK_MS = 500;
 const GROWN_MAX = 1_024;
 const RUN_MS = 5;
 const RUN_MAX = 1_024;
@@ -231,7 +231,7 @@ export class SharedBlocks {
   /** Replaces the block of the row `seen`, unless another node has just done that. */
   #reserve(source: Source, sequence: Sequence, seen: Uint8Array | undefined, wanted: number): Promise<void> {
     const [{ reserved }, atMs] = [source, this.#clock.monotonicMs()];
-    const grown = reserved !== undefined && atMs - reserved.atMs < GROWTH_MS ? 2 * reserved.size : 0;
+    const grown = reserved ? Math.floor(reserved.size * Math.min(2, BLOCK_MS / (atMs - reserved.atMs))) : 0;
     source.reserved = { atMs, size: Math.min(Math.max(Number(BLOCK_SIZE), grown), GROWN_MAX) };
     const size = BigInt(Math.max(source.reserved.size, DRAWS_PER_BLOCK * wanted));
     return this.#rows.change(sequence, async (stored, bytes) => {
