@@ -26,8 +26,9 @@ export class PgLoad {
   readonly notifications: Resource;
   /** Undefined: the clients are the application that embeds the node, and are not delayed between messages. */
   readonly time: ThreadTime | undefined;
-  /** After this time, messages wait for the next iteration. That is cheaper than detecting each iteration's end. */
+  /** After this time, messages wait unless the iteration in which the slice began has ended. */
   #untilMs = 0;
+  /** Resolves when that iteration ends. undefined: it has. */
   #nextSlice: Promise<void> | undefined;
 
   constructor({ ledger, limits = defaultLimits }: PgLoadOptions = {}) {
@@ -57,18 +58,21 @@ export class PgLoad {
     return this.hasTime() ? undefined : this.#wait();
   }
 
-  hasTime(): boolean {
-    return performance.now() <= this.#untilMs;
+  hasTime(nowMs: number = performance.now()): boolean {
+    if (nowMs <= this.#untilMs) return true;
+    if (this.#nextSlice !== undefined) return false;
+    this.#untilMs = nowMs + SLICE_MS;
+    this.#nextSlice = new Promise((resolve) => {
+      setImmediate(() => {
+        this.#nextSlice = undefined;
+        resolve();
+      });
+    });
+    return true;
   }
 
   async #wait(): Promise<void> {
-    await (this.#nextSlice ??= new Promise((resolve) => {
-      setImmediate(() => {
-        this.#nextSlice = undefined;
-        this.#untilMs = performance.now() + SLICE_MS;
-        resolve();
-      });
-    }));
-    await this.yieldIfDue(); // other clients may have used up that iteration
+    do await this.#nextSlice;
+    while (!this.hasTime()); // other clients may have used up that iteration
   }
 }
