@@ -44,7 +44,7 @@ import {
   type WriteConditions,
   type WriteResult,
 } from "./object-store.ts";
-import { detached } from "./posix-fields.ts";
+import { accessOf, detached } from "./posix-fields.ts";
 import { type Source, snapshotAt, snapshotsOf } from "./snapshots.ts";
 import { byteCountOf, type Layouts, type StoredContent, storedBytesOf } from "./stored-content.ts";
 
@@ -132,7 +132,9 @@ export class ObjectVersions {
     const newest = stored === undefined ? undefined : decodeObject(stored);
     checkWrite(conditions, newest, key);
     if (keepsEncryption === true) checkStaysEncrypted(newest?.attributes, version.attributes, key);
-    return await this.#add(work, { bucket, key }, { location, newest }, version, false);
+    const access = version.posix === undefined && newest?.posix !== undefined ? accessOf(newest.posix, key) : undefined;
+    const added = access === undefined ? version : { ...version, posix: access };
+    return await this.#add(work, { bucket, key }, { location, newest }, added, false);
   }
 
   /** Deletes the object, or adds a delete marker in a versioned bucket. */

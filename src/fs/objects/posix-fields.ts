@@ -5,6 +5,8 @@
  * stored by the first change that would alter it.
  *
  * inode/stable-number. A file keeps its number through renames, writes and appends. A put creates a new inode.
+ * inode/keeps-access. An object without these fields takes the mode and the owner of the file that it replaces, as
+ *     with `cp`. Otherwise a private file would become readable in every mount.
  * inode/number-stays-live. A row that becomes an older version, a copy or trash gives up its number, so that it cannot
  *     reappear in addition to another name of that inode.
  */
@@ -93,6 +95,12 @@ export const withoutTimes = (fields: PosixFields): PosixFields => ({
   modified: undefined,
   changed: undefined,
 });
+
+/** inode/keeps-access. A file loses set-user-ID and set-group-ID with its contents. */
+export function accessOf({ type, mode, uid, gid }: PosixFields, key: string): PosixFields | undefined {
+  if (type !== undefined || (mode ?? uid ?? gid) === undefined) return undefined;
+  return { mode: mode === undefined || key.endsWith("/") ? mode : mode & ~0o6000, uid, gid };
+}
 
 /** The fields of a copy, which is a new inode. */
 export const ofCopy = (fields: PosixFields | undefined): PosixFields | undefined =>
