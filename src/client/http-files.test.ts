@@ -12,6 +12,7 @@ import {
 } from "node:http";
 import type { AddressInfo } from "node:net";
 import { connect as connectSocket } from "node:net";
+import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
 import { Files } from "../fs/files/files.ts";
@@ -277,6 +278,57 @@ describe("HttpFiles", () => {
     await filesAt(addresses).append("box/log", "once");
     expect(await files.text("box/log")).toBe("once");
     expect(seen).toEqual(["PUT", "PUT", "POST", "PUT"]);
+  });
+
+  /** A node that fails after it has received a request. `received` gets a function that executes the request. */
+  const failingNode = (received: (execute: () => Promise<unknown>) => Promise<unknown>): Promise<string> =>
+    strangeNode((request, response) => {
+      const { method = "", url = "", headers } = request;
+      const { host: _, ...forwarded } = headers as Record<string, string>;
+      void text(request).then(async (body) => {
+        const execute = () => call(method, url.replace("/_althing/v1/files/", ""), forwarded, body);
+        await received(execute);
+        response.destroy();
+      });
+    });
+
+  const changes = [
+    ["write", (own: Files) => own.write("box/d/b", "first".repeat(2_000))],
+    ["removal", (own: Files) => own.remove("box/d/b")],
+  ] as const;
+
+  it.each(changes)("file-receipt/exactly-once: the retry of a %s keeps a later write", async (_, change) => {
+    await files.write("box/d/b", "old");
+    const failing = await failingNode((execute) => execute().then(() => files.write("box/d/b", "later")));
+    await change(filesAt([failing, nodes[1]?.address ?? ""]));
+    expect(await files.text("box/d/b")).toBe("later");
+  });
+
+  it.each(changes)("file-receipt/exactly-once: a delayed attempt of a %s keeps later writes", async (_, change) => {
+    const delayed: (() => Promise<unknown>)[] = [];
+    const own = filesAt([
+      await failingNode((execute) => Promise.resolve(delayed.push(execute))),
+      nodes[1]?.address ?? "",
+    ]);
+    await change(own);
+    await own.write("box/d/b", "later");
+    expect(await delayed[0]?.()).toMatchObject({ status: 200 });
+    expect(await files.text("box/d/b")).toBe("later");
+  });
+
+  it("http-files/idempotent-retries: repeats the query of a setting, but not its change", async () => {
+    const addresses = [await failingNode((execute) => execute()), nodes[1]?.address ?? ""];
+    await expect(filesAt(addresses).setTrashDays("box", 3)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await filesAt(addresses).trashDays("box")).toBe(3);
+  });
+
+  it("removes a file although full disks reject its receipt", async () => {
+    const full = await strangeNode((request, response) => {
+      request.resume();
+      if (request.headers["althing-token"] === undefined) response.end("{}");
+      else response.writeHead(507).end(JSON.stringify({ error: { code: "DISK_FULL", message: "Cannot write" } }));
+    });
+    expect(await filesAt([full]).remove("box/a")).toBe(1);
   });
 
   it.each([{ createNew: true }, { ifMatch: "781e5e245d69b566979b86e28d23f2c7" }])(

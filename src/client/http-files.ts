@@ -4,13 +4,14 @@
  *         `protocols/api/file-routes.ts` and `file-contents.ts`.
  *
  * http-files/idempotent-retries. Only these writes are idempotent, and so retried after an unknown outcome: the parts
- *     and the completion of an upload, an append with its token, an unconditional write, and the calls marked in
- *     `callKinds`.
+ *     and the completion of an upload, the calls marked in `callKinds`, and with their tokens an append and an
+ *     unconditional write or removal (file-receipt/exactly-once).
  * http-files/download-failover. If a node fails during a download, the download resumes on another node at the same
  *     offset, and only if the file is unchanged.
  */
+import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type {
   FileCallName,
@@ -23,6 +24,7 @@ import type {
   Written,
 } from "../fs/files/file-service.ts";
 import { Files } from "../fs/files/files.ts";
+import { RequestTokens, TOKEN_HEADER } from "../fs/files/request-tokens.ts";
 import { digestOf } from "../fs/files/upload.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { NodeClock } from "../host/node-clock.ts";
@@ -64,8 +66,11 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
   });
 }
 
-/** http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between. */
-const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> = {
+/**
+ * http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between.
+ * `setting`: `read` if the request only names a bucket or a path, and otherwise `once`.
+ */
+const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once" | "setting">> = {
   buckets: "read",
   "create-bucket": "once",
   "remove-bucket": "once",
@@ -73,21 +78,21 @@ const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> 
   list: "read",
   copy: "once",
   rename: "once",
-  remove: "idempotent",
+  remove: "once", // unless it has a token,
   usage: "read",
-  quota: "idempotent",
+  quota: "setting",
   quotas: "read",
   snapshots: "read",
   "make-snapshot": "once",
   "remove-snapshot": "once",
-  erasure: "idempotent",
-  "trash-days": "idempotent",
-  cors: "idempotent",
+  erasure: "setting",
+  "trash-days": "setting",
+  cors: "setting",
   presign: "read",
-  "object-lock": "idempotent",
+  "object-lock": "setting",
   trash: "read",
   restore: "once",
-  "empty-trash": "idempotent",
+  "empty-trash": "once",
   locate: "read",
   health: "read",
   uploads: "read",
@@ -104,6 +109,7 @@ export class HttpFiles implements FileService {
   readonly #transport: HttpTransport;
   readonly #failover: Failover;
   readonly #retryForMs: number;
+  readonly #tokens = new RequestTokens(randomBytes(16).toString("hex"));
 
   constructor({ urls, clock, credentials, retryForMs = RETRY_MS, idleTimeoutMs = IDLE_TIMEOUT_MS }: HttpFilesOptions) {
     this.#transport = new HttpTransport({ credentials, idleTimeoutMs });
@@ -127,13 +133,31 @@ export class HttpFiles implements FileService {
     };
     const path = `${API_PREFIX}files/${name}`;
     const kind = callKinds[name];
-    const readOnly = kind === "read";
+    const readOnly = kind === "read" || (kind === "setting" && Object.keys(request).length === 1);
     const sent = { method: "POST", path, headers, body, readOnly, signal };
-    const idempotent = kind !== "once" && !(name === "remove" && "ifMatch" in request);
-    return this.#sendForJson(sent, idempotent, (endpoint, isRepeated) => {
-      if (name === "presign") return { endpoint };
+    if (name === "remove" && !("ifMatch" in request)) return this.#remove(sent);
+    const idempotent = readOnly || kind === "idempotent";
+    return this.#sendForJson(sent, idempotent, (endpoint) => (name === "presign" ? { endpoint } : undefined));
+  }
+
+  async #remove<T>(request: HttpRequest): Promise<T> {
+    try {
       // The files that a repeated removal misses may be those that its first attempt has removed.
-      return name === "remove" && isRepeated ? { missing: 0 } : undefined;
+      return await this.#sendWithToken(request, { missing: 0 });
+    } catch (error) {
+      if (!hasCode(error, "DISK_FULL")) throw error;
+      return await this.#sendForJson(request, false); // full disks admit a removal, but not its receipt
+    }
+  }
+
+  /** file-receipt/exactly-once. `ifRepeated` replaces fields of the response after a retry. */
+  #sendWithToken<T>(request: HttpRequest, ifRepeated?: object): Promise<T> {
+    const { token, header } = this.#tokens.next();
+    const headers = { ...request.headers, [TOKEN_HEADER]: header };
+    return this.#sendForJson({ ...request, headers }, true, (_, isRepeated) => {
+      if (isRepeated) return ifRepeated;
+      this.#tokens.release(token);
+      return undefined;
     });
   }
 
@@ -151,8 +175,9 @@ export class HttpFiles implements FileService {
       readOnly: target.type === "part", // a part changes no file until its upload is completed
       signal,
     };
-    const conditional = target.type === "file" && (target.ifMatch !== undefined || target.createNew === true);
-    return this.#sendForJson(request, !conditional);
+    if (target.type !== "file") return this.#sendForJson(request, true);
+    const conditional = target.ifMatch !== undefined || target.createNew === true;
+    return conditional ? this.#sendForJson(request, false) : this.#sendWithToken(request);
   }
 
   async open(request: ReadRequest, { signal }: FileCallOptions = {}): Promise<OpenedFile> {

@@ -23,6 +23,7 @@ import {
   type QuotaLimits,
   type ReadConditions,
   type Replacement,
+  type Retried,
 } from "../objects/object-store.ts";
 import { type PinnedBucket, pinBucket } from "../objects/pinned-bucket.ts";
 import { checkAttributes } from "./attribute-checks.ts";
@@ -55,7 +56,7 @@ const CHUNK_BYTES = 256 * 1024;
 type Handlers = {
   readonly [Name in FileCallName]: (
     request: FileCalls[Name]["request"],
-    options: FileCallOptions,
+    options: FileCallOptions & Retried,
   ) => Promise<FileCalls[Name]["response"]>;
 };
 
@@ -124,7 +125,7 @@ export class StoredFiles implements FileService {
   call<Name extends FileCallName>(
     name: Name,
     request: FileCalls[Name]["request"],
-    options: FileCallOptions = {},
+    options: FileCallOptions & Retried = {},
   ): Promise<FileCalls[Name]["response"]> {
     const { signal } = options;
     if (signal?.aborted !== true) return this.#handlers[name](request, options);
@@ -148,6 +149,7 @@ export class StoredFiles implements FileService {
     target: WriteTarget,
     chunks: AsyncIterable<Uint8Array>,
     options: FileCallOptions &
+      Retried &
       Pick<AppendOptions, "authorizeLink"> & {
         readonly md5?: Uint8Array | undefined;
         readonly digest?: ChunkDigest;
@@ -161,7 +163,7 @@ export class StoredFiles implements FileService {
       const why = `what arrived has the MD5 ${hexOf(found)}, and ${hexOf(md5)} was declared; nothing was written`;
       throw new ObjectStoreError("wrong-checksum", `Cannot write ${target.path}: ${why}`);
     });
-    return await this.#publish(target, content, hexOf(found), options.authorizeLink);
+    return await this.#publish(target, content, hexOf(found), options);
   }
 
   async open({ path, from = 0, to, ifMatch, version, conditions: given = {} }: VersionRequest): Promise<OpenedFile> {
@@ -213,13 +215,13 @@ export class StoredFiles implements FileService {
     target: WriteTarget,
     { content, encryption }: NewContent,
     etag: string,
-    authorizeLink?: AppendOptions["authorizeLink"],
+    { authorizeLink, request }: Pick<AppendOptions, "authorizeLink"> & Retried = {},
   ): Promise<Written> {
     const name = fileName("write", target.path);
     switch (target.type) {
       case "file": {
         const object: NewObject = { ...name, ...attributesOf(target), content, etag, ...conditionsOf(target) };
-        return { etag: (await this.#store.put({ ...object, ...withKey(this.#store, encryption) })).etag };
+        return { etag: (await this.#store.put({ ...object, ...withKey(this.#store, encryption), request })).etag };
       }
       case "part":
         await this.#store.putPart(
@@ -282,19 +284,19 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number, bro
       await store.rename(source.bucket, source.key, target.key, { replace, origin });
       return {};
     },
-    remove: async ({ paths, ifMatch, origin }) => {
+    remove: async ({ paths, ifMatch, origin }, { request }) => {
       const names = paths.map((path) => fileName("remove", path));
       const options = { origin, ...(ifMatch !== undefined && { conditions: { ifMatch } }) };
       let missing = 0;
-      const remove = async (name: ObjectName): Promise<void> => {
+      const remove = async (name: ObjectName, index: number): Promise<void> => {
         let exists = true;
         const checks = [{ verify: (info: ObjectInfo | undefined) => void (exists = info !== undefined) }];
-        await store.delete({ ...name, checks }, options);
+        await store.delete({ ...name, checks }, { ...options, request: request && { ...request, index } });
         missing += Number(!exists);
       };
       for (let i = 0; i < names.length; i += REMOVALS) {
         // After a failure the client retries, and a delete that is still running could remove a newer file.
-        await allFinished(names.slice(i, i + REMOVALS).map(remove));
+        await allFinished(names.slice(i, i + REMOVALS).map((name, at) => remove(name, i + at)));
       }
       return missing === 0 ? {} : { missing };
     },

@@ -1,6 +1,7 @@
 /** The features of buckets on files with holes, slices and links. On a real node: `backup/saved-inodes.test.ts`. */
 // @slow
 import { expect, it } from "vitest";
+import { sleep } from "../../ports/clock.ts";
 import { type InodePaths, outcomeOf } from "../testing/inode-paths.ts";
 import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
 import { referenceCounts } from "../testing/reference-counts.ts";
@@ -204,3 +205,28 @@ it.each(["write", "truncate", "append"] as const)("%s removes the metadata about
     expect(await metadataOf("größe")).toEqual({ author: "ada" });
   }),
 );
+
+it("inode/keeps-access: an upload keeps the mode and the owner of the file that it replaces", () =>
+  inWorld(async (world, paths) => {
+    await paths.create("secret", { type: "file", mode: 0o4600, uid: 7, gid: 8 });
+    for (const text of ["new", "newer"]) await world.put("secret", text);
+    expect(await paths.stat("secret")).toMatchObject({ mode: 0o600, uid: 7, gid: 8, size: 5 });
+  }));
+
+it("lifecycle/keeps-directory-mode: a private directory expires after its files", () =>
+  inWorld(
+    async (world, paths) => {
+      const { store } = world;
+      await paths.create("d", { type: "directory", mode: 0o700 });
+      await world.put("d/kept", "long text");
+      const lifecycle = [{ id: "r", isEnabled: true, prefix: "", tags: {}, expireAtMs: 0, bytesUnder: 3 }];
+      await store.changeBucket("photos", (settings) => ({ ...settings, lifecycle }));
+      store.beginLifecycle();
+      await sleep(store.parts.clock, 30_000);
+      expect(await paths.stat("d")).toMatchObject({ mode: 0o700 });
+      await paths.unlink("d/kept");
+      await sleep(store.parts.clock, 30_000);
+      expect(await outcomeOf(paths.stat("d"))).toBe("ENOENT");
+    },
+    { everyMs: 10_000 },
+  ));

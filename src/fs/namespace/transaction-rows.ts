@@ -130,6 +130,11 @@ export class TransactionRows implements RowReader {
     this.#add(nameOf(key), key, undefined);
   }
 
+  /** The caller deletes the row without reading it. An undo writes `value`. */
+  noteStored(key: Tuple, value: Uint8Array): void {
+    this.#add(nameOf(key), key, value);
+  }
+
   /** The row must have been read before, or noted as absent: otherwise it could not be restored (tree-rows/undo). */
   put(key: Tuple, value: Uint8Array): void {
     this.#write(key, value);

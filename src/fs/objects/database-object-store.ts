@@ -67,6 +67,7 @@ import { PendingSpace } from "./pending-space.ts";
 import { runChecks } from "./pinned-bucket.ts";
 import { prefetchRelated } from "./prefetch-related.ts";
 import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
+import { withReceipt } from "./receipts.ts";
 import { SharedBlobs } from "./shared-blobs.ts";
 import { DatabaseSnapshots } from "./snapshot-store.ts";
 import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
@@ -354,7 +355,11 @@ class DatabaseObjectStore implements OpenObjectStore {
   async #put(object: NewObject): Promise<WriteResult> {
     return await owning(this.contents, [object.content], async () => {
       checkKeyOf(object);
-      return await this.#parts.changes.submit(putChange(this.#parts, object));
+      const { changes, clock } = this.#parts;
+      const change = putChange(this.#parts, object);
+      if (object.request === undefined) return await changes.submit(change);
+      const repeated = { etag: object.etag, modifiedMs: clock.wallMs(), versionId: undefined };
+      return await changes.submit(withReceipt(change, object.request, clock, repeated));
     });
   }
 
@@ -403,7 +408,11 @@ class DatabaseObjectStore implements OpenObjectStore {
     checkKeyOf(name);
     const decoding = this.encryption.decoding(options.conditions);
     const conditions = decoding instanceof Promise ? await decoding : decoding;
-    return await this.#parts.changes.submit(deleteChange(this.#parts, name, options, conditions));
+    const { changes, clock } = this.#parts;
+    const change = deleteChange(this.#parts, name, options, conditions);
+    if (options.request === undefined) return await changes.submit(change);
+    const repeated = { versionId: undefined, isDeleteMarker: false };
+    return await changes.submit(withReceipt(change, options.request, clock, repeated));
   }
 
   async copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult> {

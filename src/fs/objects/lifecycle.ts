@@ -1,6 +1,6 @@
 /**
- * Periodic maintenance: applies lifecycle rules, aborts abandoned uploads, and removes rows that an earlier node left
- * behind.
+ * Periodic maintenance: applies lifecycle rules, aborts abandoned uploads, and removes expired receipts and the rows
+ * that an earlier node left behind.
  *
  * Only one node runs it at a time, to avoid duplicate work. Concurrent runs would be harmless: each step checks again,
  * in its transaction, that the version is still the one that was evaluated.
@@ -27,6 +27,8 @@
  *     an upload or a page of the trash whose removal fails is left to the next pass, and the others are still removed.
  *     This is safe because no step assumes that an earlier one succeeded. Each page may wait for a timeout, so each of
  *     the three is abandoned after `FAILED_PAGES_MAX` pages with failures.
+ * lifecycle/keeps-directory-mode. The object that holds the mode of a mounted directory expires only after the
+ *     directory's contents. Otherwise a private directory would become readable.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
  *     whose clock is ahead deletes nothing early.
  */
@@ -48,6 +50,7 @@ import type { TimeBounds } from "./object-lock.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type LifecycleRule, type ObjectName, ObjectStoreError, type TrashStore } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
+import { removeExpiredReceipts } from "./receipts.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { byteCountOf } from "./stored-content.ts";
 import type { Uploads } from "./uploads.ts";
@@ -160,6 +163,7 @@ export class Lifecycle {
     for (const name of await buckets.names()) {
       if (!(await this.#bucket(name, nowMs).catch((error: unknown) => this.#continuesAfter(error)))) return;
     }
+    await removeExpiredReceipts(this.#options.parts.database, nowMs);
   }
 
   /** lifecycle/buckets-isolated. If the whole cluster is unavailable, the pass ends when its session expires. */
@@ -245,7 +249,7 @@ export class Lifecycle {
    */
   async #apply(evaluated: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
     const { name, row, keptAbove, newerMin, verdict } = evaluated;
-    const { changes, versions } = this.#options.parts;
+    const { changes, versions, names } = this.#options.parts;
     await changes.submit({
       objects: [name],
       cause: "lifecycle",
@@ -266,6 +270,10 @@ export class Lifecycle {
           if (found !== undefined && !(await versions.hasNewerNoncurrent(work.rows, found, row, newerMin))) return;
           await versions.deleteVersion(work, target, row.versionId);
           return;
+        }
+        if (name.key.endsWith("/") && now.posix?.mode !== undefined) {
+          const { files } = await listTree(names, work.rows, target.bucket.id, { prefix: name.key, limit: 2 });
+          if (files.length > 1) return; // lifecycle/keeps-directory-mode
         }
         await versions.delete(work, target, this.#clock.wallMs());
       },

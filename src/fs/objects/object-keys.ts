@@ -3,6 +3,7 @@
  *
  *     ["fs", "b", name]                      a bucket
  *     ["fs", "c", bucket, node]              a node's usage counter for a bucket, or for a folder with a quota
+ *     ["fs", "call", token]                  the receipt of a request that may be retried (`receipts.ts`)
  *     ["fs", "client", …]                    sessions of mounts, and their locks (`sessions/session-keys.ts`)
  *     ["fs", "d", lineage]                   bytes that snapshots share with a file (`lineages.ts`)
  *     ["fs", "e", session, blob]             the extra references to shared blobs (`shared-blobs.ts`)
@@ -54,6 +55,11 @@ export const allBuckets: RowSpan = below(BUCKETS);
 
 export const countKey = (bucket: string, node: string): Tuple => [SPACE, "c", bucket, node];
 export const countsOf = (bucket: string): RowSpan => below([SPACE, "c", bucket]);
+
+/** Next to the counters, which the same transactions write. */
+const RECEIPTS: Tuple = [SPACE, "call"];
+export const receiptKey = (token: string): Tuple => [...RECEIPTS, token];
+export const allReceipts: RowSpan = below(RECEIPTS);
 
 export const lineageKey = (lineage: string): Tuple => [SPACE, "d", lineage];
 

@@ -318,12 +318,26 @@ export interface Origin {
   readonly origin?: string | undefined;
 }
 
+/** Identifies a change in all attempts of its request (`receipts.ts`). */
+export interface RequestToken {
+  readonly token: string;
+  /** The position among the changes of the request. Default 0. */
+  readonly index?: number;
+  /** The token of an earlier request that has no attempt in flight, and will get none. */
+  readonly released?: string | undefined;
+}
+
+/** With a token, only one attempt takes effect. The results of the others describe no version. */
+export interface Retried {
+  readonly request?: RequestToken | undefined;
+}
+
 export interface Replacement extends Origin {
   /** encryption/stays-encrypted. Set by the file API. In S3 each request chooses its encryption. */
   readonly keepsEncryption?: boolean | undefined;
 }
 
-export interface NewObject extends ObjectName, ObjectAttributes, Replacement {
+export interface NewObject extends ObjectName, ObjectAttributes, Replacement, Retried {
   /** Only for a restore, and for a copy with another key. */
   readonly posix?: PosixFields | undefined;
   readonly content: Content;
@@ -454,7 +468,7 @@ export interface ObjectStore {
   /** Deleting a missing object succeeds, as in S3, unless `ifMatch` is given without a version. */
   delete(
     name: ObjectName,
-    options?: LockOptions & Origin & { readonly conditions?: WriteConditions },
+    options?: LockOptions & Origin & Retried & { readonly conditions?: WriteConditions },
   ): Promise<DeleteResult>;
   /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source, except its ACL. */
   copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult>;

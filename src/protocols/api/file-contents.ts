@@ -20,6 +20,7 @@ import type { Resource } from "../../base/ledger.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
+import { requestTokenIn, TOKEN_HEADER } from "../../fs/files/request-tokens.ts";
 import type { ChunkDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
 import { ObjectStoreError } from "../../fs/objects/object-store.ts";
@@ -191,7 +192,8 @@ export class FileContents {
     };
     try {
       const files = this.#files.pinnedTo(admitting);
-      const written = await files.receive(target, chunksOf(body, target.path), { md5, digest, authorizeLink });
+      const options = { md5, digest, authorizeLink, request: requestTokenIn(request.headers[TOKEN_HEADER]) };
+      const written = await files.receive(target, chunksOf(body, target.path), options);
       respondJson(response, 200, `${JSON.stringify(written)}\n`);
     } finally {
       digests.abandon();

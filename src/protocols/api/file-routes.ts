@@ -5,6 +5,7 @@ import { MONITOR } from "../../access/access-rule.ts";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import { isRecordOfStrings } from "../../fs/files/attribute-checks.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
+import { requestTokenIn, TOKEN_HEADER } from "../../fs/files/request-tokens.ts";
 import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
 import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
@@ -115,7 +116,8 @@ export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRo
       const pinned = files.pinnedTo(admitting);
       const isForBrowser = name === "cors" || name === "presign";
       const service = isForBrowser ? pinned.withBrowserCalls(() => guard.browserCalls(principal)) : pinned;
-      const call = () => service.call(name, parsed, { signal });
+      const retried = name === "remove" ? { request: requestTokenIn(request.headers[TOKEN_HEADER]) } : {};
+      const call = () => service.call(name, parsed, { signal, ...retried });
       const result = await (changesObjectLock(parsed) ? guard.auditObjectLock(principal, parsed, call) : call());
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
