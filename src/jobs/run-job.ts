@@ -36,6 +36,7 @@ import { failureCodeOf, type SinkLocation } from "../mapreduce/output-sink.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
+import { AppendMarker } from "./append-marker.ts";
 import type { JobClient } from "./cluster/job-client.ts";
 import { RunsDirectory } from "./cluster/runs-directory.ts";
 import { WORK } from "./executor-messages.ts";
@@ -141,14 +142,18 @@ async function runWithPool(
     onStuck: (detail) =>
       stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${detail}`)),
   });
+  const run = new JobRun(pool, storages, directory, { ...options, endpoints, signal });
+  let isOutcomeKnown = true;
   try {
-    return await new JobRun(pool, storages, directory, { ...options, endpoints, signal }).run(program);
+    return await run.run(typeof program === "string" ? resolve(cwd, program) : program);
   } catch (error) {
+    isOutcomeKnown = !hasCode(error, "OUTCOME_UNKNOWN");
     throw stuck.signal.aborted && hasCode(error, "ABORTED") ? stuck.signal.reason : error;
   } finally {
     pool.close();
     storages.close();
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+    if (isOutcomeKnown) await run.appendMarker?.clear(); // job-append/reported-or-marked
   }
 }
 
@@ -179,6 +184,8 @@ function checkSettings(options: RunJobOptions): void {
 }
 
 class JobRun {
+  /** Only if the job appends to a table. */
+  appendMarker: AppendMarker | undefined;
   readonly #pool: ExecutorPool;
   readonly #storages: Storages;
   readonly #directory: string;
@@ -208,6 +215,12 @@ class JobRun {
     const journal = new JobJournal(this.#directory, JSON.stringify(job.output));
     const fingerprint = this.#fingerprintOf(job);
     const earlier = await this.#takeOver(job, journal, fingerprint);
+    if (job.sink?.type === "keyspace" && job.sink.mode === "append") {
+      const { input, params = {}, fresh = false } = this.#options;
+      const command = hashOf(JSON.stringify([program, [input].flat(), params, job.sink.path]));
+      this.appendMarker = new AppendMarker(command, job.sink.path);
+      await this.appendMarker.settleEarlier(await this.#storages.sink(job.sink), { resumed: earlier, fresh });
+    }
     if (earlier === undefined) {
       if (job.sink === undefined) await checkFree(this.#storages, job.output);
       else if (job.sink.type === "s3") await (await this.#storages.sink(job.sink)).check();
@@ -223,6 +236,7 @@ class JobRun {
       if (fingerprint !== undefined) journal.begin({ id, fingerprint }, staging.type === "local" ? [staging.path] : []);
       this.#spark = await this.#sparkFor(job, staging);
       const counters = await this.#runStages(job, { target, staging: staging.path }, journal, hold);
+      await this.appendMarker?.set(id);
       if (job.sink !== undefined)
         await deliverHere(this.#storages, job.sink, { job: id, staged: target, signal: this.#options.signal });
       if (job.sink !== undefined || job.output.type !== "keyspace") return { output: job.output.path, counters };

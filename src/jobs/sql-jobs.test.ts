@@ -1,6 +1,6 @@
 /** Jobs that read queries and write tables, on a real node. Their masters' crashes: `test/sim/job-sinks.test.ts`. */
 // @slow
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -16,6 +16,8 @@ import type { StoredFile } from "../mapreduce/job-storage.ts";
 import type { StagedOutput, TableMode } from "../mapreduce/output-sink.ts";
 import { type Account, SecuredNode } from "../server/testing/secured-node.ts";
 import { SessionPermissions } from "../services/sql-permissions.ts";
+import { machine } from "./abandoned-directories.ts";
+import { AppendMarker } from "./append-marker.ts";
 import { KeyspaceStorage } from "./keyspace-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
 import { QueryInput } from "./query-input.ts";
@@ -74,6 +76,45 @@ test("a job reads a query, and appends to a table or replaces its rows", { timeo
     "(東京,1152921504606846976,{a},none)",
   ]);
   await expect(sinkOf("missing", "append").check()).rejects.toMatchObject({ code: "NOT_FOUND" });
+});
+
+test("job-append/reported-or-marked a repeated job does not append again", { timeout: SLOW }, async () => {
+  await sql.query("create table repeated (n int)");
+  const file = join(directory, "repeated.ts");
+  await writeFile(
+    file,
+    `import { job, jsonl } from "althing/mapreduce";
+    export default job({ input: jsonl(), map: (row, emit) => emit(null, row) });`,
+  );
+  const locations = { input: "query:select 1 as n", output: "table:repeated", mode: "append" } as const;
+  const run = (fresh = false): Promise<unknown> =>
+    runJobFile(file, { ...locations, endpoints: [node.endpoint], token: anna.token, executors: 1, fresh });
+  const markers = async () => (await readdir(tmpdir())).filter((name) => name.startsWith("althing-append-"));
+  // The first run is killed after its load: its marker stays, and its process is gone.
+  vi.stubEnv("TMPDIR", await mkdtemp(join(directory, "tmp-")));
+  vi.spyOn(AppendMarker.prototype, "clear").mockResolvedValueOnce();
+  try {
+    await run();
+    const [marker = ""] = await markers();
+    await writeFile(join(tmpdir(), marker, ".process"), `${2 ** 30} ${await machine()}`);
+    await expect(run()).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+    expect(await select("table repeated")).toEqual([1]);
+    await run(true);
+    expect([await select("table repeated"), await markers()]).toEqual([[1, 1], []]);
+  } finally {
+    vi.unstubAllEnvs();
+    vi.restoreAllMocks();
+  }
+});
+
+test("table-load/within-retention a load is not withdrawn after its receipt may have expired", async () => {
+  await sql.query("create table suspended (n int)");
+  const sink = sinkOf("suspended", "append");
+  await sink.deliver("suspended", await staged([{ n: 1 }]), undefined);
+  const later = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 7 * 86_400_000);
+  const withdrawal = sink.withdraw("suspended");
+  later.mockRestore();
+  await expect(withdrawal).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
 test("session-roles/narrowed-ddl: a trigger can run DDL only with a job's token", { timeout: SLOW }, async () => {

@@ -1,6 +1,9 @@
 /**
  * An SQL table as the output of a job. All staged files are sent to one node in one request, which loads them in one
  * transaction (`protocols/api/job-sql.ts`).
+ *
+ * table-load/within-retention. A load is neither repeated nor withdrawn once its receipt may have expired, as after a
+ *     long suspension of this process. It would be loaded twice, or reported as failed.
  */
 import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
@@ -18,6 +21,8 @@ import { apiOf, type NodeEndpoints } from "./cluster/job-client.ts";
 /** A node sends nothing while it waits for locks, sorts the rows and commits. */
 const IDLE_TIMEOUT_MS = 3_600_000;
 const CONNECT_TIMEOUT_MS = 10_000;
+/** Receipts are retained for a week (`protocols/api/load-receipts.ts`). */
+const RETRY_MS_MAX = 6 * 86_400_000;
 const NEWLINE = 10;
 
 const settled = v.object({ outcome: v.picklist(["delivered", "withdrawn"]) });
@@ -31,6 +36,8 @@ export class TableSink implements OutputSink {
   readonly #endpoints: NodeEndpoints;
   readonly #target: { readonly table: string; readonly mode: TableMode };
   readonly #failover: Failover;
+  /** When the first load was sent. */
+  #sentMs: number | undefined;
 
   constructor(endpoints: NodeEndpoints, table: string, mode: TableMode) {
     this.#endpoints = endpoints;
@@ -73,6 +80,8 @@ export class TableSink implements OutputSink {
     body: AsyncIterable<Uint8Array>,
     signal: AbortSignal | undefined,
   ): Promise<v.InferOutput<typeof loadResponse>> {
+    this.#sentMs ??= Date.now();
+    this.#checkRetention();
     const transport = new HttpTransport({ credentials: this.#endpoints.credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });
     const query = Object.entries({ ...this.#target, job }).map(
       ([name, value]) => `${name}=${encodeURIComponent(value)}`,
@@ -89,8 +98,18 @@ export class TableSink implements OutputSink {
   }
 
   async withdraw(job: string): Promise<"delivered" | "withdrawn"> {
+    this.#checkRetention();
     const request = { table: this.#target.table, job };
     return (await apiOf(this.#endpoints).post("job-sql/withdraw", request, settled, { idempotent: true })).outcome;
+  }
+
+  /** table-load/within-retention */
+  #checkRetention(): void {
+    if (Date.now() - (this.#sentMs ?? Date.now()) < RETRY_MS_MAX) return;
+    throw new AlthingError(
+      "OUTCOME_UNKNOWN",
+      `Cannot look up the load of ${this.#target.table}: it began six days ago`,
+    );
   }
 }
 
