@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import type { TabletRequest } from "../../txn/tablet-protocol.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
+import { references } from "./references.ts";
 
 const isStuck = (key: Uint8Array): boolean => String.fromCharCode(...key).includes("stuck");
 const readsStuck = (request: TabletRequest): boolean => request.type === "read" && request.keys.some(isStuck);
@@ -73,4 +74,20 @@ test("a transaction that may have committed is not repeated, and blocks only its
   expect(await within(4_600)).toEqual(["other"]);
   expect(await within(60_000)).toEqual(["first OUTCOME_UNKNOWN", "second"]);
   expect([commits, await world.text("a")]).toEqual([3, "second"]);
+});
+
+test("blob-audit/past-failure: a scan of the references lists those behind a tablet that fails", async () => {
+  const world = new ObjectWorld({ tuning: { blobBytes: 4 } });
+  await world.bucket();
+  const keys = Array.from({ length: 40 }, (_, i) => `file ${i}`);
+  await world.until(Promise.all(keys.map((key) => world.put(key, "8 bytes."))));
+  const { db, link } = world.cluster;
+  let pages = 0;
+  link.onSend = (request) => (request.type === "scan" && !request.reverse && pages++ > 0 ? "lost" : undefined);
+  const listed = new Set<number>();
+  const scan = async (): Promise<void> => {
+    for await (const page of references(db, link.clock)) for (const { first } of page) listed.add(first);
+  };
+  await expect(world.until(scan(), 120_000)).rejects.toMatchObject({ code: "TXN_TIMEOUT" });
+  expect(listed.size).toBe(keys.length);
 });

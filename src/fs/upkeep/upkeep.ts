@@ -34,7 +34,7 @@
  * blob-upkeep/failed-fetches. A write that this node has missed since its audit counts as missing once a fetch has
  *     failed. It counts until the blob is here or on no node, or, if the fetch is abandoned, until the next audit.
  * blob-upkeep/partial-repair. An audit that fails, for example at a tablet without a quorum, deletes nothing. The
- *     damaged copies, and the missing ones that it has found before the failure, are still fetched.
+ *     damaged copies, and the missing ones that it has found, are still fetched.
  * blob-upkeep/every-missing-blob. If more blobs are missing than an audit can record, the next one skips as many as
  *     could not be fetched. So blobs that have no copy left do not keep the others from being repaired.
  * blob-upkeep/lost. A blob is lost if all nodes respond, none can deliver it intact, and the next audit still finds a
