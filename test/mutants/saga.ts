@@ -236,7 +236,11 @@ export const sagaMutants: readonly Mutant[] = [
     invariant: "saga-queue/concurrency",
     test: "src/saga/engine/locks.test.ts",
     edits: [
-      { file: "src/saga/admission/admitter.ts", find: "Math.min(limit - active,", replace: "Math.min(limit + active," },
+      {
+        file: "src/saga/admission/admitter.ts",
+        find: "active < limit ? waiters.slice(0, limit - active)",
+        replace: "active <= limit ? waiters.slice(0, limit)",
+      },
     ],
     why: "a queue admits more runs at each poll",
   },

@@ -165,6 +165,31 @@ it("saga-due/postponed: runs in a tablet without a quorum do not stop other time
   expect(await rig.until(rig.openJournal().share((rows) => rows.scan("due/", 9)))).toEqual([]);
 });
 
+it("saga-due/passed-over: delayed starts in a tablet without a quorum stop no timer, and keep their order", async () => {
+  const rig = new SagaRig("database");
+  rig.sizes = { page: 2, moved: 2, written: 2 };
+  const woken: string[] = [];
+  const nap = saga("nap", async (ctx, ms: number) => {
+    await ctx.sleep(ms);
+    await ctx.step("woken", () => void woken.push(ctx.run));
+  });
+  const engine = await rig.engine([nap], { evictAfterMs: 500 });
+  const delayed = ["stuck1", "stuck2", "stuck3", "last"];
+  for (const id of delayed) await rig.until(engine.start(nap, 0, { id, key: "k", delayMs: 8_000 }));
+  await rig.until(engine.start(nap, 9_000, { id: "timer" }));
+  await rig.clock.advance(5_000);
+  const link = rig.cluster?.link;
+  assert(link !== undefined, "the journal is in a cluster");
+  const isStuck = (key: Uint8Array): boolean => /run\0.stuck/su.test(String.fromCharCode(...key));
+  link.onSend = (request) => (request.type === "read" && request.keys.some(isStuck) ? "lost" : undefined);
+  await rig.clock.advance(12_000);
+  expect(woken).toEqual(["timer"]);
+  await rig.clock.advance(60_000);
+  link.onSend = () => undefined;
+  await rig.clock.advance(20_000);
+  expect(woken).toEqual(["timer", ...delayed]);
+});
+
 it("a deadline counts from the start time", async () => {
   const rig = new SagaRig();
   const quick = saga("quick", { deadlineMs: 1_000 }, (ctx) => ctx.sleep(100).then(() => 1));

@@ -6,18 +6,24 @@
  *
  * saga-queue/concurrency. At most `concurrency` runs of a queue are active. A parked or paused run releases its slot,
  *     and waits for one when it is resumed. Only a run that is cancelled while suspended continues without a slot.
+ * saga-queue/lent-slot. A resumed run also uses the slot of a run that waits for one of its locks, directly or through
+ *     others. Otherwise the queue would deadlock when all its slots wait for that lock.
  * saga-queue/rate. At most `rate.count` runs start in any period of `rate.perMs`.
  * saga-delay/not-early. A delayed run is admitted no earlier than its start time, by the admitting worker's clock.
  * saga-due/postponed. The rows of a run may be in a tablet without a quorum. So entries that are not handled after
  *     `LATE_MS` are tried again separately, and those that are late again move `POSTPONE_MS` down the list. Their work
  *     is idempotent, so the earlier attempts may still succeed.
+ * saga-due/passed-over. The time in the key of a `start` or `schedule` entry orders runs or names an occurrence, so it
+ *     cannot move. A late attempt continues in the background, and until it ends the rounds pass over that schedule, or
+ *     over all delayed starts of the list, since one of them may have the same key.
  */
 import { allFinished } from "../../base/all-finished.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
-import { enterAfterDelay, NO_KEY, slotsOf, waiterRow, waitersOf } from "../engine/queue-slots.ts";
+import { waitersFor } from "../engine/locks.ts";
+import { enterAfterDelay, FIRST, NO_KEY, slotsOf, waiterRow, waitersOf } from "../engine/queue-slots.ts";
 import { idIn, type SharedRows, scanKeys } from "../shared-rows.ts";
 import {
   COMMON,
@@ -47,6 +53,8 @@ export interface AdmitterOptions {
   emit(event: SagaEvent): void;
   /** Runs have become claimable, or have messages. */
   onWork(): void;
+  /** saga-due/passed-over: a late attempt has ended, and entries that the rounds have passed over may be due. */
+  readonly onLaneFree?: () => void;
 }
 
 const ONE_AT_A_TIME: Limits = { concurrency: 1 };
@@ -55,7 +63,10 @@ const LATE_MS = 3_000;
 const POSTPONE_MS = 10_000;
 /** saga-key/skip-locked */
 const LOCKED_RETRY_MS = 1_000;
-/** The time in the key of a `start` or `schedule` entry orders runs or names an occurrence, so it cannot change. */
+/** saga-due/passed-over. Limits the scan of a round. */
+const PASSED_MAX = 10_000;
+/** saga-queue/lent-slot: the runs that one search visits. */
+const SEARCH_MAX = 100;
 const POSTPONABLE: readonly DueType[] = ["timer", "wake", "locks", "key"];
 
 export class Admitter {
@@ -64,6 +75,9 @@ export class Admitter {
   readonly #page: number;
   /** saga-due/postponed: the new rows. A late attempt deletes them too, or slow work would be repeated forever. */
   readonly #moved = new WeakMap<DueEntry, string>();
+  /** saga-due/passed-over: the lanes (`laneOf`) with a late attempt, and their entries in the last scan. */
+  readonly #lateLanes = new Set<string>();
+  #passed = 0;
   #isClosed = false;
 
   constructor(ports: EnginePorts, options: AdmitterOptions) {
@@ -77,10 +91,10 @@ export class Admitter {
    * `isExpected`: something is probably due. Otherwise only one entry is read at first.
    */
   async round(isExpected: boolean): Promise<number> {
-    const { journal, clock } = this.#ports;
+    const { clock } = this.#ports;
     const { queue } = this.#options;
     const limit = isExpected ? this.#page : 1;
-    const entries = await journal.share((rows) => dueEntries(rows, queue ?? COMMON, limit));
+    const entries = await this.#firstEntries(limit);
     const nowMs = clock.wallMs();
     const due = entries.filter(({ atMs }) => atMs <= nowMs); // saga-delay/not-early
     if (due.length > 0 && limit < this.#page) return await this.round(true);
@@ -98,12 +112,27 @@ export class Admitter {
     this.#isClosed = true;
   }
 
+  /** saga-due/passed-over */
+  async #firstEntries(limit: number, fromMs?: number): Promise<readonly DueEntry[]> {
+    const list = this.#options.queue ?? COMMON;
+    for (;;) {
+      const count = limit + (this.#lateLanes.size === 0 ? 0 : this.#passed);
+      const all = await this.#ports.journal.share((rows) => dueEntries(rows, list, count, fromMs));
+      if (this.#lateLanes.size === 0) return all;
+      const ready = all.filter((entry) => !this.#lateLanes.has(laneOf(entry)));
+      const nowMs = this.#ports.clock.wallMs();
+      const isComplete = ready.length >= limit || all.length < count || all.some(({ atMs }) => atMs > nowMs);
+      if (isComplete || this.#passed === PASSED_MAX) return ready.slice(0, limit);
+      this.#passed = Math.min(PASSED_MAX, 2 * count);
+    }
+  }
+
   /** saga-due/soon. A backlog that fills every page must not starve timers, delayed starts and schedules. */
   async #withTimedEntries(due: readonly DueEntry[], nowMs: number): Promise<readonly DueEntry[]> {
-    const [list, half] = [this.#options.queue ?? COMMON, Math.ceil(this.#page / 2)];
+    const half = Math.ceil(this.#page / 2);
     const soon = due.filter(({ atMs }) => atMs < SOON_END_MS);
     if (due.length < this.#page || due.length - soon.length >= half) return due;
-    const entries = await this.#ports.journal.share((rows) => dueEntries(rows, list, half, SOON_END_MS));
+    const entries = await this.#firstEntries(half, SOON_END_MS);
     const timed = entries.filter(({ atMs }) => atMs >= SOON_END_MS && atMs <= nowMs);
     return [...soon.slice(0, this.#page - timed.length), ...timed];
   }
@@ -111,11 +140,33 @@ export class Admitter {
   /** saga-due/postponed */
   async #serve(typeName: string, entries: readonly DueEntry[], nowMs: number): Promise<void> {
     const type = POSTPONABLE.find((one) => one === typeName);
-    if (type === undefined) return await this.#handle(typeName, entries, nowMs);
+    if (type === undefined) {
+      const lanes = [...Map.groupBy(entries, laneOf)];
+      return await allFinished(lanes.map(([lane, some]) => this.#untilLate(lane, this.#handle(typeName, some, nowMs))));
+    }
     let late = await this.#lateEntries(type, [entries], nowMs);
     const singles = late.map((entry) => [entry]);
     if (singles.length > 1) late = await this.#lateEntries(type, singles, nowMs);
     if (late.length > 0) await this.#postpone(type, late);
+  }
+
+  /** saga-due/passed-over */
+  async #untilLate(lane: string, work: Promise<void>): Promise<void> {
+    const options = this.#options;
+    const late = new Deferred<true>();
+    const timer = this.#ports.clock.timer(LATE_MS, () => late.resolve(true));
+    if ((await Promise.race([work, late.promise]).finally(() => timer.cancel())) !== true) return;
+    this.#lateLanes.add(lane);
+    const report = (error: unknown): void => {
+      if (!this.#isClosed)
+        options.emit({ type: "journal-failed", operation: "start delayed and scheduled runs", error });
+    };
+    void work.catch(report).then(() => {
+      this.#lateLanes.delete(lane);
+      if (this.#isClosed) return;
+      options.onWork();
+      options.onLaneFree?.();
+    });
   }
 
   /** Handles the groups concurrently. Resolves with the entries that are not done after `LATE_MS`. */
@@ -248,7 +299,8 @@ export class Admitter {
       const window = rate && (await RateWindow.read(rows, `rate/${queue}`, rate, clock.wallMs(), onCorrupt));
       const limit = Math.floor(concurrency ?? Number.POSITIVE_INFINITY);
       const active = Number.isFinite(limit) ? (await scanKeys(rows, slotsOf(queue), limit)).length : 0;
-      const next = waiters.slice(0, Math.min(limit - active, window?.left ?? limit));
+      const slotted = active < limit ? waiters.slice(0, limit - active) : await withLentSlot(rows, queue, waiters);
+      const next = slotted.slice(0, window?.left);
       hasChanged = next.length > 0;
       const begun: string[] = [];
       const keyIds = new Set<string>();
@@ -282,6 +334,27 @@ export class Admitter {
   #reportCorrupt(message: string): void {
     this.#options.emit({ type: "journal-corrupt", message });
   }
+}
+
+/** saga-due/passed-over. The entries that must wait for each other. */
+const laneOf = ({ type, name }: DueEntry): string => (type === "schedule" ? `${type}/${name}` : type);
+
+/** saga-queue/lent-slot. Returns at most one of the waiters. Resumed runs come first. */
+async function withLentSlot(rows: SharedRows, queue: string, waiters: readonly string[]): Promise<readonly string[]> {
+  for (const waiter of waiters) {
+    const [rank, rest] = firstAndRest(waiter);
+    if (rank !== FIRST) break;
+    const blocked = new Set([firstAndRest(rest)[1]]);
+    let visited = 0;
+    for (const run of blocked) {
+      if (visited++ === SEARCH_MAX) break;
+      const others = await waitersFor(rows, run);
+      const slots = await Promise.all(others.map((other) => rows.get(slotsOf(queue) + other)));
+      if (slots.some((slot) => slot !== undefined)) return [waiter];
+      for (const other of others) blocked.add(other);
+    }
+  }
+  return [];
 }
 
 /** A message, and not a timer: the run may be in memory, and about to be evicted. */

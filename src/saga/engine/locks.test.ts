@@ -339,6 +339,26 @@ describe("a queue", () => {
     expect(() => checkQueues({ mails: options })).toThrow(`Cannot serve the queue mails: ${reason}`);
   });
 
+  it.each(journalKinds)("saga-queue/lent-slot: resumes a run whose lock all slots wait for, on %s", async (kind) => {
+    const rig = new SagaRig(kind);
+    const order: string[] = [];
+    const edit = saga("edit", async (ctx, isFirst: boolean) => {
+      if (ctx.run !== "unrelated") await ctx.lock("customer");
+      if (isFirst) await ctx.signal("go");
+      await ctx.step("edit", () => void order.push(ctx.run));
+    });
+    const engine = await rig.engine([edit], { queues: { edits: { concurrency: 1 } } });
+    const start = (id: string) => rig.until(engine.start(edit, id === "holder", { id, queue: "edits" }));
+    const holder = await start("holder");
+    await rig.clock.advance(2_000);
+    await rig.until(holder.pause());
+    for (const id of ["waiter", "unrelated"]) await start(id);
+    await rig.clock.advance(3_000);
+    await rig.until(holder.signal("go").then(() => holder.resume()));
+    await rig.clock.advance(10_000);
+    expect(order).toEqual(["holder", "waiter", "unrelated"]);
+  });
+
   it("saga-queue/concurrency: lets so many runs in at a time, in order of arrival, in all processes together", async () => {
     const rig = new SagaRig();
     const begun: string[] = [];

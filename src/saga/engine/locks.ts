@@ -57,6 +57,8 @@ const RECHECK_MS = 2_000;
 const SEARCH_MAX = 100;
 /** The number of locks of a run that are read or released together. */
 const NAMES_PAGE = 100;
+/** The number of waiters of one lock that `waitersFor` reads. */
+const WAITERS_MAX = 1_000;
 /** A holder that requests its lock this often keeps it until it ends, so its steps need not be listed. */
 const STEPS_MAX = 100;
 /** More children of one run than this do not wait for one lock in practice. */
@@ -322,6 +324,13 @@ async function stepsOf(
   if (stored !== undefined) return stored;
   emit({ type: "journal-corrupt", message: `the steps of the run ${owner} that request the lock ${name}` });
   return ["#unknown"]; // saga-lock/shared-wait: the run keeps the lock until it ends
+}
+
+/** Returns the runs that wait for a lock of this run: the first ones, for its first locks. */
+export async function waitersFor(rows: SharedRows, run: string): Promise<readonly string[]> {
+  const names = await scanKeys(rows, `owner/${run}/`, NAMES_PAGE);
+  const queues = await Promise.all(names.map((name) => headOf(rows, waitQueueOf(name), WAITERS_MAX)));
+  return queues.flatMap(([holder, ...waiters]) => (holder === run ? waiters : []));
 }
 
 /** Returns the holders of the locks that the run waits for. */

@@ -21,7 +21,7 @@ import type { SharedRows } from "../shared-rows.ts";
 
 export const NO_KEY = "-";
 /** The rank of a run that was resumed: it arrived before all waiting runs. */
-const FIRST = "0";
+export const FIRST = "0";
 
 export const waitersOf = (queue: string): string => `queue/${queue}/`;
 export const slotsOf = (queue: string): string => `active/${queue}/`;

@@ -55,12 +55,9 @@ export class Queues {
       const limits = { ...finite(options), ...(options.perKey && { perKey: finite(options.perKey) }) };
       const operation = queue === undefined ? "serve timers and keys" : `serve the queue ${queue}`;
       const failed = (error: unknown): void => emit({ type: "journal-failed", operation, error });
-      return new Rounds(
-        ports.clock,
-        new Admitter(ports, { ...host, queue, limits, emit }),
-        queue !== undefined,
-        failed,
-      );
+      const admitter = new Admitter(ports, { ...host, queue, limits, emit, onLaneFree: () => rounds.expect(0) });
+      const rounds: Rounds = new Rounds(ports.clock, admitter, queue !== undefined, failed);
+      return rounds;
     };
     this.#served = new Map(Object.entries(queues).map(([name, options]) => [name, roundsOf(name, options)]));
     this.#common = sagas.length === 0 ? undefined : roundsOf(undefined, {});
