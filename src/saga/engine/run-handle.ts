@@ -11,6 +11,7 @@ import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { decidedError, isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
+import { EncodedJson } from "../payload-slices.ts";
 import { decisionConflict, decisionId, isDecision, type Requests, requestsOf } from "../run/approval.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
@@ -128,12 +129,13 @@ export class Run<O = unknown> {
       throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${reason}`);
     }
     const send = async (): Promise<void> => {
-      if (isDecisionData(data) && !isDecision(options.id ?? "")) {
+      const value = data instanceof EncodedJson ? data.value : data;
+      if (isDecisionData(value) && !isDecision(options.id ?? "")) {
         const requests = requestsOf(name, await this.#entriesUnlessLong());
         if (requests.isApproval)
-          this.#checkDecision(`send the signal ${name}`, requests, Reflect.get(Object(data), "request"));
+          this.#checkDecision(`send the signal ${name}`, requests, Reflect.get(Object(value), "request"));
       }
-      await this.#send("signal", name, encodePayload(data), options.id);
+      await this.#send("signal", name, data instanceof EncodedJson ? data.text : encodePayload(data), options.id);
     };
     await this.#call(`send the signal ${name} to`, options, send, ["id"]);
   }
