@@ -1,12 +1,31 @@
 // @slow
 import { execFileSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { stat } from "node:fs/promises";
+import { type FileHandle, open, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { DirectoryTarget } from "./directory-target.ts";
+
+test("directory-target/no-second-sync: a failed sync leaves no new entry that a retry would take for durable", async () => {
+  const directory = mkdtempSync(path.join(tmpdir(), "althing-target-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const target = new DirectoryTarget(directory);
+  await using handle = await open(directory);
+  const sync = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync");
+  onTestFinished(() => sync.mockRestore());
+  const entriesAfterFailure = async (syncs: number): Promise<unknown> => {
+    for (let i = 0; i < syncs; i++) sync.mockResolvedValueOnce();
+    sync.mockRejectedValueOnce(new Error("EIO"));
+    await expect(target.put("backups/a", Uint8Array.of(1))).rejects.toThrow("EIO");
+    return readdirSync(directory, { recursive: true });
+  };
+  // A put syncs the parent of its folder, its file, and its folder.
+  expect([await entriesAfterFailure(0), await entriesAfterFailure(2)]).toEqual([[], ["backups"]]);
+  await target.put("backups/a", Uint8Array.of(1));
+  expect(await entriesAfterFailure(2)).toEqual(["backups", path.join("backups", "a")]);
+});
 
 test("directory-target/bounded-threads: a directory that hangs times out, and other files stay usable", async () => {
   const directory = mkdtempSync(path.join(tmpdir(), "althing-target-"));

@@ -3,10 +3,12 @@
  *
  * directory-target/bounded-threads. All directory targets together use at most `OPERATIONS_MAX` of libuv's threads. A
  *     call to an NFS server that is gone blocks its thread and cannot be canceled, and the WAL needs the same threads.
+ * directory-target/no-second-sync. After a failed sync of a directory, the next one may succeed without the change
+ *     (Rebello et al. 2020). So the new file or folder is removed, and a retry makes the change again.
  */
 
 import { randomBytes } from "node:crypto";
-import { link, mkdir, readdir, realpath, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
+import { link, mkdir, readdir, realpath, rename, rm, rmdir, stat, unlink, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
@@ -43,7 +45,7 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
-    return this.#limited("write to", () => this.#put(name, parts, rename));
+    return this.#limited("write to", () => this.#put(name, parts, replace));
   }
 
   putIfAbsent(name: string, bytes: Uint8Array): Promise<void> {
@@ -93,7 +95,7 @@ export class DirectoryTarget implements BackupTarget {
   async #put(
     name: string,
     parts: readonly Uint8Array[],
-    move: (from: string, to: string) => Promise<void>,
+    move: (from: string, to: string) => Promise<boolean>,
   ): Promise<void> {
     const file = path.join(this.url, name);
     const partial = `${file}.${randomBytes(4).toString("hex")}.part`;
@@ -104,8 +106,8 @@ export class DirectoryTarget implements BackupTarget {
         await writeFile(handle, parts);
         await handle.sync();
       }
-      await move(partial, file); // backup-target/atomic-put
-      await syncDirectory(path.dirname(file));
+      const isNew = await move(partial, file); // backup-target/atomic-put
+      await syncOrUndo(file, isNew ? unlink : undefined);
     } catch (error) {
       await rm(partial, { force: true }).catch(() => undefined);
       throw this.#failure("write to", error);
@@ -173,11 +175,11 @@ export class DirectoryTarget implements BackupTarget {
     }
     let parent = this.url;
     for (const folder of folders) {
-      await mkdir(path.join(parent, folder), { mode: 0o700 }).catch((error: unknown) => {
+      parent = path.join(parent, folder);
+      await mkdir(parent, { mode: 0o700 }).catch((error: unknown) => {
         if (!hasErrno(error) || error.code !== "EEXIST") throw error;
       });
-      await syncDirectory(parent);
-      parent = path.join(parent, folder);
+      await syncOrUndo(parent, rmdir); // which fails unless it is empty
     }
   }
 
@@ -202,17 +204,41 @@ async function hasAll(directory: string, names: readonly string[]): Promise<bool
   return true;
 }
 
-async function renameIfAbsent(from: string, to: string): Promise<void> {
+/** directory-target/no-second-sync */
+async function syncOrUndo(entry: string, undo: ((entry: string) => Promise<void>) | undefined): Promise<void> {
   try {
-    await link(from, to);
-  } catch {
-    // File systems without hard links differ in their error, so it does not tell whether the file exists.
-    const found = await stat(to).catch((error: unknown) => {
-      if (!isMissing(error)) throw error;
-    });
-    if (found === undefined) return await rename(from, to);
+    await syncDirectory(path.dirname(entry));
+  } catch (error) {
+    await undo?.(entry).catch(() => undefined);
+    throw error;
   }
+}
+
+const exists = (file: string): Promise<boolean> =>
+  stat(file).then(
+    () => true,
+    (error: unknown) => {
+      if (isMissing(error)) return false;
+      throw error;
+    },
+  );
+
+/** Resolves with whether `to` is new. So does `renameIfAbsent`. */
+async function replace(from: string, to: string): Promise<boolean> {
+  const isNew = !(await exists(to));
+  await rename(from, to);
+  return isNew;
+}
+
+async function renameIfAbsent(from: string, to: string): Promise<boolean> {
+  const isLinked = await link(from, to).then(
+    () => true,
+    () => false,
+  );
+  // File systems without hard links differ in their error, so it does not tell whether the file exists.
+  if (!isLinked && !(await exists(to))) return await replace(from, to);
   await rm(from);
+  return isLinked;
 }
 
 const isMissing = (error: unknown): boolean => hasErrno(error) && error.code === "ENOENT";

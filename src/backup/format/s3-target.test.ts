@@ -37,3 +37,16 @@ test("S3Target.get() retries a download that breaks off", async () => {
   const bytes = await new S3Target({ url: "s3://bucket/prefix", s3: { endpoint } }).get("a");
   expect([...(bytes ?? [])]).toEqual([0x61, 0x62]);
 });
+
+test("s3-target/bounded-time: a response that trickles times out", async () => {
+  const server = createServer((_, response) => {
+    const timer = setInterval(() => response.write("a"), 5);
+    response.on("close", () => clearInterval(timer));
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`; // a TCP address
+  const target = new S3Target({ url: "s3://bucket/prefix", s3: { endpoint } }, new AbortController().signal, 50);
+  await expect(target.get("a")).rejects.toMatchObject({ code: "TIMEOUT" });
+  await expect(target.list("").next()).rejects.toMatchObject({ code: "TIMEOUT" });
+});

@@ -1,4 +1,9 @@
-/** A prefix in a bucket of any S3 server as a backup target. It needs only PUT, GET, DELETE and ListObjectsV2. */
+/**
+ * A prefix in a bucket of any S3 server as a backup target. It needs only PUT, GET, DELETE and ListObjectsV2.
+ *
+ * s3-target/bounded-time. Every request has a deadline. A response that trickles is never idle, and would keep its job
+ *     from failing.
+ */
 import { toBase64 } from "../../base/base64.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -6,6 +11,8 @@ import type { HttpResponse } from "../../client/http/transport.ts";
 import { objectTarget, type S3Call, S3Client, type S3Request } from "../../client/s3-client.ts";
 import { type BackupTarget, backupError, type TargetFile, type TargetSpec } from "./target.ts";
 
+/** s3-target/bounded-time. As long as a job may go without progress. */
+const REQUEST_MS = 300_000;
 const ADVICE = "check the bucket, and AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
 export class S3Target implements BackupTarget {
@@ -14,15 +21,17 @@ export class S3Target implements BackupTarget {
   readonly #prefix: string;
   readonly #client: S3Client;
   readonly #signal: AbortSignal | undefined;
+  readonly #timeoutMs: number;
 
   /** `url` is from `canonicalUrl`. */
-  constructor({ url, s3 = {}, source }: TargetSpec, signal?: AbortSignal) {
+  constructor({ url, s3 = {}, source }: TargetSpec, signal?: AbortSignal, timeoutMs: number = REQUEST_MS) {
     const [bucket = "", ...folders] = url.slice("s3://".length).split("/");
     this.url = url;
     this.#bucket = bucket;
     this.#prefix = folders.map((folder) => `${folder}/`).join("");
     this.#client = new S3Client(source ?? s3, { ca: s3.ca });
     this.#signal = signal;
+    this.#timeoutMs = timeoutMs;
   }
 
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
@@ -99,6 +108,6 @@ export class S3Target implements BackupTarget {
       const code = reason.includes("BadDigest") ? "TIMEOUT" : "REQUEST_INVALID";
       return new AlthingError(code, message, { details: { next: ADVICE, status } });
     };
-    return { action, bucket: this.#bucket, rejected, signal: this.#signal };
+    return { action, bucket: this.#bucket, rejected, signal: this.#signal, timeoutMs: this.#timeoutMs };
   }
 }
