@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { textValues } from "../../database/value-codec.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
@@ -48,4 +49,43 @@ it.each([
     await cluster.until(running);
   }
   expect((await cluster.until(jobStore.view("j")))?.state.status).toBe(status);
+});
+
+it("job-worker/program-failure: a program that does not arrive delays no other job, and is closed if it does", async () => {
+  const cluster = new MemoryCluster();
+  const { clock } = cluster.link;
+  await cluster.until(
+    cluster.db.withValues(textValues, "reserved").transaction((tx) => {
+      const state = { status: "running", owner: "", epoch: 0, reason: null, counters: {}, endedMs: null };
+      for (const id of ["a", "b"]) {
+        tx.put(key("job", id), pack({ ...header, id, staging: `a/.althing-job-${id}` }));
+        tx.put(key("state", id), pack(state));
+        tx.put(key("open", id), "");
+      }
+    }),
+  );
+  const [opened, closed]: [string[], string[]] = [[], []];
+  let requests = 0;
+  const arrived = new Deferred<void>();
+  const ports = {
+    ...{ workStore: new WorkStore(cluster.db), jobStore: new JobStore(cluster.db), clock, random: fakeRandom(1) },
+    warn: () => undefined,
+    // The two masters ask first, and never begin.
+    storages: { at: () => (++requests <= 2 ? new Promise(() => undefined) : Promise.resolve({})) },
+    runs: { jobs: () => Promise.resolve([]) },
+    openProcesses: async ({ id }: { readonly id: string }) => {
+      opened.push(id);
+      await arrived.promise;
+      return { close: () => closed.push(id) };
+    },
+  };
+  const settings = { node: "1", slots: 2, timings: jobTimings, retentionMs: 1e9 };
+  const worker = new JobWorker(ports as unknown as WorkerPorts, settings);
+  const running = worker.run();
+  await clock.advance(3 * jobTimings.leaseMs);
+  expect(opened.toSorted()).toEqual(["a", "b"]);
+  worker.kill();
+  arrived.resolve();
+  await cluster.until(running);
+  expect(closed.toSorted()).toEqual(["a", "b"]);
 });

@@ -10,8 +10,9 @@
  * job-worker/staging-cleanup. When a job has ended, each worker that ran its tasks removes the job's folder again: a
  *     task may have written there after the master removed it. A worker may die before that, so a new one also does it
  *     for the most recent jobs. Polls do not wait for a removal, because the folder's tablet may have no quorum.
- * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker. If its
- *     program is missing or was changed, or the job is denied access to it twice, the job ends.
+ * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker: a slow
+ *     fetch continues in the background. If its program is missing or was changed, or the job is denied access to it
+ *     twice, the job ends.
  * job-worker/start-failure. If a job's processes exit before they are ready, or its directory cannot be written, the
  *     cause may be this node. The worker releases the slot and retries later. The job fails only after
  *     `UNSERVED_LEASES` without an executor on any node.
@@ -77,6 +78,12 @@ interface JobLines {
   sending: { readonly number: number; readonly lines: readonly TimedLine[] } | undefined;
 }
 
+/** job-worker/program-failure: a call of `openProcesses` whose result has not been used. */
+interface Opening {
+  readonly processes: Promise<JobProcesses>;
+  isSettled: boolean;
+}
+
 /** The maximum number of lines that this worker logs for a job. */
 const LINES_MAX = 1_000;
 /** Lines per row. They must fit even if each character takes six, as control characters do in JSON. */
@@ -114,6 +121,7 @@ export class JobWorker {
   readonly #expiry: ExpiryTracker;
   readonly #masters = new Map<string, JobMaster>();
   readonly #tasks = new Map<string, JobTasks>();
+  readonly #openings = new Map<string, Opening>();
   readonly #lines = new Map<string, JobLines>();
   /** job-worker/staging-cleanup: jobs that had tasks here. */
   readonly #uncleaned = new Map<string, JobHeader>();
@@ -290,6 +298,7 @@ export class JobWorker {
     for (const seen of [this.#firstSeenMs, this.#servedMs, this.#failed]) {
       for (const id of seen.keys()) if (!open.has(id)) seen.delete(id);
     }
+    for (const id of this.#openings.keys()) if (!open.has(id)) this.#discardOpening(id);
     for (const [id, { waiting, sending }] of this.#lines) {
       const isActive = open.has(id) || this.#tasks.has(id) || this.#masters.has(id);
       if (!isActive && waiting.length === 0 && sending === undefined) this.#lines.delete(id);
@@ -398,6 +407,7 @@ export class JobWorker {
     const nowMs = this.#ports.clock.monotonicMs();
     const underserved = jobs
       .filter(({ header, executors, needed }) => executors < needed && nowMs >= (this.#failed.get(header.id) ?? 0))
+      .filter(({ header }) => this.#openings.get(header.id)?.isSettled !== false)
       .sort((a, b) => {
         const shares = shareOf(a, 1) - shareOf(b, 1);
         return shares === 0 ? b.priority - a.priority : shares;
@@ -430,12 +440,14 @@ export class JobWorker {
     const worker = this.#id;
     let tasks = this.#tasks.get(job.id);
     if (tasks === undefined) {
-      const { workStore, clock, storages, runs, openProcesses } = this.#ports;
+      const { workStore, clock, storages, runs } = this.#ports;
       const { timings } = this.#settings;
       const storage = await storages.at(job.output.type);
+      const opening = this.#openings.get(job.id) ?? (await this.#open(job));
+      if (!opening.isSettled || !this.#openings.delete(job.id)) return;
       let processes: JobProcesses;
       try {
-        processes = await openProcesses(job, (line) => this.#log(job.id, line));
+        processes = await opening.processes;
       } catch (error) {
         if (error instanceof AlthingError) await this.#reject(job, error);
         else if (!isSystemError(error) || this.#startFailed(job.id, messageOf(error))) throw error;
@@ -452,6 +464,30 @@ export class JobWorker {
       this.#tasks.set(job.id, tasks);
     }
     tasks.grow();
+  }
+
+  /** job-worker/program-failure. Waits so briefly that the poll counts as no gap. */
+  async #open(job: JobHeader): Promise<Opening> {
+    const processes = this.#ports.openProcesses(job, (line) => this.#log(job.id, line));
+    const opening: Opening = { processes, isSettled: false };
+    this.#openings.set(job.id, opening);
+    await new Promise<void>((resolve) => {
+      const late = this.#ports.clock.timer(this.#settings.timings.leaseMs / 5, resolve);
+      void Promise.allSettled([processes]).then(() => {
+        opening.isSettled = true;
+        late.cancel();
+        resolve();
+      });
+    });
+    return opening;
+  }
+
+  #discardOpening(job: string): void {
+    void this.#openings
+      .get(job)
+      ?.processes.then((processes) => processes.close())
+      .catch(() => undefined); // nothing was opened
+    this.#openings.delete(job);
   }
 
   /** job-worker/start-failure. True: the job must fail. */
@@ -533,6 +569,7 @@ export class JobWorker {
       tasks.close();
       this.#uncleaned.set(id, tasks.header);
     }
+    for (const id of this.#openings.keys()) this.#discardOpening(id);
     this.#masters.clear();
     this.#tasks.clear();
   }
