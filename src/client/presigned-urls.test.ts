@@ -76,6 +76,7 @@ test("presigned-url/one-request: a URL allows no other file, method, parameter o
     await put(writing.replace("/one?", "/one-more?")),
     await put(`${writing}&tagging`),
     await put(writing, "", { "x-amz-acl": "public-read" }),
+    await put(writing, "", { "if-match": `"${(await admin.stat("uploads/one")).etag}"` }),
     await put(writing.slice(0, -8)),
   ];
   expect(new Set(results)).toEqual(new Set(["403 AccessDenied"]));

@@ -47,6 +47,20 @@ test("a line that is too long or no UTF-8 is a bad record, and the others are re
   }
 });
 
+test.each([true, false])(
+  "a long CSV line of carriage returns is one bad record with any page size",
+  (quotedNewlines) => {
+    const returns = "\r".repeat(70_000);
+    for (const line of [returns, `${returns}x`, `x${returns}`]) {
+      const file = utf8(`a,b\n1,2\n${line}\n3,4\n`);
+      for (const pageBytes of [19, 4_096, 1_000_000]) {
+        const { records, bad } = read(csv([], { quotedNewlines }), file, 1_000_000, pageBytes, 30);
+        expect([records.length, bad]).toEqual([2, [expect.stringMatching(/longer than 30/)]]);
+      }
+    }
+  },
+);
+
 test("job-input/each-record-once csv() without quoted line ends is read in splits, with the names of the first row", () => {
   const row = fc.tuple(fc.constantFrom("a", 'b"c', "x,y", ""), fc.constantFrom("z", "ä"));
   const beginning = fc.constantFrom("", "\r\n\n", "\ufeff");

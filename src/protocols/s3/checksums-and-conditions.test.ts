@@ -46,6 +46,15 @@ describe("a checksum", () => {
     }
   });
 
+  test("of an object cannot be guessed with If-Match by the holder of a presigned PUT", async () => {
+    const { ETag = "" } = await client.send(new s3.PutObjectCommand({ Bucket, Key: "pin", Body: "1234" }));
+    const statusWith = async (signed: Partial<s3.PutObjectCommandInput>): Promise<number> => {
+      const url = await getSignedUrl(client, new s3.PutObjectCommand({ Bucket, Key: "pin", ...signed }));
+      return (await fetch(url, { method: "PUT", body: "new", headers: { "if-match": ETag } })).status;
+    };
+    expect([await statusWith({}), await statusWith({ IfMatch: ETag })]).toEqual([403, 200]);
+  });
+
   test("of an empty body in a presigned URL is verified, unless the SDK has added it", async () => {
     const statusWith = async (input: Partial<s3.PutObjectCommandInput>): Promise<number> => {
       const url = await getSignedUrl(client, new s3.PutObjectCommand({ Bucket, Key: "sum", ...input }));
