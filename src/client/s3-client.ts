@@ -39,7 +39,7 @@ export interface S3Call {
   /** Returns the error for a response that is not retried. `reason` has the server's status, code and message. */
   readonly rejected: (status: number, reason: string) => AlthingError;
   readonly signal?: AbortSignal | undefined;
-  /** For calls without `signal`: the deadline of each request, including its retries and the body of its response. */
+  /** The deadline of each request, including its retries and the body of its response. */
   readonly timeoutMs?: number;
 }
 
@@ -103,8 +103,22 @@ export class S3Client {
 
   /** `read` is part of each attempt, so a body that breaks off while it reads is requested again. */
   async #request<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
-    const { action, bucket, method = "GET", target, headers = {}, body, timeoutMs } = request;
-    const signal = request.signal ?? (timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs));
+    const { action, signal, timeoutMs } = request;
+    if (timeoutMs === undefined) return await this.#attempts(request, read);
+    const deadline = AbortSignal.timeout(timeoutMs);
+    try {
+      return await this.#attempts(
+        { ...request, signal: AbortSignal.any(signal ? [signal, deadline] : [deadline]) },
+        read,
+      );
+    } catch (cause) {
+      if (!deadline.aborted || signal?.aborted === true || !hasCode(cause, "ABORTED")) throw cause;
+      throw new AlthingError("TIMEOUT", `Cannot ${action}: the request took more than ${timeoutMs} ms`, { cause });
+    }
+  }
+
+  async #attempts<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
+    const { action, bucket, method = "GET", target, headers = {}, body, signal } = request;
     const retries = new Retries(ports, { ...RETRY_POLICY, signal });
     let expiredToken: string | undefined;
     let isRedirected = false;

@@ -1,46 +1,16 @@
 /** Runs and their payloads as plain JSON, for clients in other languages. */
 import { utf8 } from "../base/bytes.ts";
-import { AlthingError, messageOf } from "../base/errors.ts";
 import { isDeeper } from "../base/json-depth.ts";
 import type { JsonValue } from "./entry.ts";
 import type { ErrorRecord } from "./error-record.ts";
 import type { Failure } from "./failure.ts";
 import type { RunView } from "./journal.ts";
-import { PAYLOAD_CHARS_MAX } from "./journals/journal-rules.ts";
-import { encodePayload, plainPayload } from "./payload.ts";
+import { plainPayload } from "./payload.ts";
 import { isString, objectOf, parseStored } from "./stored-data.ts";
 import type { RunWait } from "./waits.ts";
 
 /** The tags of a payload add levels to its value. */
 const STORED_LEVELS_MAX = 1_000;
-
-/** Fails with REQUEST_INVALID or REQUEST_TOO_LARGE. */
-export function payloadOf(operation: string, field: string, value: unknown): JsonValue {
-  checkLength(operation, field, shortestText(value)); // encoding takes many times longer, and only adds characters
-  let payload: JsonValue;
-  try {
-    payload = encodePayload(value);
-  } catch (cause) {
-    throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${field} cannot be stored: ${messageOf(cause)}`);
-  }
-  checkLength(operation, field, payload);
-  return payload;
-}
-
-/** Undefined: the value contains a `bigint`. */
-function shortestText(value: unknown): JsonValue {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return undefined;
-  }
-}
-
-function checkLength(operation: string, field: string, payload: JsonValue): void {
-  if (payload === undefined || payload.length <= PAYLOAD_CHARS_MAX) return;
-  const reason = `${field} has ${payload.length} characters, and at most ${PAYLOAD_CHARS_MAX} are allowed`;
-  throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${operation}: ${reason}`);
-}
 
 /** As `plainPayload`. Any worker can write the journal, so a payload that cannot be read or sent is null. */
 export function plainOf(payload: JsonValue): unknown {

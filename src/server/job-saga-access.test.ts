@@ -143,6 +143,25 @@ describe("jobs", () => {
     expect((await jobsOf(account).list(2)).map(({ header }) => header.id)).toEqual(own.slice(0, 2));
   });
 
+  test("job-access/saga-ids only a worker takes the id of a saga's job", async () => {
+    const grants = ["submit queue:default", "all bucket:aaa"];
+    const header = headerOf({}, "0123456789abcdef01234567");
+    const reader = jobsOf(await node.addUser("run-reader", ...grants, "read saga:billing/*"));
+    await expect(reader.submit(header, undefined)).rejects.toMatchObject(DENIED);
+    await submit(await node.addUser("run-worker", ...grants, "work saga:billing/*"), header);
+  });
+
+  test("s3-access/private-staging a bucket's reader cannot read what a job has staged", async () => {
+    const { files } = await clientOf(anna);
+    await files.createBucket("aaa", { ifNotExists: true });
+    const [staged, published] = ["aaa/out/.althing-job-1f/rows/part-0", "aaa/out/published"];
+    await files.write(staged, "rows");
+    const { files: ofReader } = await clientOf(await node.addUser("bucket-reader", "read,list bucket:aaa"));
+    await expect(ofReader.text(staged)).rejects.toMatchObject(DENIED);
+    await files.rename(staged, published);
+    expect(await ofReader.text(published)).toBe("rows");
+  });
+
   test("a later user of the submitter's name does not inherit the job", async () => {
     const grants = ["submit queue:default", "all bucket:aaa"];
     const id = await submit(await node.addUser("reused", ...grants));

@@ -5,6 +5,8 @@
  * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.
  * job-access/by-queue. Reading and canceling a job need that permission on its queue. A user who may submit to the
  *     queue can read and cancel their own jobs.
+ * job-access/saga-ids. Only a worker of sagas can submit a job with an id of the form that `ctx.job` uses. A reader of
+ *     a run can compute the ids of its jobs, and the run would take the result of that reader's job for its own.
  * job-access/bounded-uploads. A user has a limited number of uploads, and only in directories that this user may
  *     delete, also under the bucket's policy. An upload needs no queue, because local jobs have one too.
  */
@@ -32,6 +34,8 @@ export interface JobAccessOptions {
 const UPLOADS_MAX = 100;
 /** The headers of a request have at most 16 KiB. */
 const TOKEN_CHARS_MAX = 12_000;
+/** job-access/saga-ids, saga-job/derived-id */
+const SAGA_JOB_ID = /^[\da-f]{24}$/;
 const SUBMIT = "submit the job";
 
 /** Methods fail as those of `JobStore` do, and with ACCESS_DENIED. */
@@ -94,6 +98,8 @@ export class JobAccess {
     const site = { confinement, hasGuestAccess: this.#hasGuestAccess, operation: SUBMIT };
     const denial = await denialOf(access, principal, given, site);
     if (denial !== undefined) throw denial;
+    if (SAGA_JOB_ID.test(given.id) && !access.allowPart(principal, "saga", { action: "work" }))
+      throw access.denial(principal, SUBMIT, "ids of 24 hexadecimal digits are reserved for the workers of sagas");
     if (access.issueToken(principal, { ttlMs: 0, permissions: taskPermissions(given) }).length > TOKEN_CHARS_MAX) {
       const reason = "it reads too many buckets or key ranges; name fewer inputs";
       throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${SUBMIT}: ${reason}`);

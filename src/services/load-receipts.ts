@@ -2,8 +2,8 @@
  * The rows `["althing load", job, user]`: whether a job has loaded its table (table-load/first-receipt-wins).
  *
  * A receipt outlives its job, because a master that was replaced may still send a load. It is removed after a week:
- * such a master can start a load for only ten minutes, and a local job can be resumed for a day. A local job that
- * is suspended for longer than the week is a documented limit (docs/guide/job-data.md).
+ * such a master can start a load for only ten minutes, and a local job can be resumed for a day. A suspended one
+ * gives up in time (table-load/within-retention).
  */
 import type { Authorizer } from "../access/authorizer.ts";
 import type { Principal } from "../access/principal.ts";

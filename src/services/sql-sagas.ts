@@ -17,7 +17,9 @@ import type { Authorizer } from "../access/authorizer.ts";
 import { ANY, NODE } from "../access/principal.ts";
 import { hexOf } from "../base/bytes.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
-import { checkShapes } from "../base/json-depth.ts";
+import { checkShapesInSlices } from "../base/json-depth.ts";
+import { parseInPieces } from "../base/json-pieces.ts";
+import type { Steps } from "../base/slices.ts";
 import type { Database } from "../database/database.ts";
 import { parseJson } from "../formats/text/json-lines.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -40,7 +42,8 @@ import {
 import { isCorrupt, readRuns } from "../saga/journals/run-rows.ts";
 import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "../saga/journals/run-writes.ts";
 import { DEFAULT_NAMESPACE } from "../saga/namespace.ts";
-import { decodePayload, encodePayload, isSamePayload } from "../saga/payload.ts";
+import { decodePayload, isSamePayload } from "../saga/payload.ts";
+import { encodeInSlices } from "../saga/payload-slices.ts";
 import { increasingClock, newRunId } from "../saga/run-ids.ts";
 import { checkName } from "../saga/saga.ts";
 import { ID_BYTES_MAX, isId, optional } from "../saga/stored-data.ts";
@@ -48,6 +51,7 @@ import { isTraceparent } from "../saga/tracing.ts";
 import type * as sql from "../sql/contract/sql-sagas.ts";
 import { quoteIdentifier } from "../sql/functions/quote.ts";
 import { SqlError } from "../sql/sql-error.ts";
+import { inTurns } from "./received-payloads.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
 import { committingJournal, rowReader } from "./sql-journal-rows.ts";
 import { SqlRunViews } from "./sql-run-views.ts";
@@ -81,7 +85,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
 
   async start(call: sql.SagaCall, request: sql.StartRequest): Promise<string> {
     const { namespace = DEFAULT_NAMESPACE, saga } = request;
-    const header = this.#headerOf(call, request);
+    const header = await this.#headerOf(call, request);
     const { id } = header;
     const permitted = this.#permitted(call, namespace);
     const begin = () =>
@@ -125,7 +129,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     return this.#access.isAuthenticated(principal) && names.some(isWithinToken);
   }
 
-  #headerOf({ principal, origin }: sql.SagaCall, request: sql.StartRequest): RunHeader {
+  async #headerOf({ principal, origin }: sql.SagaCall, request: sql.StartRequest): Promise<RunHeader> {
     const { saga, version, input, isEncoded, traceparent } = request;
     const createdMs = this.#now();
     const id = request.id ?? newRunId(this.#ports.random, createdMs);
@@ -140,7 +144,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       id,
       saga,
       version: version ?? LATEST_VERSION,
-      input: payloadOf(doing, input, isEncoded),
+      input: await inTurns(payloadOf(doing, input, isEncoded)),
       seed: this.#randomId(12),
       createdMs,
       ...admission,
@@ -154,7 +158,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
   async send(call: sql.SagaCall, request: sql.MessageRequest): Promise<string | undefined> {
     const { namespace = DEFAULT_NAMESPACE, run, type } = request;
     const permitted = this.#permitted(call, namespace);
-    const message = this.#messageOf(call, request);
+    const message = await this.#messageOf(call, request);
     const started = startedIn(call, namespace, run);
     const reader = rowReader(namespace, (keys) => call.read(keys));
     const [stored] = started !== undefined || !isId(run) ? [] : await readRuns(reader, [run]);
@@ -176,13 +180,14 @@ export class NodeSqlSagas implements sql.SqlSagas {
     return undefined;
   }
 
-  #messageOf({ principal }: sql.SagaClient, request: sql.MessageRequest): InboxMessage {
+  async #messageOf({ principal }: sql.SagaClient, request: sql.MessageRequest): Promise<InboxMessage> {
     const { type, name, data, id = this.#randomId(12) } = request;
     if (type === "signal") checkName("send a signal", name);
     const doing = `send the signal ${name}`;
     if (!isId(id)) throw invalid(doing, `its id must have 1 to ${ID_BYTES_MAX} bytes`);
     const user = principal?.user; // saga-access/recorded-user
-    return { id, type, name: cut(name), data: payloadOf(doing, data, false), sentMs: this.#now(), user };
+    const payload = await inTurns(payloadOf(doing, data, false));
+    return { id, type, name: cut(name), data: payload, sentMs: this.#now(), user };
   }
 
   async beginStep(call: sql.SagaCall, step: sql.StepRequest): Promise<string | undefined> {
@@ -213,7 +218,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const [doing, name] = [`end the step ${path}`, stepName(step)];
     if (call.deferred(name) === undefined || call.deferred(`end ${name}`) !== undefined)
       throw endedEarly(path, "ROLLBACK");
-    if (record.length > RECORD_CHARS_MAX) throw tooLarge(doing, record);
+    if (record.length > RECORD_CHARS_MAX) throw tooLarge(doing);
     const apply = (rows: sql.CommitRows): Promise<void> => {
       const journal = committingJournal(rows, namespace, false, () => undefined);
       return Promise.resolve(putText(journal, key("once", run, path), record));
@@ -283,24 +288,26 @@ async function deliver(journal: JournalTransaction, { id, seed }: RunHeader, mes
 }
 
 /** Converts JSON to the journal's form, which escapes the property `$type`. `isEncoded`: it has that form. */
-function payloadOf(doing: string, json: string | undefined, isEncoded: boolean): JsonValue {
+function* payloadOf(doing: string, json: string | undefined, isEncoded: boolean): Steps<JsonValue> {
   if (json === undefined) return undefined;
-  if (json.length > 2 * PAYLOAD_CHARS_MAX) throw tooLarge(doing, json); // `jsonb` is printed with spaces
-  checkShapes(doing, json);
+  if (json.length > 2 * PAYLOAD_CHARS_MAX) throw tooLarge(doing); // `jsonb` is printed with spaces
+  yield* checkShapesInSlices(doing, json);
   let text: JsonValue;
   try {
-    text = encodePayload(isEncoded ? decodePayload(json) : parseJson(json, BigInt));
+    const value = yield* parseInPieces(json, isEncoded ? JSON.parse : (piece) => parseJson(piece, BigInt));
+    text = yield* encodeInSlices(value, PAYLOAD_CHARS_MAX, isEncoded);
+    if (isEncoded && (text?.length ?? 0) <= PAYLOAD_CHARS_MAX) decodePayload(text); // checks its tags
   } catch (error) {
     throw invalid(doing, `its JSON cannot be stored: ${messageOf(error)}`);
   }
-  if (text !== undefined && text.length > PAYLOAD_CHARS_MAX) throw tooLarge(doing, text);
+  if (text !== undefined && text.length > PAYLOAD_CHARS_MAX) throw tooLarge(doing);
   return text;
 }
 
 const endedEarly = (path: string, statement: string): SqlError =>
   new SqlError("2D000", `Cannot commit the step ${path}: its function has ended the transaction; remove ${statement}`);
 
-function tooLarge(doing: string, text: string): AlthingError {
-  const reason = `its JSON has ${text.length} characters, and at most ${PAYLOAD_CHARS_MAX} are allowed`;
+function tooLarge(doing: string): AlthingError {
+  const reason = `its JSON has too many characters; at most ${PAYLOAD_CHARS_MAX} are allowed`;
   return new AlthingError("REQUEST_TOO_LARGE", `Cannot ${doing}: ${reason}`);
 }

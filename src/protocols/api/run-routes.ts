@@ -16,12 +16,14 @@ import { isTransient, RUN_POLL_BACKOFF, updatePages } from "../../saga/engine/ru
 import { decodeEntries } from "../../saga/entry.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
+import { EncodedJson } from "../../saga/payload-slices.ts";
 import { increasingClock, newRunId } from "../../saga/run-ids.ts";
-import { payloadOf, plainJson, plainOf, runJson } from "../../saga/run-json.ts";
+import { plainJson, plainOf, runJson } from "../../saga/run-json.ts";
 import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import { mayWait, waitsOf } from "../../saga/waits.ts";
+import { payloadOf } from "../../services/received-payloads.ts";
 import { RunWaiters } from "../../services/run-waiters.ts";
 import type { PermittedRuns, SagaAccess } from "../../services/saga-access.ts";
 import { EventStream, type ServerEvent } from "./event-stream.ts";
@@ -109,7 +111,7 @@ export class RunRoutes {
     const { traceparent } = request.headers;
     const header: RunHeader = {
       ...{ id, saga, version, createdMs, seed: hexOf(random.bytes(12)), isUnchecked: true },
-      input: payloadOf("start a run", "input", given.input),
+      input: await payloadOf("start a run", "input", given.input),
       ...admissionOf(given, createdMs),
       ...(isTraceparent(traceparent) && { traceparent }), // Trace Context, section 3.2.2: an invalid one is ignored
     };
@@ -118,9 +120,9 @@ export class RunRoutes {
 
   async #signal(call: ApiCall): Promise<object> {
     const { namespace, name, data, ...options } = parseRequest(signalFields, call.input, "send a signal");
-    payloadOf("send a signal", "data", data);
+    const encoded = new EncodedJson(data, await payloadOf("send a signal", "data", data));
     const run = this.#handle(this.#sagas.runsOf(call.principal, namespace), runIdOf(call));
-    await run.signal(name, data as Parameters<Run["signal"]>[1], options); // it was parsed from JSON
+    await run.signal(name, encoded, options);
     return {};
   }
 

@@ -12,6 +12,7 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { atAddress, type Principal } from "../../access/principal.ts";
 import type { UrlGrant } from "../../fs/files/browser-access.ts";
 import { fileName } from "../../fs/files/file-path.ts";
+import { confirmsEtag } from "../../services/files/file-denial.ts";
 import { type S3Caller, s3CallerOf } from "../../services/files/permission.ts";
 import { S3Error } from "../../wire/aws/s3-error.ts";
 import { encode } from "../../wire/aws/signature.ts";
@@ -70,6 +71,8 @@ function differenceOf(
   if (query.size > 1) return "accepts no other parameter";
   const added = Object.keys(headers).find((name) => name.startsWith("x-amz-") && name !== "x-amz-cf-id");
   if (added !== undefined) return `does not allow the header ${added}`;
+  // The signer may be able to read the file, so the URL's holder could test guesses of its contents.
+  if (method === "PUT" && confirmsEtag(headers["if-match"])) return "does not allow the header if-match";
   if (grant.contentType !== undefined && headers["content-type"] !== grant.contentType)
     return `requires the header Content-Type: ${grant.contentType}`;
   return undefined;

@@ -14,6 +14,8 @@
  *     satisfies no condition.
  * s3-access/null-version. In a bucket that never had versions, `?versionId=null` is the object itself, and does not
  *     evade a `Deny` for it.
+ * s3-access/private-staging. Reading a job's staged file needs the user's own permission to write it, as its submitter
+ *     has. It may be a program, or rows of a table that the bucket's readers must not see.
  * s3-access/bounded-work. Anyone can make a node evaluate a policy. A request whose evaluation would take more than a
  *     few milliseconds is denied, and a request for many keys yields to the event loop between them.
  */
@@ -75,6 +77,9 @@ export interface Listing {
 /** The bucket's document with the labels that the names in its policy had when it was stored, where they differ. */
 export const POLICY_LABELS = "policy-users";
 
+/** A key in a job's staging directory. */
+const STAGED = /(?:^|\/)\.althing-job-[a-z0-9]+\//;
+
 /** pinned-bucket/object-checked, by key. */
 export type ObjectChecks = Map<string, readonly ObjectCheck[]>;
 
@@ -122,6 +127,8 @@ export function decisionOf(context: RequestContext, access: Access, settings: Bu
   const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
   const { permission } = s3Actions[action];
   const resource = { type: "bucket", name: bucket, prefix: listing?.prefix ?? key } as const;
+  // s3-access/private-staging
+  if (permission === "read" && STAGED.test(key) && !authorizer.allow(principal, "write", resource)) return false;
   if (caller.type === "guest") return authorizer.allow(principal, permission, resource);
   if (caller.type === "user" && !authorizer.isAuthenticated(principal)) return false;
   if (!authorizer.isWithinRestrictions(principal, permission, resource)) return false; // s3-access/narrowed-tokens

@@ -85,8 +85,11 @@ export function readClaim(request: SignedRequest, nowMs: number, stsPayload?: st
     );
   }
   const signed = namesOf(claim.signedHeaders).set;
+  // With its own If-Match, the holder of a URL for a change could test guesses of the object's contents.
+  const isChangeByUrl = isPresigned && request.method !== "GET" && request.method !== "HEAD";
+  const needsSignature = (name: string): boolean => name.startsWith("x-amz-") || (isChangeByUrl && name === "if-match");
   const missing = signed.has("host")
-    ? Object.keys(request.headers).find((name) => !signed.has(name) && name.startsWith("x-amz-"))
+    ? Object.keys(request.headers).find((name) => !signed.has(name) && needsSignature(name))
     : "host";
   if (missing !== undefined) {
     throw new S3Error("AccessDenied", `There were headers present in the request which were not signed: ${missing}`);
