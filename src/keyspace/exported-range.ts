@@ -26,6 +26,8 @@ import { TabletView } from "./tablet-view.ts";
 export interface ExportedRange {
   /** The input of `openExportedRange`, in a buffer of its own. */
   readonly bytes: Uint8Array;
+  /** All versions that it has. With `inPlace` the caller reads these, before anything else runs. */
+  readonly manifest: Manifest;
   /** The requested range, or a prefix of it. */
   readonly range: KeyRange;
   /** handed-range/revalidated */
@@ -40,6 +42,8 @@ export interface ExportRequest {
   readonly unflushedKeysMax: number;
   /** Default: only the versions that are visible at `at` are exported. */
   readonly history?: History;
+  /** The range stays on this thread, and gets no `bytes`. It is truncated after `partsMax` parts of any layer. */
+  readonly inPlace?: { readonly partsMax: number };
 }
 
 /** The versions in (after, at] are exported, and with `withBase` also those that are visible at `after`. */
@@ -60,22 +64,26 @@ export interface PackedRange extends Omit<ExportedRange, "isStillValid"> {
 
 export function packRange(view: TabletView, request: ExportRequest, kernels: Pick<Kernels, "crc32">): PackedRange {
   const { manifest } = view;
-  const { at, history } = request;
+  const { at, history, inPlace } = request;
   const { from } = request.range;
   let { to } = request.range;
   const unchangedUpTo = history?.withBase === false ? history.after : -1; // version-export/skips-unchanged
-  const parts = manifest.committed
-    .layersIn({ from, to })
-    .flatMap((layer) => layer.filter((part) => oldestOf(part) <= at && newestOf(part) > unchangedUpTo));
+  const layers = manifest.committed.layersIn({ from, to });
+  const parts = layers.flatMap((layer) =>
+    layer.slice(0, inPlace?.partsMax).filter((part) => oldestOf(part) <= at && newestOf(part) > unchangedUpTo),
+  );
   // An unsaved segment is copied, so the range ends before each one that does not have its first key.
-  for (const part of parts)
-    if (part.segment.unsaved !== undefined && compareBytes(part.from, from) > 0 && compareEnds(part.from, to) < 0)
-      to = part.from;
+  const limits =
+    inPlace === undefined
+      ? parts.filter((part) => part.segment.unsaved !== undefined)
+      : layers.flatMap((layer) => layer[inPlace.partsMax] ?? []);
+  for (const part of limits) if (compareBytes(part.from, from) > 0 && compareEnds(part.from, to) < 0) to = part.from;
   const { range, segment } = unflushedVersions(view, { ...request, range: { from, to } }, unchangedUpTo, kernels);
   const level = manifest.committed.topLevel + 1; // manifest/levels
   if (segment !== undefined) parts.push(...partsOf(segment, range, { firstSequence: 0, level, commit: undefined }));
   const committed = new SegmentList(parts.filter((part) => compareEnds(part.from, range.to) < 0));
   const exported = { committed, runs: [], cleared: manifest.cleared };
+  if (inPlace !== undefined) return { bytes: EMPTY_BYTES, manifest: exported, range, stored: [] };
   const segments = [...segmentsOf(exported)];
   const unsaved = segments.filter((each) => each.unsaved !== undefined);
   const out = new ByteWriter(unsaved.reduce((sum, { length }) => sum + length, PART_BYTES * (parts.length + 2)));
@@ -85,7 +93,8 @@ export function packRange(view: TabletView, request: ExportRequest, kernels: Pic
   out.varint(unsaved.length);
   for (const each of unsaved) out.varint(each.id).bytes(each.unsaved ?? EMPTY_BYTES);
   encodeManifest(out, exported);
-  return { bytes: out.finish(), range, stored: segments.flatMap((each) => (each.unsaved ? [] : [each.id])) };
+  const stored = segments.flatMap((each) => (each.unsaved ? [] : [each.id]));
+  return { bytes: out.finish(), manifest: exported, range, stored };
 }
 
 /** The requested versions of the memtables, for the returned beginning of the range. */

@@ -65,6 +65,16 @@ export class IngestWriter {
     return this.#segment.bytes;
   }
 
+  /** Whether the first `length` bytes of `key` may be the next key. There must be a row. */
+  endsBefore(key: Uint8Array, length: number): boolean {
+    return this.#segment.endsBefore(key, length);
+  }
+
+  /** A copy. There must be a row. */
+  lastKey(): Uint8Array {
+    return this.#segment.lastKey().slice();
+  }
+
   put(
     key: Uint8Array,
     keyStart: number,

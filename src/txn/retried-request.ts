@@ -75,6 +75,10 @@ export class RetriedRequest {
     return this.#timeoutFactor === 1 ? effect : { ...effect, timeoutFactor: this.#timeoutFactor };
   }
 
+  get wasRetried(): boolean {
+    return this.#retries > 0;
+  }
+
   has(id: number): boolean {
     return this.#sent.includes(id);
   }

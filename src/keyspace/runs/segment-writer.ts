@@ -18,6 +18,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
+import { SliceCopier } from "../../base/slice-copier.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { successor } from "../key-range.ts";
 import { STORED_KEY_BYTES_MAX } from "../stored-keys.ts";
@@ -52,6 +53,7 @@ export class SegmentWriter {
   readonly #blockBytes: number;
   /** The finished blocks, and the values of the current one. */
   #out: Uint8Array;
+  readonly #values = new SliceCopier();
   #length = 0;
   #blockStart = 0;
   /** The keys of the current block. */
@@ -124,6 +126,16 @@ export class SegmentWriter {
     return this.#rows > 0 && this.#sharedBytes(key, 0, length) < 0;
   }
 
+  /** Whether the first `length` bytes of `key` are greater than the last key. There must be a row. */
+  endsBefore(key: Uint8Array, length: number): boolean {
+    const keys = this.#keys;
+    const lastStart = this.#lastStart;
+    const shorter = Math.min(length, this.#lastLength);
+    let i = 0;
+    while (i < shorter && key[i] === keys[lastStart + i]) i++;
+    return i < shorter ? (key[i] as number) > (keys[lastStart + i] as number) : length > shorter; // within both
+  }
+
   /** Begins a row whose key is `bytes[start, end)`. Any number of `addValue` and one `endRow` follow. */
   addKey(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
@@ -136,7 +148,7 @@ export class SegmentWriter {
         this.#hashes === undefined || bytes[start] === SQL_KEY ? SPAN_PREFIX_BYTES : TUPLE_SPAN_PREFIX_BYTES;
       const isNewSpan = this.#rows === 0 || (shared < prefixBytes && this.#spanBounds.length < 2 * SPANS_MAX - 1);
       if (isNewSpan) {
-        if (this.#rows > 0) this.#spanBounds.push(this.#afterLastKey());
+        if (this.#rows > 0) this.#spanBounds.push(successor(this.lastKey()));
         this.#spanBounds.push(new Uint8Array(bytes.subarray(start, end)));
       }
       const endsBlock = isNewSpan || this.#isContinuation || this.bytes - this.#blockStart >= this.#blockBytes;
@@ -173,7 +185,7 @@ export class SegmentWriter {
   addValue(bytes: Uint8Array, start: number, end: number): void {
     const at = this.#length;
     this.#reserve(end - start);
-    copy(bytes, start, end, this.#out, at);
+    this.#values.copy(bytes, start, end, this.#out, at);
     this.#length = at + end - start;
   }
 
@@ -193,7 +205,7 @@ export class SegmentWriter {
   /** Returns the segment, which has at least one row. The writer must not be used afterwards. */
   finish(): Uint8Array {
     assert(this.#count > 0, "a segment has a row");
-    this.#spanBounds.push(this.#afterLastKey());
+    this.#spanBounds.push(successor(this.lastKey()));
     this.#endBlock();
     const index = new ByteWriter(this.#table.length + this.#separators.length + 256);
     index.u32(this.#table.length / 16).raw(this.#table.finish());
@@ -229,8 +241,9 @@ export class SegmentWriter {
     return order === 0 ? -1 : i;
   }
 
-  #afterLastKey(): Uint8Array {
-    return successor(this.#keys.subarray(this.#lastStart, this.#lastStart + this.#lastLength));
+  /** A view, valid until the next row is added. */
+  lastKey(): Uint8Array {
+    return this.#keys.subarray(this.#lastStart, this.#lastStart + this.#lastLength);
   }
 
   #endBlock(): void {

@@ -7,7 +7,7 @@
  *     block is in the index, so a block at the wrong position is detected too.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader, BytesError } from "../../base/bytes.ts";
+import { ByteReader, BytesError, compareBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { KeyRange } from "../key-range.ts";
@@ -214,14 +214,34 @@ export class Segment {
 
   /** The exact number of rows in `range`. It reads the blocks at both ends. */
   rowsIn({ from, to }: KeyRange): number {
-    const index = this.#index;
-    const rowsBelow = (key: Uint8Array): number => {
-      const number = this.blockOf(key);
-      const block = this.block(number);
-      const row = block.lowerBound(key);
-      return row < block.count ? field(index, number - 1, ROWS) + row : field(index, this.endOfChain(number) - 1, ROWS);
-    };
-    return (to === undefined ? index.rows : rowsBelow(to)) - rowsBelow(from);
+    return (to === undefined ? this.#index.rows : this.rowsBelow(to)) - this.rowsBelow(from);
+  }
+
+  /** The exact number of rows with a lower key. Within the segment it reads a block. */
+  rowsBelow(key: Uint8Array): number {
+    const { spans, rows } = this.#index;
+    if (spans.every(({ from }) => compareBytes(key, from) <= 0)) return 0;
+    if (spans.every(({ to }) => compareBytes(key, to) >= 0)) return rows;
+    const number = this.blockOf(key);
+    const block = this.block(number);
+    const row = block.lowerBound(key);
+    return row < block.count ? this.rowsBefore(number) + row : this.rowsBefore(this.endOfChain(number));
+  }
+
+  /** The number of rows in earlier blocks. */
+  rowsBefore(block: number): number {
+    return field(this.#index, block - 1, ROWS);
+  }
+
+  /** The block of the row that has `position` rows before it. */
+  blockOfRow(position: number): number {
+    let low = 0;
+    for (let high = this.#index.blocks - 1; low < high; ) {
+      const middle = (low + high + 1) >>> 1;
+      if (this.rowsBefore(middle) <= position) low = middle;
+      else high = middle - 1;
+    }
+    return low;
   }
 
   /** One block, through the cache. */

@@ -19,6 +19,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
 import { ClosedTimestamp } from "../../txn/tablet/closed-timestamp.ts";
+import { computeOnCore, isCoreProgram } from "../../txn/tablet/core-programs.ts";
 import type { LocalProofs } from "../../txn/tablet/local-proofs.ts";
 import { computeInThread } from "../../txn/tablet/row-programs.ts";
 import { TabletServer } from "../../txn/tablet/tablet-server.ts";
@@ -220,7 +221,7 @@ export class TabletService {
     return this.#shared.placement.admit(this.replica.tablet, work);
   }
 
-  /** `settle` responds `done` when the range is final. Then the row program runs, if this node has a thread for it. */
+  /** `settle` responds `done` when the range is final. Then the row program runs, unless it lacks a thread. */
   #compute(
     request: ComputeRequest,
     timeoutMs: number,
@@ -235,13 +236,18 @@ export class TabletService {
       isNeeded = false;
     };
     const onSettled = (settled: TabletResponse): void => {
+      const exportRange = (part: ExportRequest): ExportedRange | undefined => this.replica.store.exportRange(part);
+      if (settled.type === "done" && isCoreProgram(request.program))
+        // A scan must yield between its pages.
+        return this.#shared.ports.clock.afterIteration(() =>
+          end(isNeeded ? computeOnCore(request, exportRange) : settled),
+        );
       const readers = this.#shared.readers();
       if (settled.type !== "done" || readers === undefined) return end(settled);
       timer = this.#shared.ports.clock.timer(timeoutMs / 2, () => {
         readers.reportFallback();
         end(settled);
       });
-      const exportRange = (part: ExportRequest): ExportedRange | undefined => this.replica.store.exportRange(part);
       void computeInThread(readers, request, exportRange, () => isNeeded).then(end);
     };
     const cancel = settle(onSettled);

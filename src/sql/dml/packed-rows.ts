@@ -5,6 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
+import type { PackedPage } from "../../txn/tablet/packing-program.ts";
 import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../catalog/relation.ts";
 import { keyColumnsOf } from "../catalog/table-entries.ts";
 import { PREFIX_BYTES, putPrefix } from "../storage/row-keys.ts";
@@ -105,12 +106,12 @@ export class PackedRows {
       .map((index) => ({ index, keys: new KeyEncoder(index, table, types) }));
   }
 
-  /** Inserts the row `row[0, length)` with its entries. Fails with 54000. */
-  addRow(row: Uint8Array, length: number): void {
-    const reader = this.reader.open(row);
+  /** Inserts the row `row[start, end)` with its entries. Fails with 54000. */
+  addRow(row: Uint8Array, start: number, end: number): void {
+    const reader = this.reader.open(row, start);
     const keyLength = this.#isNumbered ? this.#putNumber() : this.#rows.encode(reader, row);
     const key = this.#rows.bytes;
-    this.#stream.add(WriteKind.insert, key, keyLength, row, length);
+    this.#stream.addSlice(WriteKind.insert, key, keyLength, row, start, end);
     if (this.#indexes.length > 0) this.#addEntries(key, keyLength, row);
   }
 
@@ -119,17 +120,18 @@ export class PackedRows {
     this.#numbersLeft = 0;
   }
 
-  /** Whether the row that was added last has values that are not NULL at these positions. */
-  hasValues(positions: readonly number[]): boolean {
+  /** Whether the current row of `page` has values that are not NULL at these positions. */
+  hasValues({ bytes, start }: PackedPage, positions: readonly number[]): boolean {
+    this.reader.open(bytes, start);
     for (const position of positions)
       if (!this.reader.locate(position) && this.reader.value(position) === null) return false;
     return true;
   }
 
-  /** Inserts the entries of an existing row. Fails with 54000. */
-  addEntries(key: Uint8Array, row: Uint8Array): void {
-    this.reader.open(row);
-    this.#addEntries(key, key.length, row);
+  /** Inserts the entries of the current row of `page`. Fails with 54000. */
+  addEntries(page: PackedPage): void {
+    this.reader.open(page.bytes, page.start);
+    this.#addEntries(page.key(), page.keyLength, page.bytes);
   }
 
   #addEntries(key: Uint8Array, keyLength: number, row: Uint8Array): void {

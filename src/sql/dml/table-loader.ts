@@ -181,7 +181,7 @@ export class TableLoader {
   /** Adds the row `row[0, length)`. Requires `isLarge`, `acceptsStoredRows` and `passesChecks`. Fails with 54000. */
   addStored(row: Uint8Array, length: number): void {
     const packed = (this.#packed ??= new PackedRows(this.#writer, this.table.indexes, this.#execution));
-    packed.addRow(row, length);
+    packed.addRow(row, 0, length);
     this.#writer.counters.inserted++;
     // Values may be views of the row, whose buffer is reused
     if (this.#hasParents)

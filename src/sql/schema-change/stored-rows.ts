@@ -1,18 +1,18 @@
 /** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
 
+import { PACKING_PROGRAM, PackedPage } from "../../txn/tablet/packing-program.ts";
 import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
 import { type Constraint, hasEntries, type Index, type StoredExpression, type Table } from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
 import type { Reference } from "../dml/constraint-check.ts";
-import { isPackable } from "../dml/packed-rows.ts";
+import { isPackable, type PackedRows } from "../dml/packed-rows.ts";
 import { planPartitionCheck } from "../dml/partition-keys.ts";
 import { checkChildren } from "../dml/references.ts";
 import { planChecks } from "../dml/row-rules.ts";
 import type { TableEntry } from "../dml/table-indexes.ts";
 import { TableWriter } from "../dml/table-writer.ts";
-import { PACKING_PROGRAM, unpackedRows } from "../query/programs/packing-program.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -56,6 +56,18 @@ type EntryChanges = (
   sink: NewEntries,
 ) => Promise<{ readonly removed: readonly Uint8Array[]; readonly added: readonly TableEntry[] }>;
 
+/** Adds the current row of `page` without decoding it. False: it needs the general path, and nothing was added. */
+type AddPacked = (packed: PackedRows, page: PackedPage) => boolean;
+
+interface PageOptions {
+  readonly reads?: StatementReads;
+  readonly limit?: number;
+  /** Decides the size of the pages. */
+  readonly sink?: NewEntries;
+  /** Once `sink` is large, the rows that this adds to it are not yielded. */
+  readonly addPacked?: AddPacked | undefined;
+}
+
 const isReference = (constraint: Constraint): constraint is Reference => constraint.type === "foreign-key";
 
 export class StoredRows implements RowChanges {
@@ -79,19 +91,25 @@ export class StoredRows implements RowChanges {
     return remaining < 0;
   }
 
-  /** Yields to the event loop between pages. `sink` decides their size. A large row is alone in its page. */
+  /** Yields to the event loop between pages. A large row is alone in its page. */
   async *#pages(
     table: Table,
-    { reads = this.#reads(), sink, ...options }: { reads?: StatementReads; sink?: NewEntries; limit?: number },
+    { reads = this.#reads(), sink, addPacked, ...options }: PageOptions,
   ): AsyncGenerator<readonly StoredRow[]> {
     const { execution } = this.#options;
     const program = options.limit === undefined ? () => PACKING_PROGRAM : undefined;
-    for await (const page of reads.scan(tableRange(table.rows.storage), { ...options, program })) {
-      for (const rows of unpackedRows(page, () => sink?.pageRows ?? this.#sizes.storedRows)) {
-        yield* withLargeRowsAlone(rows);
+    for await (const rows of reads.scan(tableRange(table.rows.storage), { ...options, program })) {
+      const page = new PackedPage(rows);
+      while (page.isValid) {
+        const packed = addPacked && sink?.packed();
+        const count = sink?.pageRows ?? this.#sizes.storedRows;
+        if (packed === undefined || addPacked === undefined) yield* withLargeRowsAlone(page.take(count));
+        else if (addPackedRows(packed, page, count, addPacked) > 0) await sink?.add([]);
+        else yield page.take(1);
         await execution.pause?.();
         execution.check?.();
       }
+      page.close();
     }
   }
 
@@ -119,11 +137,9 @@ export class StoredRows implements RowChanges {
     const entriesOf: typeof evaluate = (...args) => execution.session.runRestricted(table, () => evaluate(...args));
     const sink = this.#newEntries(writer, "early");
     const reads = this.#reads();
-    for await (const page of this.#pages(table, { reads, sink })) {
-      const packed = isPackable(index) && !isLargePage(page) ? sink.packed() : undefined;
-      if (packed !== undefined) for (const row of page) packed.addEntries(row[0], row[1]);
-      await sink.add(packed === undefined ? await entriesOf(page, reads) : []);
-    }
+    const addPacked = isPackable(index) ? addEntriesOf : undefined;
+    for await (const page of this.#pages(table, { reads, sink, addPacked }))
+      await sink.add(await entriesOf(page, reads));
     await sink.finish();
     execution.work.recordDeferrable(table, index, { values: undefined, isNew: true });
     // An entry depends only on its row, so the row at the previous snapshot determines which entry to remove.
@@ -279,14 +295,13 @@ export class StoredRows implements RowChanges {
       copy.isSame && map === undefined && checks.constraints.length === 0 && to.indexes.every(isPackable);
     const notNull = checks.notNull.map((number) => to.columns.findIndex((column) => column.number === number));
     const first = this.#reads();
-    for await (const page of this.#pages(from, { reads: first, sink })) {
-      const packed = isVerbatim && !isLargePage(page) ? sink.packed() : undefined;
-      for (const row of packed === undefined ? [] : page) {
-        packed?.addRow(row[1], row[1].length);
-        if (packed?.hasValues(notNull) === false) await check(await copy.convert([row], first));
-      }
-      await sink.add(packed === undefined ? await entriesOf(sink, page, first) : []);
-    }
+    const addRow: AddPacked = (packed, page) => {
+      if (!packed.hasValues(page, notNull)) return false;
+      packed.addRow(page.bytes, page.start, page.end);
+      return true;
+    };
+    for await (const page of this.#pages(from, { reads: first, sink, addPacked: isVerbatim ? addRow : undefined }))
+      await sink.add(await entriesOf(sink, page, first));
     await sink.finish();
     for (const index of to.indexes) execution.work.recordDeferrable(to, index, { values: undefined, isNew: true });
     this.#follow(copy.writer, async (keys, rows, reads, target) => {
@@ -317,7 +332,18 @@ function* withLargeRowsAlone(rows: readonly StoredRow[]): Generator<readonly Sto
   if (from < rows.length) yield from === 0 ? rows : rows.slice(from);
 }
 
-const isLargePage = ([first]: readonly StoredRow[]): boolean => first !== undefined && isLargeRow(first[1]);
+/** Returns the number of rows that were added: at most `count`, and none from the first one that is declined on. */
+function addPackedRows(packed: PackedRows, page: PackedPage, count: number, add: AddPacked): number {
+  let added = 0;
+  for (; added < count && page.isValid && !isLargeRow(page.bytes, page.start) && add(packed, page); page.next())
+    added++;
+  return added;
+}
+
+const addEntriesOf: AddPacked = (packed, page) => {
+  packed.addEntries(page);
+  return true;
+};
 
 /** 23505 for an index that cannot be created. */
 export function duplicateInIndex(entry: TableEntry, table: Table, { work }: ChangeExecution): SqlError {

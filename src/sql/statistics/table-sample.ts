@@ -1,15 +1,15 @@
 /**
- * Computes the statistics of a table from a uniform sample of its rows. The tablets count and sample in their reader
- * threads (`query/programs/sample-program.ts`), so the core thread handles only the sample.
+ * Computes the statistics of a table from a uniform sample of its rows. The tablets count and sample
+ * (`txn/tablet/sample-program.ts`), so this node handles only the sample.
  * Source  compute_scalar_stats() in src/backend/commands/analyze.c of PostgreSQL 15: most common values, a histogram of
  *         the rest, and the Haas and Stokes estimator for the number of distinct values.
  */
 
 import { Prng } from "../../base/prng.ts";
 import { SliceMeter, sortInSlices } from "../../base/slices.ts";
+import { type SampledPage, sampledPage, sampleProgram } from "../../txn/tablet/sample-program.ts";
 import { textUnlessTooLong } from "../budget/budget.ts";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
-import { type SampledPage, sampledPage, sampleProgram } from "../query/programs/sample-program.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
 import { inlineRow, isLargeRow, pointersOf } from "../values/large-row.ts";
@@ -40,12 +40,12 @@ export interface SampleSource {
   readonly sampleRows: number;
 }
 
-/** Scans the table twice: first for its size, from which the sampled fraction follows. */
+/** Asks the tablets twice: first for a rough size, from which the sampled fraction follows. */
 export async function statisticsOf(table: Table, source: SampleSource): Promise<TableStatistics> {
   const { environment } = source;
-  const { count: rowCount, bytes } = await sampleOf(table, 0, source);
-  const fraction = Math.min(1, source.sampleRows / rowCount, SAMPLE_BYTES / bytes);
-  const { rows } = rowCount === 0 ? { rows: [] } : await sampleOf(table, fraction, source);
+  const rough = await sampleOf(table, 0, source);
+  const fraction = Math.min(1, source.sampleRows / rough.count, SAMPLE_BYTES / rough.bytes);
+  const { count: rowCount, bytes, rows } = rough.count === 0 ? rough : await sampleOf(table, fraction, source);
   const widthBytes = Math.max(1, Math.round(bytes / Math.max(1, rowCount) / table.columns.length));
   let columns: ColumnStatistics[] = [];
   for (const { number, type: oid, missing } of table.columns) {
@@ -82,8 +82,7 @@ async function sampleOf(
     const sampled = sampledPage(page, fraction, random);
     count += sampled.count;
     bytes += sampled.bytes;
-    // A value is a view that would keep its whole page alive.
-    for (const [key, value] of sampled.rows) rows.push([key.slice(0, 0), new Uint8Array(value)]);
+    for (const row of sampled.rows) rows.push(row);
     await pause();
   }
   return { count, bytes, rows };

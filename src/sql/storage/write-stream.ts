@@ -4,7 +4,8 @@
  *
  * write-stream/order-independent. The result is that of a small statement, whatever the order of the writes: a row may
  *     take a key that another row vacates. So all writes of a key are combined before any is sent. Only a statement
- *     that removes nothing may send early, and does so while the keys of a storage ascend.
+ *     that removes nothing may send early, and does so while the keys of a storage ascend. After the first
+ *     segment such keys are encoded as they arrive, without the sort.
  * write-stream/unique. Two values for one key are a duplicate. So is an insert of a key that has a value, unless the
  *     statement also removes it.
  * write-stream/unchanged. Above READ COMMITTED, an insert fails with 40001 if its key was deleted after the snapshot.
@@ -17,13 +18,18 @@
 
 import { assert } from "../../base/assert.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import { markExclusive } from "../../base/exclusive-memory.ts";
+import { segmentCursor } from "../../keyspace/runs/row-merge.ts";
+import { openSegment } from "../../keyspace/runs/segment.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { IngestWriter, type RowRule, rowRule } from "../../txn/ingest-writer.ts";
+import { portableChecksums } from "../../txn/runs/run-rows.ts";
+import { VALUE_OFFSET } from "../../txn/tablet/stored-value.ts";
 import type { IngestBatch, TransactionService } from "../../txn/transaction-service.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
-import { storageOfKey } from "./row-keys.ts";
-import { compareSlices } from "./sort-buffer.ts";
+import { storageOfKey, storageRange } from "./row-keys.ts";
+import { compareSlices, SortBuffer } from "./sort-buffer.ts";
 import { sizeError } from "./storage-errors.ts";
 
 /** `put` and `weakPut` need no existence check. `weakPut` has the strength `no-key-update`. */
@@ -55,12 +61,17 @@ export interface StreamContext extends SortContext {
 
 /** The writes of one storage. */
 interface Lane {
+  readonly storage: number;
   readonly sort: ExternalSort;
   /** The last key that was sent early. */
   last: Uint8Array | undefined;
   /** A key has been out of order, so nothing more is sent early. */
   isScattered: boolean;
+  /** The next segment, with ascending keys above `last`. They precede the writes in `sort`. */
+  writer: IngestWriter | undefined;
 }
+
+const bytesOf = ({ sort, writer }: Lane): number => sort.buffer.length + (writer?.bytes ?? 0);
 
 /** Methods that send return the key of a duplicate, after which the statement has failed. */
 export class WriteStream {
@@ -71,6 +82,8 @@ export class WriteStream {
   readonly #context: StreamContext;
   readonly #ingest: (batch: IngestBatch) => Promise<Uint8Array | undefined>;
   readonly #lanes = new Map<number, Lane>();
+  #lastLane: Lane | undefined;
+  #rules: readonly RowRule[] | undefined;
   readonly #pending: Promise<Uint8Array | undefined>[] = [];
   /** Added since the last `spill`. */
   #newBytes = 0;
@@ -89,15 +102,32 @@ export class WriteStream {
 
   /** Copies `key[0, keyEnd)` and `value[0, valueEnd)`. Fails with 54000. */
   add(kind: WriteKind, key: Uint8Array, keyEnd: number, value: Uint8Array, valueEnd: number): void {
-    checkWrite(keyEnd, valueEnd, this.#context.limits);
+    this.addSlice(kind, key, keyEnd, value, 0, valueEnd);
+  }
+
+  /** The same for `value[from, to)`. */
+  addSlice(kind: WriteKind, key: Uint8Array, keyEnd: number, value: Uint8Array, from: number, to: number): void {
+    checkWrite(keyEnd, to - from, this.#context.limits);
     const storage = storageOfKey(key);
+    const lane = this.#lastLane?.storage === storage ? this.#lastLane : this.#laneOf(storage);
+    const { writer } = lane;
+    this.#newBytes += keyEnd + to - from;
+    if (writer !== undefined && !lane.isScattered) {
+      const rule = this.#rules?.[kind];
+      if (rule !== undefined && (writer.rows > 0 ? writer.endsBefore(key, keyEnd) : isAboveLast(lane, key, keyEnd)))
+        return writer.put(key, 0, keyEnd, value, from, to, rule);
+      lane.isScattered = true;
+    }
+    lane.sort.buffer.add(kind, key, 0, keyEnd, value, from, to);
+  }
+
+  #laneOf(storage: number): Lane {
     let lane = this.#lanes.get(storage);
     if (lane === undefined) {
-      lane = { sort: new ExternalSort(this.#context), last: undefined, isScattered: false };
-      this.#lanes.set(storage, lane);
+      const sort = new ExternalSort(this.#context);
+      this.#lanes.set(storage, (lane = { storage, sort, last: undefined, isScattered: false, writer: undefined }));
     }
-    lane.sort.buffer.add(kind, key, 0, keyEnd, value, 0, valueEnd);
-    this.#newBytes += keyEnd + valueEnd;
+    return (this.#lastLane = lane);
   }
 
   /** Bounds the memory: sends what can be sent early, and moves other writes to temporary files. */
@@ -106,32 +136,63 @@ export class WriteStream {
     const { segmentBytes, sortBytes } = context.batchSizes;
     this.#newBytes = 0;
     for (const lane of this.sendsEarly ? this.#lanes.values() : []) {
-      const { buffer } = lane.sort;
-      if (lane.isScattered || buffer.length < segmentBytes) continue;
-      lane.isScattered =
-        !buffer.isAscending || (lane.last !== undefined && compareBytes(lane.last, buffer.keyAt(0)) >= 0);
-      if (lane.isScattered) continue;
-      lane.last = buffer.keyAt(buffer.count - 1).slice();
-      const duplicate = await this.#send(new SortedRecords([], buffer), 2 * segmentBytes);
+      const isDue = lane.isScattered ? lane.writer !== undefined : bytesOf(lane) >= segmentBytes;
+      const duplicate = isDue ? await this.#sendEarly(lane) : undefined;
       if (duplicate !== undefined) return duplicate;
-      buffer.clear();
     }
-    const sorts = [...this.#lanes.values()].map(({ sort }) => sort).sort((a, b) => b.buffer.length - a.buffer.length);
-    let bytes = sorts.reduce((sum, { buffer }) => sum + buffer.length, 0);
-    for (const sort of sorts) {
+    const lanes = [...this.#lanes.values()].sort((a, b) => bytesOf(b) - bytesOf(a));
+    let bytes = lanes.reduce((sum, lane) => sum + bytesOf(lane), 0);
+    for (const lane of lanes) {
       // A buffer may be half empty
       if (bytes < sortBytes && context.hasCapacity(2 * bytes - this.#heldBytes)) break;
-      bytes -= sort.buffer.length;
-      await sort.spill();
+      bytes -= bytesOf(lane);
+      const duplicate = await this.#sendEncoded(lane);
+      if (duplicate !== undefined) return duplicate;
+      await lane.sort.spill();
     }
     this.#setHeldBytes(2 * bytes);
     return undefined;
   }
 
+  /** Sends the lane's writes if their keys ascend, and then begins its next segment. */
+  async #sendEarly(lane: Lane): Promise<Uint8Array | undefined> {
+    const { buffer } = lane.sort;
+    let duplicate: Uint8Array | undefined;
+    if (lane.writer !== undefined) duplicate = await this.#sendEncoded(lane);
+    else {
+      const first = buffer.keyAt(0);
+      lane.isScattered = !buffer.isAscending || !isAboveLast(lane, first, first.length);
+      if (lane.isScattered) return undefined;
+      lane.last = buffer.keyAt(buffer.count - 1).slice();
+      duplicate = await this.#send(new SortedRecords([], buffer), 2 * this.#context.batchSizes.segmentBytes);
+      if (duplicate === undefined) lane.sort.buffer = new SortBuffer();
+    }
+    this.#rules ??= rulesOf(this.checksChanges);
+    if (duplicate === undefined && !lane.isScattered) lane.writer = this.#newWriter();
+    return duplicate;
+  }
+
+  async #sendEncoded(lane: Lane): Promise<Uint8Array | undefined> {
+    const duplicate = lane.writer === undefined ? undefined : await this.#drain(PENDING_MAX - 1);
+    const { writer } = lane;
+    if (duplicate !== undefined) return duplicate;
+    lane.writer = undefined;
+    if (writer === undefined || writer.rows === 0) return undefined;
+    lane.last = writer.lastKey();
+    this.#track(writer.finish());
+    return undefined;
+  }
+
+  #newWriter(): IngestWriter {
+    const { kernels, batchSizes } = this.#context;
+    return new IngestWriter(kernels, Math.ceil(1.5 * batchSizes.segmentBytes));
+  }
+
   /** Sends all writes, and waits for their results. */
   async finish(): Promise<Uint8Array | undefined> {
-    for (const { sort } of this.#lanes.values()) {
-      const duplicate = await this.#send(await sort.sorted(), this.#context.batchSizes.segmentBytes);
+    const { segmentBytes } = this.#context.batchSizes;
+    for (const lane of this.#lanes.values()) {
+      const duplicate = (await this.#sendEncoded(lane)) ?? (await this.#send(await lane.sort.sorted(), segmentBytes));
       if (duplicate !== undefined) return duplicate;
     }
     return await this.#drain(0);
@@ -139,7 +200,9 @@ export class WriteStream {
 
   /** After a duplicate: the last value for this key that has not been sent early, if any. */
   async find(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const records = await this.#lanes.get(storageOfKey(key))?.sort.sorted();
+    const lane = this.#lanes.get(storageOfKey(key));
+    if (lane?.writer !== undefined) this.#moveToSort(lane, lane.writer);
+    const records = await lane?.sort.sorted();
     let found: Uint8Array | undefined;
     for (let count = 1; records !== undefined && (await records.next()); count++) {
       if (compareBytes(records.key, key) > 0) break;
@@ -149,9 +212,19 @@ export class WriteStream {
     return found;
   }
 
+  #moveToSort(lane: Lane, writer: IngestWriter): void {
+    lane.writer = undefined;
+    if (writer.rows === 0) return;
+    const segment = openSegment(writer.finish().segment, this.#context.kernels ?? portableChecksums);
+    for (const cursor = segmentCursor(segment, storageRange(lane.storage)); cursor.isValid; cursor.next())
+      for (const { bytes, start, end } of cursor.rows.slice(0, cursor.count))
+        lane.sort.buffer.add(WriteKind.insert, cursor.keyBytes, 0, cursor.keyLength, bytes, start + VALUE_OFFSET, end);
+  }
+
   close(): void {
     for (const { sort } of this.#lanes.values()) sort.close();
     this.#lanes.clear();
+    this.#lastLane = undefined;
     this.#setHeldBytes(0);
   }
 
@@ -161,10 +234,9 @@ export class WriteStream {
   }
 
   async #send(records: SortedRecords, segmentBytes: number): Promise<Uint8Array | undefined> {
-    const { kernels, batchSizes } = this.#context;
-    const capacity = Math.ceil(1.5 * batchSizes.segmentBytes);
+    const { batchSizes } = this.#context;
     const rowsMax = this.sendsEarly ? Number.POSITIVE_INFINITY : batchSizes.segmentRows;
-    const encoder = new SegmentEncoder(records, rulesOf(this.checksChanges), () => new IngestWriter(kernels, capacity));
+    const encoder = new SegmentEncoder(records, rulesOf(this.checksChanges), () => this.#newWriter());
     for (;;) {
       const state = encoder.encode(Math.min(PAUSE_BYTES, segmentBytes));
       if (state instanceof Promise) await state;
@@ -175,13 +247,15 @@ export class WriteStream {
         const batch = encoder.take();
         const duplicate = await this.#drain(PENDING_MAX - 1);
         if (duplicate !== undefined) return duplicate;
-        if (batch !== undefined) this.#track(this.#ingest(batch));
+        if (batch !== undefined) this.#track(batch);
         if (state === "done") return undefined;
       }
     }
   }
 
-  #track(result: Promise<Uint8Array | undefined>): void {
+  #track(batch: IngestBatch): void {
+    markExclusive(batch.segment); // it is freed once a tablet has it
+    const result = this.#ingest(batch);
     result.catch(() => undefined); // `#drain` sees the failure, unless the statement has failed already
     this.#pending.push(result);
   }
@@ -194,6 +268,9 @@ export class WriteStream {
     return undefined;
   }
 }
+
+const isAboveLast = ({ last }: Lane, key: Uint8Array, length: number): boolean =>
+  last === undefined || compareSlices(last, 0, last.length, key, 0, length) < 0;
 
 /** Combines the writes of each key (write-stream/order-independent), and encodes them. */
 class SegmentEncoder {

@@ -165,6 +165,7 @@ export class RowReader {
   #endWidth = 1;
   #count = 0;
   #nullCount = 0;
+  #idsAt = 0;
   #endsAt = 0;
   #valuesAt = 0;
 
@@ -174,16 +175,17 @@ export class RowReader {
     this.#positions = new Int32Array(columns.length);
   }
 
-  /** The bytes must not change while the row is in use: bytea values are views of them. */
-  open(bytes: Uint8Array): this {
-    if (bytes[0] !== VERSION) throw new BytesError(`a row with the unknown version ${bytes[0] ?? "none"}`);
-    const flags = bytes[1] as number; // the shortest row has six bytes, here and below
+  /** The row begins at `at`. The bytes must not change while it is in use: bytea values are views of them. */
+  open(bytes: Uint8Array, at = 0): this {
+    if (bytes[at] !== VERSION) throw new BytesError(`a row with the unknown version ${bytes[at] ?? "none"}`);
+    const flags = bytes[at + 1] as number; // the shortest row has six bytes, here and below
     this.#bytes = bytes;
     this.#idWidth = (flags & WIDE_IDS) === 0 ? 1 : 2;
     this.#endWidth = 1 << (flags >> END_WIDTH_SHIFT);
-    this.#count = (bytes[2] as number) | ((bytes[3] as number) << 8);
-    this.#nullCount = (bytes[4] as number) | ((bytes[5] as number) << 8);
-    this.#endsAt = HEADER + (this.#count + this.#nullCount) * this.#idWidth;
+    this.#count = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
+    this.#nullCount = (bytes[at + 4] as number) | ((bytes[at + 5] as number) << 8);
+    this.#idsAt = at + HEADER;
+    this.#endsAt = this.#idsAt + (this.#count + this.#nullCount) * this.#idWidth;
     this.#valuesAt = this.#endsAt + this.#count * this.#endWidth;
     return this;
   }
@@ -192,7 +194,7 @@ export class RowReader {
   value(index: number): SqlValue {
     const { id, missing } = this.#columns[index] as StoredColumn; // the caller knows the columns
     let position = this.#positions[index] as number;
-    if (position >= this.#count || this.#number(HEADER, position, this.#idWidth) !== id) {
+    if (position >= this.#count || this.#number(this.#idsAt, position, this.#idWidth) !== id) {
       position = this.#find(id, 0, this.#count);
       if (position < 0) return this.#find(id, this.#count, this.#count + this.#nullCount) < 0 ? missing : null;
       this.#positions[index] = position;
@@ -207,7 +209,7 @@ export class RowReader {
   locate(index: number): boolean {
     const { id } = this.#columns[index] as StoredColumn; // the caller knows the columns
     let position = this.#positions[index] as number;
-    if (position >= this.#count || this.#number(HEADER, position, this.#idWidth) !== id) {
+    if (position >= this.#count || this.#number(this.#idsAt, position, this.#idWidth) !== id) {
       position = this.#find(id, 0, this.#count);
       if (position < 0) return false;
       this.#positions[index] = position;
@@ -236,7 +238,7 @@ export class RowReader {
   #find(id: number, from: number, to: number): number {
     while (from < to) {
       const middle = (from + to) >>> 1;
-      const found = this.#number(HEADER, middle, this.#idWidth);
+      const found = this.#number(this.#idsAt, middle, this.#idWidth);
       if (found === id) return middle;
       if (found < id) from = middle + 1;
       else to = middle;

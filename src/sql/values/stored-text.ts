@@ -5,6 +5,7 @@
  *     the usual spelling of a valid value, so all errors and all other spellings are left to `type.parse`.
  */
 import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
+import { SliceCopier } from "../../base/slice-copier.ts";
 import { MICROS_PER_DAY, MICROS_PER_SECOND } from "./date-time.ts";
 import { INT_RANGES } from "./number-types.ts";
 import { precisionAndScale } from "./numeric-text.ts";
@@ -22,6 +23,7 @@ export const DECLINED = -1;
 const DIGITS_MAX = 15;
 const POWERS = Array.from({ length: DIGITS_MAX + 1 }, (_, i) => 10 ** i);
 const TYPMOD_HEADER = 4;
+const PADDING_MAX = 4_096;
 const [SPACE, PLUS, MINUS, POINT, ZERO, COLON] = [0x20, 0x2b, 0x2d, 0x2e, 0x30, 0x3a];
 /** The microseconds of these years are exact in a double. */
 const [YEAR_MIN, YEAR_MAX] = [1750, 2250];
@@ -139,18 +141,20 @@ function utf8Length(text: Uint8Array, from: number, to: number): number {
 }
 
 /** `length` is negative if there is no limit. */
-const stringConverter =
-  (length: number, isPadded: boolean): TextConverter =>
-  (text, from, to, out, at) => {
+function stringConverter(length: number, isPadded: boolean): TextConverter {
+  const [copier, padder] = [new SliceCopier(), new SliceCopier()];
+  const spaces = new Uint8Array(isPadded ? Math.max(0, Math.min(length, PADDING_MAX)) : 0).fill(SPACE);
+  return (text, from, to, out, at) => {
     const characters = utf8Length(text, from, to);
     const end = at + to - from;
     const padded = isPadded && length >= 0 ? end + length - characters : end;
     if (characters < 0 || (length >= 0 && characters > length) || padded > out.length) return DECLINED;
-    if (to - from > 40) out.set(text.subarray(from, to), at);
-    else for (let i = from, j = at; i < to; i++, j++) out[j] = text[i] as number;
-    if (padded > end) out.fill(SPACE, end, padded);
+    if (padded - end > spaces.length) return DECLINED;
+    copier.copy(text, from, to, out, at);
+    if (padded > end) padder.copy(spaces, 0, padded - end, out, end);
     return padded;
   };
+}
 
 /** The value of each hexadecimal digit, or −1. */
 const HEX = Int8Array.from({ length: 256 }, (_, code) => "0123456789abcdef".indexOf(String.fromCharCode(code)));

@@ -8,6 +8,7 @@
  * row-sender/bounded. At most `inFlightMax` requests are pending, and the next segment is encoded only when one can be
  *     sent. After a busy key the pieces start small again, so that many busy keys do not resend the same rows.
  */
+import { freeIfLarge, isExclusive } from "../../base/exclusive-memory.ts";
 import { containsRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { segmentCursor } from "../../keyspace/runs/row-merge.ts";
 import type { TransactionState } from "../gateway/transaction-state.ts";
@@ -102,6 +103,8 @@ export class RowSender {
     for (const key of final.changed) this.changed.push(key.slice());
     if (final.busy === undefined) this.#pieceBytes = Math.min(2 * this.#pieceBytes, options.flushBytes);
     else this.#blocked.push({ ...rows, span: { from: final.busy.slice(), to: rows.span.to } });
+    // An attempt that has timed out may still be waiting at the tablet. Left to V8, a load would cause full collections.
+    if (final.busy === undefined && !call.wasRetried && isExclusive(rows.bytes)) freeIfLarge(rows.bytes);
     return final;
   }
 

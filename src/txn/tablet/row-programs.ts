@@ -16,7 +16,7 @@ import { isCoreError } from "../../base/errors.ts";
 import { freeIfLarge, markExclusive } from "../../base/exclusive-memory.ts";
 import { ROW_UNITS, type SliceMeter } from "../../base/slices.ts";
 import { type ExportedRange, type ExportRequest, openExportedRange } from "../../keyspace/exported-range.ts";
-import { compareEnds } from "../../keyspace/key-range.ts";
+import { compareEnds, type KeyRange } from "../../keyspace/key-range.ts";
 import type { RowBatch } from "../../keyspace/runs/row-batch.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ReaderJob } from "../../storage/engine/reader-lane.ts";
@@ -45,7 +45,7 @@ const COPIED_UNITS = { row: ROW_UNITS, byte: 1 };
 const IN_PLACE_UNITS = { row: ROW_UNITS / 32, byte: 1 / 8 };
 const EXPORT_ATTEMPTS = 3;
 const WORK = "row-program";
-const NOT_COMPUTED: TabletResponse = { type: "done" };
+export const NOT_COMPUTED: TabletResponse = { type: "done" };
 
 /** The node's side. `exportRange` returns undefined if the tablet cannot serve the range any more. */
 export async function computeInThread(
@@ -69,15 +69,18 @@ export async function computeInThread(
     if (outcome.type !== "done" || exported?.isStillValid() !== true) return NOT_COMPUTED;
     const response = decodeResponse(concatBytes(outcome.response));
     for (const part of outcome.response) freeIfLarge(part);
-    const isTruncated = compareEnds(exported.range.to, range.to) < 0;
-    return response.type === "computed" && isTruncated
-      ? { ...response, more: response.more ?? exported.range.to }
-      : response;
+    return continuedAfter(response, exported.range, range);
   } catch (error) {
     if (!isCoreError(error)) throw error;
     return NOT_COMPUTED; // row-program/optional
   }
 }
+
+/** The response for `requested`, given that for its beginning `covered`. */
+export const continuedAfter = (response: TabletResponse, covered: KeyRange, requested: KeyRange): TabletResponse =>
+  response.type === "computed" && compareEnds(covered.to, requested.to) < 0
+    ? { ...response, more: response.more ?? covered.to }
+    : response;
 
 /** The thread's side. */
 export function rowProgramWorks(open: OpenProgram): ReaderWorks {
@@ -100,10 +103,11 @@ export function* computeRows(
   batches: Iterable<RowBatch>,
   limit: number,
   meter: SliceMeter,
+  amplificationMax: number = READ_AMPLIFICATION_MAX,
 ): Generator<undefined, TabletResponse, void> {
   try {
     const run = open();
-    let unitsLeft = READ_AMPLIFICATION_MAX * limit * ROW_UNITS;
+    let unitsLeft = amplificationMax * limit * ROW_UNITS;
     for (const batch of batches) {
       const { count, valueStarts, valueEnds } = batch;
       const { row: rowUnits, byte: byteUnits } = batch.isInPlace ? IN_PLACE_UNITS : COPIED_UNITS;

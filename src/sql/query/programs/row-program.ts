@@ -18,6 +18,7 @@ import { assert } from "../../../base/assert.ts";
 import { ByteReader, ByteWriter, equalBytes, fromUtf8 } from "../../../base/bytes.ts";
 import type { RowBatch } from "../../../keyspace/runs/row-batch.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
+import { isCoreProgram, openCoreProgram } from "../../../txn/tablet/core-programs.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
 import { VALUE_OFFSET } from "../../../txn/tablet/stored-value.ts";
 import { Budget } from "../../budget/budget.ts";
@@ -43,9 +44,7 @@ import { positionsOf } from "../run/operator.ts";
 import { RowLayout, Slots } from "../run/row-layout.ts";
 import { Runtime } from "../run/runtime.ts";
 import { deserialize } from "./expression-codec.ts";
-import { openPackingProgram, PACKING_PROGRAM } from "./packing-program.ts";
 import { encodeStates } from "./partial-states.ts";
-import { openSampleProgram } from "./sample-program.ts";
 import { openSizeProgram, SIZE_PROGRAM, TABLE_SIZE_PROGRAM } from "./size-program.ts";
 import { type SkippedRows, withSkipped } from "./skipped-rows.ts";
 
@@ -112,9 +111,7 @@ function decodeFilters(input: ByteReader): readonly KeyFilter[] {
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: number): ProgramRun {
   if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram(false);
   if (equalBytes(bytes, TABLE_SIZE_PROGRAM)) return openSizeProgram(true);
-  if (equalBytes(bytes, PACKING_PROGRAM)) return openPackingProgram(limit);
-  const sample = openSampleProgram(bytes, limit);
-  if (sample !== undefined) return sample;
+  if (isCoreProgram(bytes)) return openCoreProgram(bytes, limit);
   const encoded = new ByteReader(bytes);
   const program = deserialize(fromUtf8(encoded.bytes())) as RowProgram; // built by `plan-program.ts` on another member
   if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
