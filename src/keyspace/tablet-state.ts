@@ -36,6 +36,19 @@ export interface VersionScanOptions {
   readonly withDeleted?: boolean;
 }
 
+export interface ShortScanOptions {
+  readonly at: Timestamp;
+  readonly reverse: boolean;
+  readonly limit: number;
+  /** The bytes that are left out at the start of each value. */
+  readonly valueOffset: number;
+  /** The scan gives up after more consecutive keys without a value, or after more bytes of values. */
+  readonly gapKeysMax: number;
+  readonly bytesMax: number;
+}
+
+export type ShortRows = (readonly [key: Uint8Array, value: Uint8Array])[];
+
 /** The version that a scan `withDeleted` returns for a key without a version. */
 export const NO_VERSION: Version = { timestamp: TIMESTAMP_ZERO, value: undefined };
 
@@ -60,6 +73,8 @@ export interface TabletState extends VersionReader, RunReader, RunWriter {
   readonly range: KeyRange;
   /** The GC horizon (TiKV's safe point, CockroachDB's GC threshold): versions visible only below it may be removed. */
   readonly horizon: Timestamp;
+  /** The rows of `scan` in one array, and through the block cache. undefined: it has given up. */
+  shortScan(range: KeyRange, options: ShortScanOptions): ShortRows | undefined;
   /** Puts a version above the horizon. It replaces one with the same timestamp. The bytes are copied. */
   putVersion(key: Uint8Array, version: Version): void;
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined;

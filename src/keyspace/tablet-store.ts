@@ -57,7 +57,15 @@ import { STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./store
 import { storedValue } from "./stored-version.ts";
 import { headRemoval, headSegments, headWrites, type TabletHead } from "./tablet-head.ts";
 import { type PendingSplit, type TabletSplit, writeChild } from "./tablet-split.ts";
-import type { MergeableTablet, MergedRow, RowSpace, Version, VersionScanOptions } from "./tablet-state.ts";
+import type {
+  MergeableTablet,
+  MergedRow,
+  RowSpace,
+  ShortRows,
+  ShortScanOptions,
+  Version,
+  VersionScanOptions,
+} from "./tablet-state.ts";
 import { digestSteps, type Measure, measureOf, type TabletDigest } from "./tablet-statistics.ts";
 import {
   contentBytesOf,
@@ -226,6 +234,10 @@ export class TabletStore implements MergeableTablet {
 
   scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
     return (this.#before ?? this.#views).versions.scan(range, options);
+  }
+
+  shortScan(range: KeyRange, options: ShortScanOptions): ShortRows | undefined {
+    return (this.#before ?? this.#views).versions.shortScan(range, options);
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax?: number): Uint8Array | undefined {

@@ -26,7 +26,14 @@ import { KeyRows } from "./runs/row-merge.ts";
 import { newestOf, oldestOf, partAt, type SegmentList, type SegmentPart } from "./runs/segment-list.ts";
 import { VersionMerge } from "./runs/version-merge.ts";
 import { storeVersion } from "./stored-version.ts";
-import { NO_VERSION, type Version, type VersionReader, type VersionScanOptions } from "./tablet-state.ts";
+import {
+  NO_VERSION,
+  type ShortRows,
+  type ShortScanOptions,
+  type Version,
+  type VersionReader,
+  type VersionScanOptions,
+} from "./tablet-state.ts";
 
 /** `versions` reports progress after this many keys without a visible version. */
 const SKIPPED_KEYS_MAX = 1_024;
@@ -100,6 +107,25 @@ export class TabletView implements VersionReader {
       if (--left <= 0) return;
       assert(countOf() === count, "a scan is consumed before anything is written");
     }
+  }
+
+  shortScan(range: KeyRange, options: ShortScanOptions): ShortRows | undefined {
+    const { at, reverse, limit, valueOffset, gapKeysMax, bytesMax } = options;
+    this.#requireReadable(at);
+    const { committed, cleared } = this.manifest;
+    const merge = new VersionMerge(this.memtables, committed.layersIn(range), range, { reverse, isShort: true });
+    const rows: ShortRows = [];
+    for (let gap = 0, bytes = 0; rows.length < limit && merge.next(); ) {
+      const row = merge.rowAt(at);
+      if (row?.kind !== RowKind.put || (cleared.length > 0 && !this.#visible(merge.key(), versionOf(row)))) {
+        if (++gap > gapKeysMax) return undefined;
+        continue;
+      }
+      if ((bytes += row.end - row.start) > bytesMax) return undefined;
+      gap = 0;
+      rows.push([merge.key(), row.bytes.subarray(row.start + valueOffset, row.end)]);
+    }
+    return rows;
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax: number = Infinity): Uint8Array | undefined {

@@ -16,6 +16,8 @@ export interface CursorOptions {
    * four times as long. No block comes from the cache, so a digest sees the damage on the disk.
    */
   readonly isTransient?: boolean;
+  /** The caller bounds the scan, so all its blocks pass through the cache. */
+  readonly isShort?: boolean;
 }
 
 /** The rows of one key in a part: [first, end) of a block, and perhaps the block's continuations. */
@@ -42,6 +44,7 @@ export class LayerCursor implements KeyPosition {
   readonly #layer: Layer;
   readonly #range: KeyRange;
   readonly #isReverse: boolean;
+  readonly #isShort: boolean;
   #partNumber = -1;
   /** The range that is read of the current part, and the last block to read of it. */
   #from: Uint8Array = EMPTY_BYTES;
@@ -56,7 +59,9 @@ export class LayerCursor implements KeyPosition {
   #buffer: Uint8Array | undefined;
 
   /** All parts of `layer` overlap `range`. */
-  constructor(layer: Layer, range: KeyRange, { reverse: isReverse = false, isTransient = false }: CursorOptions) {
+  constructor(layer: Layer, range: KeyRange, options: CursorOptions) {
+    const { reverse: isReverse = false, isTransient = false, isShort = false } = options;
+    this.#isShort = isShort;
     this.#buffer = isTransient ? EMPTY_BYTES : undefined;
     this.#layer = layer;
     this.#range = range;
@@ -161,6 +166,7 @@ export class LayerCursor implements KeyPosition {
 
   #read(number: number): Block {
     const { segment } = this.part;
+    if (this.#isShort) return segment.block(number);
     const isNext = number === this.blockNumber + (this.#isReverse ? -1 : 1);
     if (isNext) this.#consecutiveBlocks++;
     else if (!Number.isNaN(this.blockNumber)) this.#consecutiveBlocks = 0;

@@ -40,9 +40,9 @@ export class VersionMerge {
 
   /** `memtables`: the newest first. All parts of `layers` overlap `range`. */
   constructor(memtables: readonly MemtableView[], layers: readonly Layer[], range: KeyRange, options: CursorOptions) {
-    const { reverse = false, isTransient = false } = options;
+    const { reverse = false, isTransient = false, isShort = false } = options;
     this.#direction = reverse ? -1 : 1;
-    this.stored = new RowMerge(layers, range, { reverse, isTransient, isLazy: true });
+    this.stored = new RowMerge(layers, range, { reverse, isTransient, isShort, isLazy: true });
     if (isEmptyRange(range)) return;
     for (const view of memtables)
       if (view.table.count > 0) this.#cursors.push(new MemtableCursor(view, range, reverse));

@@ -14,6 +14,8 @@ import {
   type MergedRow,
   NO_VERSION,
   type RowSpace,
+  type ShortRows,
+  type ShortScanOptions,
   type Version,
   type VersionScanOptions,
 } from "../tablet-state.ts";
@@ -70,6 +72,16 @@ export class NaiveTablet implements MergeableTablet {
       if (left-- <= 0) return;
       yield [key, version];
     }
+  }
+
+  shortScan(range: KeyRange, { at, reverse, limit, valueOffset, bytesMax }: ShortScanOptions): ShortRows | undefined {
+    const rows: ShortRows = [];
+    let bytes = 0;
+    for (const [key, { value }] of this.scan(range, { at, reverse, limit })) {
+      bytes += value?.length ?? 0;
+      if (value !== undefined) rows.push([key, value.subarray(valueOffset)]);
+    }
+    return bytes > bytesMax ? undefined : rows;
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {

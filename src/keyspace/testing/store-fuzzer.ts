@@ -300,6 +300,9 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
   const query = (state: TabletState): unknown => [
     [...state.scan(range, { at })],
     [...state.scan(range, { at, reverse: true, limit: 3 })],
+    ...[false, true].map((reverse) =>
+      state.shortScan(range, { at, reverse, limit: 5, valueOffset: 0, gapKeysMax: Infinity, bytesMax: Infinity }),
+    ),
     state.changed(range, at, upTo),
     state.changed(singleKeyRange(from), at, upTo),
     [...state.rows("intent", range)],

@@ -77,6 +77,25 @@ describe("a local transaction", () => {
     expect([link.sent, link.busy, await get("a")]).toEqual([[], 0, "3"]);
   });
 
+  test.each([2, 200])("a scan of up to %i rows waits for a commit in flight in its range", async (limit) => {
+    const { link, begin, set, delayNext } = rig();
+    await set({ a: 1, b: 1 });
+    const [writer, reader] = [localOf(begin()), localOf(begin())];
+    add(writer, "b", 1);
+    const release = delayNext();
+    const committed = commit(writer);
+    const scan = (to: string) => {
+      const rows = reader.scan({ from: utf8("a"), to: utf8(to) }, false, limit);
+      return isStop(rows) ? rows : rows.map(([, value]) => text(value));
+    };
+    expect([scan("b"), scan("c")]).toEqual([["1"], "written"]);
+    const waited = wait(reader);
+    expect(await state(link, waited)).toBe("pending");
+    release(undefined);
+    await link.until(committed);
+    expect([await link.until(waited), scan("c")]).toEqual(["ready", ["1", "2"]]);
+  });
+
   test("a scan sees the transaction's own writes, in both directions", async () => {
     const { begin, set } = rig();
     await set({ a: 1, b: 2, c: 3, e: 5 });
