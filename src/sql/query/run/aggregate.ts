@@ -4,6 +4,7 @@
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { isVariableSize } from "../../functions/metered-calls.ts";
+import { stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -101,46 +102,67 @@ class HashAggregate {
     this.#hasAllKeys = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
   }
 
-  /** Only for one group, whose aggregates need no buffer. */
+  /** Not for grouping sets. */
   pointForm(): PointRows | undefined {
     const spec = this.#spec;
     const { input, keys, sets, aggregates, hasSetNumber } = spec;
-    const isPlain = aggregates.every(
-      ({ call, order, directArgs }) => order.length + directArgs.length === 0 && !call.isDistinct,
-    );
-    const { point } = input;
-    if (point === undefined || !isPlain || keys.length > 0 || sets.length > 1 || hasSetNumber) return undefined;
-    const table = { buffers: [] };
+    const [{ point }, [keyOf]] = [input, this.#keyEncoders];
+    if (point === undefined || keyOf === undefined || sets.length > 1 || hasSetNumber) return undefined;
+    if (this.#hasAllKeys[0] !== true) return undefined;
     return (runtime, take) => {
-      const group = this.#newGroup(0, [], []);
+      const table = this.#newTable(0, runtime);
+      const { groups, byKey, buffers } = table;
       point(runtime, (row) => {
+        let group = keys.length === 0 ? groups[0] : undefined;
+        if (group === undefined) {
+          const values = keys.map((compute) => compute(row, runtime));
+          if (this.#hasLongKeys) runtime.chargeKey(values);
+          const key = keyOf(values);
+          group = byKey.get(key);
+          if (group === undefined) {
+            groups.push((group = this.#newGroup(groups.length, values, row)));
+            byKey.set(key, group);
+          }
+        }
         runtime.budget.created(Math.max(0, addRow(spec, this.#functions, table, group, row, runtime)));
         return true;
       });
-      take(this.#functions.map((one, i) => one.finish(group.states[i], runtime.environment)));
+      this.#addEmptyGroup(table);
+      for (const group of groups) {
+        if (runtime.budget.isDue) stopProgram();
+        const results = aggregates.map((one, i) => {
+          const [buffer, state] = [buffers[i], group.states[i]];
+          return resultOf(one, group, buffer === undefined ? state : buffer.stateAtOnce(group.number, state), runtime);
+        });
+        if (!take([...group.keys, ...results])) return;
+      }
     };
+  }
+
+  /** `SELECT count(*)` over an empty input returns one row. */
+  #addEmptyGroup({ groups, set }: GroupTable): void {
+    const { input, sets } = this.#spec;
+    if (groups.length === 0 && sets[set]?.length === 0)
+      groups.push(this.#newGroup(0, [], nulls(input.variables.length)));
   }
 
   /** Called for the groups of a table in the order of their numbers. */
   async #finish({ buffers }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
     const { aggregates } = this.#spec;
     const results: SqlValue[] = [];
-    for (const [i, { call, directArgs }] of aggregates.entries()) {
+    for (const [i, one] of aggregates.entries()) {
       if (runtime.budget.isDue) await runtime.spend(0);
       const buffer = buffers[i];
       const state = buffer === undefined ? group.states[i] : await buffer.stateOf(group.number, group.states[i]);
-      const direct = directArgs.map((arg) => arg(group.first, runtime));
-      results.push(call.aggregate.finish(state, runtime.environment, ...direct));
+      results.push(resultOf(one, group, state, runtime));
     }
     return results;
   }
 
   async *#groupRows(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const { input, keys, sets, hasSetNumber } = this.#spec;
+    const { keys, sets, hasSetNumber } = this.#spec;
     const set = sets[table.set] as readonly number[];
-    // SELECT count(*) over an empty input returns one row
-    if (table.groups.length === 0 && set.length === 0)
-      table.groups.push(this.#newGroup(0, [], nulls(input.variables.length)));
+    this.#addEmptyGroup(table);
     let out: SqlRow[] = [];
     for (const one of table.groups) {
       const row: SqlValue[] = keys.map(() => null);
@@ -256,6 +278,10 @@ class HashAggregate {
     );
     return { set, groups: [], byKey: new RowMap(), buffers, files: undefined };
   }
+}
+
+function resultOf({ call, directArgs }: CompiledAggregate, group: Group, state: unknown, runtime: Runtime): SqlValue {
+  return call.aggregate.finish(state, runtime.environment, ...directArgs.map((arg) => arg(group.first, runtime)));
 }
 
 /** Returns how many bytes the group has grown by. */

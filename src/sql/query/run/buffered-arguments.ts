@@ -5,7 +5,7 @@
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall } from "../bound/bound-tree.ts";
-import type { Batch } from "./operator.ts";
+import { type Batch, spendAtOnce } from "./operator.ts";
 import { RowFile, RowFormat } from "./row-file.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
@@ -16,6 +16,7 @@ import {
   compareKeys,
   type Sortable,
   sequenceType,
+  sortAtOnce,
   sortedRows,
   sortItems,
 } from "./sort.ts";
@@ -132,6 +133,17 @@ export class BufferedArguments {
       if (key === undefined || !isSameKey(key, before)) state = aggregate.add(state, runtime.environment, ...args);
       before = key;
     }
+  }
+
+  /** Like `stateOf`, for a point program, which never spills. */
+  stateAtOnce(group: number, start: unknown): unknown {
+    const { environment } = this.#runtime;
+    let state = start;
+    for (const { item } of sortAtOnce(this.#groups.get(group)?.rows ?? [], compareKeys(this.#keys))) {
+      state = this.#call.aggregate.add(state, environment, ...item);
+      spendAtOnce(this.#runtime, 1);
+    }
+    return state;
   }
 
   /** Idempotent. */

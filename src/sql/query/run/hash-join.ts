@@ -7,12 +7,13 @@
  *         join)
  */
 import { isVariableSize } from "../../functions/metered-calls.ts";
+import { stopProgram } from "../../storage/point-reads.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
-import { allPairs, type JoinSpec, nulls, Output } from "./join.ts";
+import { allPairs, type JoinSpec, nulls, Output, type PointMatches, pointJoin } from "./join.ts";
 import { type Batch, batchesOf, batchRows, countFiltered, fromGenerator, type Operator } from "./operator.ts";
 import { Partitions, type RowFile, rowFormat } from "./row-file.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
@@ -46,6 +47,7 @@ export function hashJoin(spec: JoinSpec, keys: HashKeys): Operator {
   return {
     variables,
     info,
+    point: pointJoin(spec, (runtime) => joiner.matchesAtOnce(runtime)),
     open: (runtime) => fromGenerator(joiner.join(batchesOf(left, runtime), batchesOf(right, runtime), 0, runtime)),
   };
 }
@@ -68,6 +70,17 @@ class HashJoin {
     this.#keepsRight = spec.kind === "right" || spec.kind === "full";
     this.#emptyLeft = nulls(spec.left.variables.length);
     this.#emptyRight = nulls(spec.right.variables.length);
+  }
+
+  matchesAtOnce(runtime: Runtime): ReturnType<PointMatches> {
+    const { point = stopProgram } = this.#spec.right;
+    const table = new Map<RowKey | undefined, SqlRow[]>();
+    point(runtime, (row) => {
+      const key = this.#keyOf(this.#keys.right, row, runtime);
+      if (key !== undefined && table.get(key)?.push(row) === undefined) table.set(key, [row]);
+      return true;
+    });
+    return (row, take) => void table.get(this.#keyOf(this.#keys.left, row, runtime))?.every((other) => take(other));
   }
 
   /** `level`: how often these inputs have been partitioned. After the last level all their hashes are equal. */

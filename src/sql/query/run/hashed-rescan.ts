@@ -290,6 +290,7 @@ export function hashedRescan(spec: RescanSpec): Operator {
   return {
     variables,
     info,
+    point: correlated.point,
     open: (runtime) => {
       const state = runtime.stateOf<RescanState>(spec, () => ({ completed: 0, rows: undefined, keys: undefined }));
       const found = find(state, runtime);

@@ -1,6 +1,6 @@
 /** Nested loop joins, which compare all pairs or re-execute a correlated right side for each left row. */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import { atOnce } from "../../storage/point-reads.ts";
+import { atOnce, stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
@@ -11,6 +11,7 @@ import {
   type Batch,
   batchesOf,
   batchRows,
+  collectRows,
   countFiltered,
   failAfter,
   fromGenerator,
@@ -20,6 +21,7 @@ import {
   type Operator,
   type OperatorInfo,
   type PointRows,
+  spendAtOnce,
 } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import type { Frame } from "./row-layout.ts";
@@ -229,7 +231,7 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
   return {
     variables,
     info,
-    point: lateral && pointJoin(spec, lateral),
+    point: pointJoin(spec, nestedMatches(right, lateral)),
     open: (runtime) => {
       const output = new Output(runtime, false, fill === undefined ? batchRows : FIRST_LATERAL_ROWS);
       return fromGenerator(output.flushedOnError(run(output, runtime)));
@@ -256,23 +258,42 @@ async function* counted(
   }
 }
 
-function pointJoin({ kind, left, right, condition }: JoinSpec, { fill }: Lateral): PointRows | undefined {
-  const [outer, inner] = [left.point, right.point];
-  if (outer === undefined || inner === undefined || kind === "right" || kind === "full") return undefined;
+/** Starts a join in a point program. The result passes on the right rows that may match a left row. */
+export type PointMatches = (runtime: Runtime) => (row: SqlRow, take: (other: SqlRow) => boolean) => void;
+
+/** `matches` uses the point form of the right side. */
+export function pointJoin({ kind, left, right, condition }: JoinSpec, matches: PointMatches): PointRows | undefined {
+  const outer = left.point;
+  if (outer === undefined || right.point === undefined || kind === "right" || kind === "full") return undefined;
   const padding = nulls(right.variables.length);
-  return (runtime, take) =>
+  return (runtime, take) => {
+    const candidates = matches(runtime);
     outer(runtime, (row) => {
-      const matches: SqlRow[] = [];
-      fill(row, runtime);
-      inner(runtime, (other) => {
+      const found: SqlRow[] = [];
+      candidates(row, (other) => {
+        spendAtOnce(runtime, 1);
         const joined = [...row, ...other];
         if (condition !== undefined && atOnce(condition(joined, runtime)) !== true) return true;
-        return matches.push(joined) > 0 && kind !== "semi" && kind !== "anti";
+        return found.push(joined) > 0 && kind !== "semi" && kind !== "anti";
       });
-      if (kind === "semi" || kind === "anti") return matches.length > 0 === (kind === "anti") || take(row);
-      if (kind === "left" && matches.length === 0) return take([...row, ...padding]);
-      return matches.every((joined) => take(joined));
+      if (kind === "semi" || kind === "anti") return found.length > 0 === (kind === "anti") || take(row);
+      if (kind === "left" && found.length === 0) return take([...row, ...padding]);
+      return found.every((joined) => take(joined));
     });
+  };
+}
+
+function nestedMatches({ point = stopProgram }: Operator, lateral: Lateral | undefined): PointMatches {
+  if (lateral !== undefined) {
+    return (runtime) => (row, take) => {
+      lateral.fill(row, runtime);
+      point(runtime, take);
+    };
+  }
+  return (runtime) => {
+    const rows = collectRows(point, runtime);
+    return (_, take) => void rows.every((other) => take(other));
+  };
 }
 
 /** Fetches the matches of all rows in one request. Each step of the iterator leaves the slots filled for its row. */

@@ -1,4 +1,5 @@
 /** Combines the scans of the partitions that are chosen when the operator starts. */
+import { stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
@@ -7,6 +8,7 @@ import {
   type BatchCursor,
   batchesOf,
   batchRows,
+  concatRows,
   fromGenerator,
   type Operator,
   type OperatorInfo,
@@ -21,7 +23,7 @@ export function appendChosen(choose: Choose, variables: readonly Variable[], inf
   async function* run(inputs: readonly Operator[], runtime: Runtime): AsyncGenerator<Batch, void> {
     for (const input of inputs) yield* batchesOf(input, runtime);
   }
-  return combined(choose, run, variables, info);
+  return combined(choose, run, variables, info, concatRows);
 }
 
 function combined(
@@ -29,13 +31,14 @@ function combined(
   run: (inputs: readonly Operator[], runtime: Runtime) => AsyncGenerator<Batch, void>,
   variables: readonly Variable[],
   info: OperatorInfo,
+  atOnce: typeof concatRows,
 ): Operator {
   const openChosen = (runtime: Runtime): BatchCursor => {
     const inputs = choose(runtime);
     const [only] = inputs;
     return only !== undefined && inputs.length === 1 ? open(only, runtime) : fromGenerator(run(inputs, runtime));
   };
-  return { variables, info, open: openChosen };
+  return { variables, info, open: openChosen, point: (runtime, take) => atOnce(choose(runtime), runtime, take) };
 }
 
 /** The unread rows of one input. */
@@ -91,5 +94,7 @@ export function mergeChosen(
       for (const { cursor } of all) await cursor.close();
     }
   }
-  return combined(choose, run, variables, info);
+  const ofOneInput: typeof concatRows = (inputs, runtime, take) =>
+    inputs.length > 1 ? stopProgram() : concatRows(inputs, runtime, take);
+  return combined(choose, run, variables, info, ofOneInput);
 }

@@ -17,7 +17,7 @@ import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
-import { type PointReads, stopProgram } from "../../storage/point-reads.ts";
+import { atOnce, type PointReads, stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
 import type { KeyFilter, TypedBatch } from "../loops/typed-batch.ts";
@@ -84,6 +84,27 @@ export function collectRows(point: PointRows, runtime: Runtime, rows: SqlRow[] =
   point(runtime, (row) => rows.push(row) > 0);
   return rows;
 }
+
+/** point/bounded, for rows that are computed and not read. Stops the program where an operator would yield. */
+export const spendAtOnce = (runtime: Runtime, rows: number): void => void atOnce(runtime.spend(rows));
+
+/** Passes on the rows of the inputs, one input after the other. An input without a point form stops the program. */
+export function concatRows(inputs: readonly Operator[], runtime: Runtime, take: (row: SqlRow) => boolean): void {
+  let wantsMore = true;
+  for (const { point = stopProgram } of inputs) if (wantsMore) point(runtime, (row) => (wantsMore = take(row)));
+}
+
+export function firstRow({ point = stopProgram }: Operator, runtime: Runtime): SqlRow | undefined {
+  let first: SqlRow | undefined;
+  point(runtime, (row) => {
+    first = row;
+    return false;
+  });
+  return first;
+}
+
+export const havePointForms = (inputs: readonly Operator[]): boolean =>
+  inputs.every(({ point }) => point !== undefined);
 
 export const pointSourceOf = ({ point }: Operator): PointSource | undefined =>
   point && ((execution) => collectRows(point, runtimeOf(execution)));

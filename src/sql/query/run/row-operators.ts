@@ -15,11 +15,14 @@ import {
   type BatchCursor,
   batchesOf,
   batchRows,
+  concatRows,
   countFiltered,
   failAfter,
+  firstRow,
   fromGenerator,
   fromProducer,
   fromRows,
+  havePointForms,
   isDeferrable,
   type Operator,
   type OperatorInfo,
@@ -201,7 +204,10 @@ export function firstValues(
     }
     yield [row];
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const point: PointRows = (runtime, take) =>
+    void take(inputs.map(({ operator, position }) => firstRow(operator, runtime)?.[position] ?? null));
+  const isShort = havePointForms(inputs.map(({ operator }) => operator));
+  return { variables, info, point: isShort ? point : undefined, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 export function filter(
@@ -337,10 +343,13 @@ export function values(
 
 /** The rows of the first input if `test` is true, else those of the second. Both have the same variables. */
 export function either(test: Compute, inputs: readonly [Operator, Operator], info: OperatorInfo): Operator {
+  const chosen = (runtime: Runtime): Operator => inputs[test([], runtime) === true ? 0 : 1];
+  const point: PointRows = (runtime, take) => concatRows([chosen(runtime)], runtime, take);
   return {
     variables: inputs[0].variables,
     info,
-    open: (runtime) => open(inputs[test([], runtime) === true ? 0 : 1], runtime),
+    point: inputs.some((input) => input.point !== undefined) ? point : undefined,
+    open: (runtime) => open(chosen(runtime), runtime),
   };
 }
 
@@ -349,7 +358,13 @@ export function append(inputs: readonly Operator[], variables: readonly Variable
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     for (const input of inputs) yield* batchesOf(input, runtime);
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const point: PointRows = (runtime, take) => concatRows(inputs, runtime, take);
+  return {
+    variables,
+    info,
+    point: havePointForms(inputs) ? point : undefined,
+    open: (runtime) => fromGenerator(run(runtime)),
+  };
 }
 
 export interface FirstGroupsSpec {

@@ -11,7 +11,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import { type Batch, batchesOf, fromGenerator, type Operator, type OperatorInfo } from "./operator.ts";
+import { type Batch, batchesOf, fromGenerator, type Operator, type OperatorInfo, type PointRows } from "./operator.ts";
 import { canPartition, Partitions, RowFormat } from "./row-file.ts";
 import { keyEncoder, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
@@ -119,6 +119,18 @@ async function* firstRows(
   }
 }
 
+const pointDistinct =
+  (source: PointRows, keyed: Keyed): PointRows =>
+  (runtime, take) => {
+    const seen = new Set<RowKey>();
+    source(runtime, (row) => {
+      const values = keyed.valuesOf(row, runtime);
+      runtime.chargeKey(values);
+      const { size } = seen;
+      return seen.add(keyed.keyOf(values)).size === size || take(row);
+    });
+  };
+
 /** The first row of each key, in the order of the input. */
 export function distinct(
   input: Operator,
@@ -131,23 +143,10 @@ export function distinct(
     valuesOf: (row, runtime) => on.map((compute) => compute(row, runtime)),
     keyOf: keyEncoder(types),
   };
-  const { point } = input;
   return {
     variables: input.variables,
     info,
-    point:
-      point &&
-      ((runtime, take) => {
-        const seen = new RowMap<true>();
-        point(runtime, (row) => {
-          const values = keyed.valuesOf(row, runtime);
-          runtime.chargeKey(values);
-          const key = keyed.keyOf(values);
-          if (seen.has(key)) return true;
-          seen.set(key, true);
-          return take(row);
-        });
-      }),
+    point: input.point && pointDistinct(input.point, keyed),
     open: (runtime) =>
       fromGenerator(firstRows(batchesOf(input, runtime), keyed, { level: 0, keepsOrder: true }, runtime)),
   };
@@ -247,9 +246,19 @@ export function setOperation(spec: SetOperationSpec): Operator {
     yield* rights;
   }
   const keyed: Keyed = { columns, valuesOf: (row) => row, keyOf };
+  const [first, second] = operation === "union" ? [left.point, right.point] : [];
+  const union: PointRows | undefined =
+    first &&
+    second &&
+    ((runtime, take) => {
+      let wantsMore = true;
+      first(runtime, (row) => (wantsMore = take(fromLeft(row))));
+      if (wantsMore) second(runtime, (row) => take(fromRight(row)));
+    });
   return {
     variables,
     info,
+    point: isAll ? union : union && pointDistinct(union, keyed),
     open: (runtime) =>
       fromGenerator(isAll ? all(runtime) : firstRows(all(runtime), keyed, { level: 0, keepsOrder: false }, runtime)),
   };

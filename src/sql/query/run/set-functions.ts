@@ -1,9 +1,10 @@
 /** Set-returning functions in FROM and in the select list. */
 import type { FieldComparison } from "../../buckets/record-pump.ts";
+import { atOnce, POINT_ROWS_MAX } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
-import { isVolatile } from "../bound/expression.ts";
+import { differsPerCall, isVolatile } from "../bound/expression.ts";
 import type { AsyncCompute, Compute } from "./compute.ts";
 import {
   type Batch,
@@ -13,10 +14,12 @@ import {
   fromGenerator,
   type Operator,
   type OperatorInfo,
+  type PointRows,
+  spendAtOnce,
 } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
+import { bytesOf, type Runtime, workUnitsMax } from "./runtime.ts";
 
 export interface CompiledSet {
   readonly set: SetFunction;
@@ -81,6 +84,21 @@ async function start(compiled: CompiledSet, row: SqlRow, runtime: Runtime): Prom
   return rowsOf(set, call, runtime);
 }
 
+/** A built-in function of its arguments alone, so calling it again is like keeping its result. */
+const isPlain = ({ set }: CompiledSet): boolean =>
+  (set.sessionRows ?? set.batches) === undefined &&
+  set.call.volatility !== "volatile" &&
+  !set.args.some((arg) => isVolatile(arg) || differsPerCall(arg));
+
+/** point/bounded: a program gets no more rows from functions than it may read. */
+const SET_ROW_WORK = Math.ceil(workUnitsMax / POINT_ROWS_MAX);
+
+/** Like `start`, for a plain set in a point program. */
+function startAtOnce({ set, args }: CompiledSet, row: SqlRow, runtime: Runtime): Iterator<SqlRow> {
+  const values = args.map((arg) => atOnce(arg(row, runtime)));
+  return rowsOf(set, { values, rows: set.call.isStrict && values.includes(null) ? [] : undefined }, runtime);
+}
+
 /** Advances all sets in lockstep. Exhausted sets yield nulls. Returns undefined when all are exhausted. */
 function advance(
   sets: readonly CompiledSet[],
@@ -120,7 +138,20 @@ export function functionScan(
     }
     yield batch;
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const point: PointRows = (runtime, take) => {
+    const iterators = sets.map((set) => startAtOnce(set, [], runtime));
+    for (let number = 1n, row = advance(sets, iterators); row !== undefined; row = advance(sets, iterators)) {
+      spendAtOnce(runtime, SET_ROW_WORK);
+      if (hasOrdinality) row.push(number++);
+      if (!take(row)) return;
+    }
+  };
+  return {
+    variables,
+    info,
+    point: sets.every(isPlain) ? point : undefined,
+    open: (runtime) => fromGenerator(run(runtime)),
+  };
 }
 
 /** Scans the only function of a FROM item, if it has `batches`. */

@@ -9,6 +9,8 @@ import { stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
+import { comparePadded, trimTrailing } from "../../values/text-order.ts";
+import { textType } from "../../values/text-types.ts";
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
@@ -94,6 +96,14 @@ export async function sortItems<T>(
     runs = merged;
   }
   return runs[0] ?? [];
+}
+
+/** Like `sortItems`, for a point program. */
+export function sortAtOnce<T>(items: Sortable<T>[], compare: CompareRows): Sortable<T>[] {
+  let work = 0;
+  for (const { values } of items) for (const value of values) work += workOf(value);
+  if (work > runWork / 8) stopProgram();
+  return items.sort((a, b) => compare(a.values, b.values));
 }
 
 async function mergeRuns<T>(
@@ -213,13 +223,24 @@ class SortedRuns {
   }
 }
 
+/** Trims a char(n) once for its row, and not in each comparison. */
+function withoutPadding(key: CompiledSortKey): CompiledSortKey {
+  if (key.type.compare !== comparePadded) return key;
+  const compute: Compute = (row, runtime) => {
+    const value = key.compute(row, runtime);
+    return typeof value === "string" ? trimTrailing(value, " ") : value;
+  };
+  return { ...key, compute, type: textType };
+}
+
 /** With `limit`, the sort holds not many more rows in memory than the query takes (top-N). */
 export function sort(
   input: Operator,
-  keys: readonly CompiledSortKey[],
+  given: readonly CompiledSortKey[],
   limit: ((runtime: Runtime) => number) | undefined,
   info: OperatorInfo,
 ): Operator {
+  const keys = given.map(withoutPadding);
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     yield* sortedRows(batchesOf(input, runtime), () => rowFormat(input, runtime), keys, runtime, limit?.(runtime));
   }
@@ -228,14 +249,8 @@ export function sort(
     source &&
     ((runtime, take) => {
       const items: Sortable<SqlRow>[] = [];
-      let work = 0;
-      source(runtime, (item) => {
-        const values = keys.map(({ compute }) => compute(item, runtime));
-        for (const value of values) work += workOf(value);
-        return items.push({ item, values }) > 0;
-      });
-      if (work > runWork / 8) stopProgram();
-      for (const { item } of items.sort((a, b) => compare(a.values, b.values))) if (!take(item)) return;
+      source(runtime, (item) => items.push({ item, values: keys.map(({ compute }) => compute(item, runtime)) }) > 0);
+      for (const { item } of sortAtOnce(items, compare)) if (!take(item)) return;
     });
   return { variables: input.variables, info, point, open: (runtime) => fromGenerator(run(runtime)) };
 }

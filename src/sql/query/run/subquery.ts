@@ -19,7 +19,18 @@ import { arrayOfItems } from "./array-values.ts";
 import { outerRowsOf } from "./batched-reads.ts";
 import type { AsyncCompute, Compute } from "./compute.ts";
 import { KeySet } from "./key-set.ts";
-import { type Batch, batchesOf, batchRows, type Operator, open, type PointRows, positionsOf } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  collectRows,
+  firstRow,
+  type Operator,
+  open,
+  type PointRows,
+  positionsOf,
+  spendAtOnce,
+} from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import { Frame, type RowLayout } from "./row-layout.ts";
 import { keyEncoder, type RowKey } from "./row-map.ts";
@@ -133,6 +144,8 @@ interface Result {
   readonly row?: SqlRow | undefined;
   /** For ANY and ALL: the rows that the test searches. */
   readonly rows?: RowStore;
+  /** The same in a point program. */
+  readonly list?: Batch;
   /** Rows by the values that `=` compares. */
   readonly keys?: KeySet;
   readonly hasNull?: boolean;
@@ -160,21 +173,33 @@ function plainResult({ kind }: Expression & SubqueryExpression, operator: Operat
   }
   if (kind === "array") {
     const isNested = operator.variables[0]?.type.kind === "array";
+    /** Returns the new size. */
+    const add = (items: SqlValue[], batch: Batch, before: number, { budget }: Runtime): number => {
+      let size = before;
+      for (const [item = null] of batch) {
+        items.push(item);
+        size += ITEM_BYTES + sizeOf(item);
+      }
+      checkItemCount(items.length);
+      checkLength(size);
+      budget.checkCapacity(size + 24 * items.length);
+      return size;
+    };
+    const arrayOf = (items: SqlValue[], size: number): Result => ({
+      value: isNested ? arrayOfItems(items) : new SqlArray(items),
+      bytes: size + 24 * items.length,
+    });
+    const streamed = async (items: SqlValue[], runtime: Runtime): Promise<Result> => {
+      let size = 0;
+      for await (const batch of batchesOf(operator, runtime)) size = add(items, batch, size, runtime);
+      return arrayOf(items, size);
+    };
     return {
       value: resultValue,
-      collect: async (runtime) => {
-        const items: SqlValue[] = [];
-        let size = 0;
-        for await (const batch of batchesOf(operator, runtime)) {
-          for (const [item = null] of batch) {
-            items.push(item);
-            size += ITEM_BYTES + sizeOf(item);
-          }
-          checkItemCount(items.length);
-          checkLength(size);
-          runtime.budget.checkCapacity(size + 24 * items.length);
-        }
-        return { value: isNested ? arrayOfItems(items) : new SqlArray(items), bytes: size + 24 * items.length };
+      collect: (runtime) => {
+        const [point, items] = [pointFormIn(operator, runtime), []];
+        if (point === undefined) return streamed(items, runtime);
+        return arrayOf(items, add(items, collectRows(point, runtime), 0, runtime));
       },
     };
   }
@@ -192,11 +217,9 @@ function firstBatch<T>(
   runtime: Runtime,
   map: (rows: readonly SqlRow[] | undefined) => T,
 ): MaybePromise<T> {
-  const point = pointFormIn(operator, runtime);
-  if (point !== undefined) {
-    let first: SqlRow[] | undefined;
-    point(runtime, (row) => (first = [row]).length === 0);
-    return map(first);
+  if (pointFormIn(operator, runtime) !== undefined) {
+    const first = firstRow(operator, runtime);
+    return map(first && [first]);
   }
   const cursor = open(operator, runtime);
   const end = (rows: readonly SqlRow[] | undefined): MaybePromise<T> => {
@@ -207,7 +230,9 @@ function firstBatch<T>(
   return rows instanceof Promise ? rows.then(end) : end(rows);
 }
 
-const pointFormIn = ({ point }: Operator, { execution }: Runtime): PointRows | undefined => execution.point && point;
+/** undefined: the execution is no point program. */
+const pointFormIn = ({ point }: Operator, { execution }: Runtime): PointRows | undefined =>
+  execution.point && (point ?? stopProgram());
 
 function onlyRow<T>(operator: Operator, runtime: Runtime, map: (row: SqlRow | undefined) => T): MaybePromise<T> {
   const point = pointFormIn(operator, runtime);
@@ -283,28 +308,39 @@ function testOf(
       return result;
     })();
   };
-  return {
-    collect: async (runtime) => {
-      const rows = runtime.register(new RowStore(runtime, () => rowFormat(operator, runtime), runtime.hasEnd));
-      for await (const batch of batchesOf(operator, runtime)) await rows.add(batch);
-      const { bytes } = rows;
-      if (equality === undefined || rows.count < 8) return { value: null, rows, bytes };
-      const keys = runtime.register(new KeySet(runtime, runtime.hasEnd));
-      let hasNull = false;
-      for await (const batch of rows.batches()) {
-        for (const row of batch) {
-          if (runtime.budget.isDue) await runtime.spend(0);
-          const values = equality.inner(row, runtime);
-          runtime.chargeKey(values);
-          hasNull ||= values.includes(null);
-          const added = values.includes(null) ? undefined : keys.add(equality.keyOf(values));
-          if (added !== undefined) await added;
-        }
-        await runtime.spend(batch.length);
+  const streamed = async (runtime: Runtime): Promise<Result> => {
+    const rows = runtime.register(new RowStore(runtime, () => rowFormat(operator, runtime), runtime.hasEnd));
+    for await (const batch of batchesOf(operator, runtime)) await rows.add(batch);
+    const { bytes } = rows;
+    if (equality === undefined || rows.count < 8) return { value: null, rows, bytes };
+    const keys = runtime.register(new KeySet(runtime, runtime.hasEnd));
+    let hasNull = false;
+    for await (const batch of rows.batches()) {
+      for (const row of batch) {
+        if (runtime.budget.isDue) await runtime.spend(0);
+        const values = equality.inner(row, runtime);
+        runtime.chargeKey(values);
+        hasNull ||= values.includes(null);
+        const added = values.includes(null) ? undefined : keys.add(equality.keyOf(values));
+        if (added !== undefined) await added;
       }
-      return { value: null, rows, keys, hasNull, bytes };
+      await runtime.spend(batch.length);
+    }
+    return { value: null, rows, keys, hasNull, bytes };
+  };
+  return {
+    collect: (runtime) => {
+      const point = pointFormIn(operator, runtime);
+      if (point === undefined) return streamed(runtime);
+      const list = collectRows(point, runtime);
+      return { value: null, list, bytes: list.reduce((sum, row) => sum + bytesOf(row), 0) };
     },
-    value: ({ rows, keys, hasNull }, row, runtime) => {
+    value: ({ list, rows, keys, hasNull }, row, runtime) => {
+      if (list !== undefined) {
+        spendAtOnce(runtime, list.length >> 3);
+        fill(row, runtime);
+        return tested(list, isAll, runtime);
+      }
       if (rows === undefined || rows.count === 0) return isAll;
       if (keys === undefined || equality === undefined) return search(rows, row, runtime);
       const values = equality.outer(row, runtime);
