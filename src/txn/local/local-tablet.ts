@@ -39,6 +39,7 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import { LocalCommit } from "./local-commit.ts";
+import { type LocalScan, scanLocally } from "./local-scan.ts";
 
 /** An addition to a `TabletLink`. */
 export interface LocalLink {
@@ -125,6 +126,16 @@ export class LocalTablet {
     try {
       const found = evaluateRead(this.#memory, request);
       return isBlocked(found) ? "written" : found;
+    } catch (error) {
+      this.#driver.contain(error);
+      return "general";
+    }
+  }
+
+  /** The same. The range is within the tablet's. */
+  scan(scan: LocalScan, at: Timestamp, own: readonly Write[]): ReturnType<typeof scanLocally> {
+    try {
+      return scanLocally(this.#memory, scan, at, own);
     } catch (error) {
       this.#driver.contain(error);
       return "general";

@@ -35,7 +35,7 @@ import type {
 } from "../transaction-service.ts";
 import { LEADER_DISK_FULL } from "../txn-limits.ts";
 import type { LocalCommit } from "./local-commit.ts";
-import { coveredRange, scanLocally } from "./local-scan.ts";
+import { coveredRange } from "./local-scan.ts";
 import type { LocalTablet, LockRule } from "./local-tablet.ts";
 import { UnconfirmedWork } from "./unconfirmed-work.ts";
 
@@ -197,7 +197,11 @@ export class LocalTransaction implements LocalCalls {
     if (tablet?.hasRange(range) !== true || at === "general") return "general";
     const state = this.#owner.machine?.state;
     const scan = { type: "scan", range, reverse, limit } as const;
-    const rows = scanLocally(tablet, scan, at, state?.buffer.within(range) ?? NO_WRITES);
+    const rows = tablet.scan(scan, at, state?.buffer.within(range) ?? NO_WRITES);
+    if (rows instanceof Uint8Array) {
+      this.#blockedOn = { type: "read", keys: [rows] };
+      return "written";
+    }
     if (rows === "written") this.#blockedOn = scan;
     if (typeof rows === "string") return rows;
     this.#gateway.spendRows(rows.length + 1);
