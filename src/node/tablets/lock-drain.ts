@@ -13,7 +13,7 @@
  *     2.05 s  T2 has committed. The gate closes for all, and the tablet is split. T3 gets its lock from the new tablet.
  */
 import type { Clock } from "../../ports/clock.ts";
-import { isAdvisoryHint } from "../../sql/contract/advisory-keys.ts";
+import { isAdvisoryHint, isLeaseGate } from "../../sql/contract/lock-keys.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 
@@ -70,7 +70,7 @@ export class LockDrain {
     if (nowMs - wait.sinceMs >= SHORT_WAIT_MS && wait.triedMs > nowMs - 2 * PAUSE_MS) return this.#proceed();
     wait.triedMs = nowMs;
     // Holders of other keys may continue too: the transactions being drained may wait for them.
-    server.lockGate.close(new Set(server.lockHolders()), nowMs + DRAIN_MS);
+    server.lockGate.close(new Set(server.lockHolders()), nowMs + DRAIN_MS, isLeaseGate);
     return "draining";
   }
 

@@ -10,6 +10,7 @@
  */
 import type { NodeId } from "../../base/ids.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
+import { isLeaseGate } from "../../sql/contract/lock-keys.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { LockDrain } from "./lock-drain.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
@@ -45,7 +46,7 @@ export async function handOverTablets({ tablets, calls, clock }: HandoverOptions
       // handover/last-third
       if (leftMs() < graceMs / 3) {
         for (const holder of server.lockHolders()) holders.add(holder);
-        server.lockGate.close(holders, Number.POSITIVE_INFINITY);
+        server.lockGate.close(holders, Number.POSITIVE_INFINITY, isLeaseGate);
       }
       await sleep(clock, POLL_MS);
     }

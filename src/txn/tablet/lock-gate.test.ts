@@ -1,5 +1,6 @@
 /** The gate around leadership transfers. With whole nodes: `test/sim/shutdown.test.ts`. */
 import { expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { transactionId } from "../transaction-id.ts";
 import { LockGate } from "./lock-gate.ts";
@@ -17,13 +18,13 @@ test("lock-gate/closed-during-transfer: neither a deadline nor the end of anothe
 });
 
 test.each([
-  ["passes a gate that waits for a holder", 1, 0, true],
-  ["does not pass directly before the change", 0, 0, false],
-  ["differs from the table lock of a new writer", 1, 500, false],
-])("lock-gate/leases-pass: a renewal %s", (_, holders, waitMs, passes) => {
+  ["passes a gate that waits for a holder", 1, "lease", true],
+  ["does not pass directly before the change", 0, "lease", false],
+  ["differs from the table lock of a new writer", 1, "table", false],
+])("lock-gate/leases-pass: a renewal %s", (_, holders, name, passes) => {
   const gate = new LockGate();
   const idOf = (counter: number) => transactionId({ start: timestamp(1), process: 1, counter });
-  gate.close(new Set([idOf(1)].slice(0, holders)), 1_000);
-  gate.exemptIfLease({ type: "lock", transaction: idOf(2), key: Uint8Array.of(1), strength: "key-share", waitMs }, 0);
+  gate.close(new Set([idOf(1)].slice(0, holders)), 1_000, (each) => each === "lease");
+  gate.exemptIfLease({ type: "lock", transaction: idOf(2), key: utf8(name), strength: "key-share", waitMs: 0 }, 0);
   expect(gate.admits(idOf(2), 0)).toBe(passes);
 });

@@ -10,17 +10,26 @@
  *
  * lock-gate/closed-during-transfer. No lock is granted while a planned leadership transfer runs, however long it takes.
  * lock-gate/leases-pass. A holder's commit may wait for the renewal of its catalog lease, which is a new transaction
- *     (design/sql.md#catalog-leases). That begins with a `key-share` lock without a wait. So while the gate waits for
- *     holders, such a request makes its transaction one of them.
+ *     (design/sql.md#catalog-leases). That begins with a `key-share` lock of the leases' own key. So while the gate
+ *     waits for holders, such a request makes its transaction one of them. No other request does, or a busy tablet
+ *     would never be drained.
  */
+import { keyName } from "../key-name.ts";
 import type { RowLockRequest, TransactionId } from "../tablet-protocol.ts";
+import type { KeyFilter } from "./lock-table.ts";
+
+interface Closure {
+  readonly except: Set<TransactionId>;
+  readonly untilMs: number;
+  readonly isLeaseKey: KeyFilter | undefined;
+}
 
 export class LockGate {
-  #closed: { readonly except: Set<TransactionId>; readonly untilMs: number } | undefined;
+  #closed: Closure | undefined;
   #transfers = 0;
 
-  close(except: Set<TransactionId>, untilMs: number): void {
-    this.#closed = { except, untilMs };
+  close(except: Set<TransactionId>, untilMs: number, isLeaseKey?: KeyFilter): void {
+    this.#closed = { except, untilMs, isLeaseKey };
   }
 
   open(): void {
@@ -39,10 +48,10 @@ export class LockGate {
   }
 
   /** lock-gate/leases-pass. Call before `admits`. */
-  exemptIfLease({ transaction, strength, waitMs }: RowLockRequest, nowMs: number): void {
+  exemptIfLease({ transaction, key, strength }: RowLockRequest, nowMs: number): void {
     const closed = this.#closed;
     if (closed === undefined || nowMs >= closed.untilMs || closed.except.size === 0) return;
-    if (strength === "key-share" && waitMs === 0) closed.except.add(transaction);
+    if (strength === "key-share" && closed.isLeaseKey?.(keyName(key)) === true) closed.except.add(transaction);
   }
 
   /** True if every transaction is admitted, whatever the time is. */
