@@ -12,6 +12,7 @@
  *         consensus group); Bernstein & Goodman 1983 (versions with timestamps).
  */
 
+import type { Account } from "../base/ledger.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 
@@ -288,6 +289,7 @@ export type TabletRequest =
       readonly strength: LockStrength;
       readonly waitMs: number;
       readonly epoch?: LockEpoch;
+      readonly terms?: LockTerms;
       /** The lock is needed only if the key has no value. The request may be rejected with `exists`. */
       readonly isArbiter?: boolean;
       /** Later requests pass it until its first blockers have ended. It then waits at most this long. Above 0. */
@@ -299,6 +301,7 @@ export type TabletRequest =
       readonly transaction: TransactionId;
       readonly locks: readonly RequestedLock[];
       readonly epoch?: LockEpoch;
+      readonly terms?: LockTerms;
     }
   /**
    * Locks `shared` (`key-share`), and `keys` up to the first one that is not free, without waiting
@@ -318,6 +321,7 @@ export type TabletRequest =
       /** The leader tries to prove its leadership before it responds, even if that takes a round of heartbeats. */
       readonly needsProof: boolean;
       readonly epoch?: LockEpoch;
+      readonly terms?: LockTerms;
     }
   /** Releases locks after a rollback to a savepoint, or at the end of a transaction that does not commit. */
   | {
@@ -492,6 +496,14 @@ export type RecordState =
   | PreparedState
   | Decision;
 
+/** Optional parts of a request for locks. They need the feature `safe-defaults`. */
+export interface LockTerms {
+  /** lock-table/user-share */
+  readonly account: Account | undefined;
+  /** The granted values have to include every commit up to this timestamp (tablet-server/proved-grant). */
+  readonly asOf: Timestamp | undefined;
+}
+
 export type RequestOf<Type extends TabletRequest["type"]> = Extract<TabletRequest, { readonly type: Type }>;
 
 export type CommitRequest = RequestOf<"one-phase-commit" | "prepare" | "stage">;
@@ -503,6 +515,9 @@ export type RowLockRequest = RequestOf<"lock">;
 export type LockedReadRequest = RequestOf<"locked-read">;
 /** A request for locks, which a tablet's leader can often grant immediately. */
 export type LockingRequest = RowLockRequest | LockedReadRequest | RequestOf<"try-locks">;
+
+export const isLocking = (request: TabletRequest): request is LockingRequest =>
+  request.type === "lock" || request.type === "locked-read" || request.type === "try-locks";
 
 /** True for a request that returns rows, or what a program has computed from them. */
 export const isRead = (request: TabletRequest): request is ReadRequest | ComputeRequest =>

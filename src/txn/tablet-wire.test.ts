@@ -3,6 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../base/bytes.ts";
+import { userAccount } from "../base/ledger.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
@@ -143,6 +144,12 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
     strength: type("update"),
     witness: fc.constant(undefined),
     epoch: attempt,
+  }),
+  fc.record({
+    type: type("try-locks"),
+    transaction: id,
+    locks: fc.array(fc.record({ key, strength: type("update") })),
+    terms: fc.record({ account: optional(fc.constant(userAccount("zoë"))), asOf: optional(attempt.map(timestamp)) }),
   }),
   fc.record({ type: type("overtake"), transaction: id, key }),
   fc.record({ type: type("validate"), transaction: id, at, work }),

@@ -11,7 +11,8 @@
  * fractions: a timeout is rounded up, a heartbeat age down.
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
-import { TIMESTAMP_BYTES, type Timestamp } from "../base/timestamp.ts";
+import { userAccount } from "../base/ledger.ts";
+import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
@@ -33,7 +34,7 @@ import type {
   VersionedValue,
   VersionPage,
 } from "./tablet-protocol.ts";
-import { isRead } from "./tablet-protocol.ts";
+import { isLocking, isRead } from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "./transaction-id.ts";
 import {
   putKeys,
@@ -65,6 +66,8 @@ import {
 const VERSION = 1;
 /** In place of the version: the `wait` of the read that follows. */
 const WAIT = 0x80;
+/** The same for the `terms` of a request for locks. */
+const TERMS = 0x81;
 
 // A tag is an index in these lists, so new entries go to the end.
 
@@ -140,6 +143,10 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
 export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter {
   if (isRead(request) && request.wait !== undefined)
     putTimestamps(out.u8(WAIT).varint(Math.ceil(request.wait.waitMs)), request.wait.ignored);
+  if (isLocking(request) && request.terms !== undefined) {
+    const { account = "", asOf = TIMESTAMP_ZERO } = request.terms;
+    out.u8(TERMS).text(account).u53(asOf);
+  }
   out.u8(VERSION).u8(requestTags.indexOf(request.type));
   switch (request.type) {
     case "read":
@@ -269,11 +276,20 @@ export function decodeRequest(bytes: Uint8Array): TabletRequest {
 
 export function takeRequest(input: ByteReader): TabletRequest {
   const first = input.u8();
+  if (first === TERMS) return takeLockingRequest(input);
   if (first !== WAIT) return takePlainRequest(open(input, first));
   const wait = { waitMs: input.varint(), ignored: readList(input, TIMESTAMP_BYTES, readTimestamp) };
   const request = takePlainRequest(open(input));
   if (!isRead(request)) throw new BytesError("only a read has a wait");
   return { ...request, wait };
+}
+
+function takeLockingRequest(input: ByteReader): TabletRequest {
+  const [name, at] = [input.text(), readTimestamp(input)];
+  const terms = { account: name === "" ? undefined : userAccount(name), asOf: at === TIMESTAMP_ZERO ? undefined : at };
+  const request = takePlainRequest(open(input));
+  if (!isLocking(request)) throw new BytesError("only a request for locks has terms");
+  return { ...request, terms };
 }
 
 function takePlainRequest(input: ByteReader): TabletRequest {

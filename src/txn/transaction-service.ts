@@ -17,6 +17,7 @@
  *         PostgreSQL's documentation, appendix A.
  */
 import type { AlthingError } from "../base/errors.ts";
+import type { Account } from "../base/ledger.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type {
@@ -44,8 +45,8 @@ export interface TransactionService {
   };
   /** True if a commit checks `isNew` of its writes. */
   readonly checksNewKeys?: boolean;
-  /** Costs nothing before the first call. */
-  begin(options: PlainTransactionOptions): PlainTransaction;
+  /** Costs nothing before the first call. `account` is charged for the row locks; a remote gateway chooses it itself. */
+  begin(options: PlainTransactionOptions, account?: Account): PlainTransaction;
   /**
    * One linearizable read at READ COMMITTED, without a transaction and without waiting. undefined: the tablet or the
    * timestamp oracle is led by another node, or another transaction is writing there; the read must then run in a

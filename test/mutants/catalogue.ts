@@ -47,6 +47,7 @@ import { raftReads } from "./raft-reads.ts";
 import { readMutants } from "./reads.ts";
 import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
+import { rowLockMutants } from "./row-locks.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaApiMutants } from "./saga-api.ts";
@@ -78,6 +79,7 @@ export const mutants: readonly Mutant[] = [
   ...txnMutants,
   ...largeTransactionMutants,
   ...localTransactionMutants,
+  ...rowLockMutants,
   ...pointProgramMutants,
   ...preparedTransactionMutants,
   ...readMutants,

@@ -323,8 +323,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/statement-run.ts",
-        find: "readonly StatementEffect[] {\n    this.#found.clear();\n    this.#foundBytes = 0;\n    this.#rejectedFromMs",
-        replace: "readonly StatementEffect[] {\n    this.#foundBytes = 0;\n    this.#rejectedFromMs",
+        find: "readonly StatementEffect[] {\n    this.#found.clear();\n    this.#foundBytes = 0;\n    this.#lockTimeouts",
+        replace: "readonly StatementEffect[] {\n    this.#foundBytes = 0;\n    this.#lockTimeouts",
       },
     ],
     why: "a locking read returns the committed value of a key that its transaction has written",

@@ -143,7 +143,7 @@ export class TransactionSessions {
     if (session !== undefined) return await this.#execute(handle, session, call, action, checkReader);
     if (last !== undefined) return notOpen(action, false); // it ended before this call
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
-    const begin = (): Session => new Session(this.#service.begin(call.options));
+    const begin = (): Session => new Session(this.#service.begin(call.options, owner?.account));
     const begun = this.#sessions.begin(handle, begin, { account: owner?.account });
     begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
     return await this.#execute(handle, begun, call, action, checkReader);

@@ -373,8 +373,8 @@ export class Keyspace {
     return {
       limits: { ...gateway.limits, ...pageLimit },
       checksNewKeys: gateway.checksNewKeys,
-      begin: (options) => {
-        const begun = this.#map.isBootstrapped ? gateway.begin(options) : this.#beginAfterBootstrap(options);
+      begin: (options, account) => {
+        const begun = this.#map.isBootstrapped ? gateway.begin(options, account) : this.#beginAfterBootstrap(options);
         return this.#fullNodes.hasAny ? rejectingWrites(begun, this.#fullNodes) : begun;
       },
       readNow: (read) => gateway.readNow(read),

@@ -6,7 +6,7 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
-import { MemoryServer } from "./testing/memory-server.ts";
+import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
 const SEEDS = process.env["ALTHING_LONG"] === "1" ? 12 : 1;
 /** lock-table/reserve leaves 20 locks to each further transaction. */
@@ -100,4 +100,21 @@ test("the locks that an interrupted statement has taken still exclude others", a
   expect(await second.rows("select id from t for update skip locked")).toEqual([["60"]]);
   await first.run("commit");
   expect(await second.rows("select id from t for update skip locked")).toHaveLength(60);
+});
+
+test("lock-table/user-share: while one role's transactions flush, those of another do not", async () => {
+  const server = new MemoryServer([], {}, { ...defaultTxnLimits, locksMax: LOCKS_MAX });
+  const [batch, other] = [await server.connect(), await server.connect()];
+  await batch.run(`create table t (id int primary key); insert into t select generate_series(1, 7400);
+    create role web login; grant all on t to web`);
+  const web = await server.connect(undefined, undefined, "web");
+  const flushes = async (session: TestSession, from: number, to: number): Promise<boolean> => {
+    const { sent } = server.cluster.link;
+    sent.length = 0;
+    const text = `begin; select count(*) from (select from t where id between ${from} and ${to} for update) s`;
+    expect(await session.run(text)).toEqual(["BEGIN", `${to - from + 1}`]);
+    return sent.some(({ type }) => type === "flush");
+  };
+  expect([await flushes(batch, 1, 7_090), await flushes(web, 7_201, 7_300)]).toEqual([false, false]);
+  expect(await flushes(other, 7_301, 7_400)).toBe(true);
 });

@@ -15,7 +15,7 @@ import { keysByTablet } from "../retried-request.ts";
 import type { FreshRead, Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import { encodeRequest } from "../tablet-wire.ts";
-import type { TransactionStep } from "../transaction-service.ts";
+import type { IsolationLevel, TransactionStep } from "../transaction-service.ts";
 import { pieceOf } from "./read-now.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
@@ -26,7 +26,7 @@ export interface Reader {
   /** Set if the transaction has flushed. Its reads name its runs, and are not predicted. */
   readonly runs?: unknown;
   readonly routing: Routing;
-  readonly options: { readonly pageRowsMax: number };
+  readonly options: { readonly pageRowsMax: number; readonly level: IsolationLevel };
 }
 
 /** Larger reads are not prefetched, because they would delay the other reads of their batch. */
@@ -38,6 +38,8 @@ export function firstReads(
   { id, buffer, runs, routing, options }: Reader,
 ): readonly ReadRequest[] {
   if (runs !== undefined) return [];
+  if (step.type === "read" && step.lock !== undefined && step.at === undefined && options.level === "read-committed")
+    return step.lock === "key-share" ? [] : proofFor(step.keys, id);
   if ((step.type !== "read" && step.type !== "scan") || step.lock !== undefined || step.at !== undefined) return [];
   if (step.type === "read") {
     if (step.keys.length > KEYS_MAX) return [];
@@ -55,6 +57,12 @@ export function firstReads(
   if (range === undefined) return [];
   const limit = Math.min(step.limit + (buffer?.within(range, step.written).length ?? 0), options.pageRowsMax);
   return [{ type: "scan", at: TIMESTAMP_ZERO, range, limit, reverse: step.reverse, transaction: id }];
+}
+
+/** tablet-server/proved-grant: a scan of no keys makes the first tablet prove its leadership with the oracle's. */
+function proofFor([key]: readonly Uint8Array[], transaction: TransactionId | undefined): readonly ReadRequest[] {
+  if (key === undefined) return [];
+  return [{ type: "scan", at: TIMESTAMP_ZERO, range: { from: key, to: key }, limit: 1, reverse: false, transaction }];
 }
 
 /** The key by which a read is routed. */

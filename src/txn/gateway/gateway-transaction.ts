@@ -18,6 +18,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Account } from "../../base/ledger.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { type LocalGateway, type LocalOwner, LocalTransaction } from "../local/local-transaction.ts";
@@ -95,6 +96,7 @@ const ORACLE_PAUSE_MS = 100;
 export class GatewayTransaction implements PlainTransaction, LocalOwner {
   readonly #gateway: GatewayContext;
   readonly #options: TransactionOptions;
+  readonly #account: Account | undefined;
   /** undefined until the first call has its timestamp. */
   #machine: Transaction | undefined;
   #local: LocalTransaction | undefined;
@@ -126,7 +128,8 @@ export class GatewayTransaction implements PlainTransaction, LocalOwner {
   /** Set when no more calls are accepted. "ended": because the commit was called, or the client aborted. */
   #closedBecause: AlthingError | "ended" | undefined;
 
-  constructor(gateway: GatewayContext, options: TransactionOptions) {
+  constructor(gateway: GatewayContext, options: TransactionOptions, account?: Account) {
+    this.#account = account;
     this.#gateway = gateway;
     this.#options = options;
   }
@@ -353,7 +356,9 @@ export class GatewayTransaction implements PlainTransaction, LocalOwner {
   }
 
   register(start: Timestamp): Transaction {
-    return (this.#machine = this.#gateway.register(this, start, this.#options));
+    const machine = this.#gateway.register(this, start, this.#options);
+    machine.state.account = this.#account;
+    return (this.#machine = machine);
   }
 
   /** False: `start` is called later, if the call has not ended by then. */

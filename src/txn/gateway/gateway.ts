@@ -21,6 +21,7 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Account } from "../../base/ledger.ts";
 import { RenewedMap } from "../../base/renewed-map.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
@@ -32,6 +33,7 @@ import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";
 import {
   type DrawRequest,
+  isLocking,
   isRead,
   type ReadRequest,
   type RequestOf,
@@ -177,8 +179,7 @@ export class Gateway implements TransactionService {
       send: (transaction, effect) => this.#send(transaction, effect),
       respondNow: ({ key, request }) => {
         if (this.#closing !== undefined) return undefined;
-        if (request.type === "lock" || request.type === "locked-read" || request.type === "try-locks")
-          return link.lockNow?.(key, request);
+        if (isLocking(request)) return link.lockNow?.(key, request);
         if (request.type === "scan") return this.#scanNow(key, request);
         // gateway/no-flush-on-full-disk
         if (request.type === "flush")
@@ -221,10 +222,10 @@ export class Gateway implements TransactionService {
   }
 
   /** Fails with AlthingError CLOSED. */
-  begin(requested: PlainTransactionOptions): PlainTransaction {
+  begin(requested: PlainTransactionOptions, account?: Account): PlainTransaction {
     if (this.#closing !== undefined) throw closed();
     if (this.#lastOptions?.requested !== requested) this.#lastOptions = { requested, all: this.#optionsOf(requested) };
-    return new GatewayTransaction(this.#gateway, this.#lastOptions.all);
+    return new GatewayTransaction(this.#gateway, this.#lastOptions.all, account);
   }
 
   #optionsOf({ level, lockMs, commitMs, readBefore }: PlainTransactionOptions): TransactionOptions {

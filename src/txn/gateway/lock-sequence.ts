@@ -21,8 +21,9 @@
  * Without lock-order/spare-locks: T1 locks the matching row b, finds it changed, and restarts. Now a matches too. T2
  * has locked a and waits for b, while T1 waits for a.
  */
+import type { Timestamp } from "../../base/timestamp.ts";
 import { RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockGrant, RequestedLock, TabletRequest } from "../tablet-protocol.ts";
+import type { LockGrant, LockingRequest, RequestedLock } from "../tablet-protocol.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
 interface RoundLock extends RequestedLock {
@@ -49,6 +50,8 @@ export interface LockSequenceOptions {
   readonly neverWaits: boolean;
   /** lock-table/yields */
   readonly turnMs?: number | undefined;
+  /** tablet-server/proved-grant */
+  readonly asOf?: Timestamp | undefined;
 }
 
 export class LockSequence {
@@ -66,12 +69,14 @@ export class LockSequence {
   readonly #isArbiter: boolean;
   readonly #neverWaits: boolean;
   readonly #turnMs: number | undefined;
+  readonly #asOf: Timestamp | undefined;
 
   constructor(state: TransactionState, requested: readonly RequestedLock[], options: LockSequenceOptions) {
     const windowMax = (options.isArbiter ? undefined : options.windowMax) ?? Number.POSITIVE_INFINITY;
     this.#isArbiter = options.isArbiter;
     this.#neverWaits = options.neverWaits;
     this.#turnMs = options.turnMs;
+    this.#asOf = options.asOf;
     this.#window = windowMax;
     this.#windowMax = windowMax;
     this.#state = state;
@@ -105,16 +110,16 @@ export class LockSequence {
     this.#isTryLock = this.#neverWaits || waitsLater;
     const waitMs = this.#isTryLock ? 0 : longestMs;
     const unlocks = waitMs > 0 && state.hasSpareLocks ? state.releaseSpareLocks() : undefined; // lock-order/spare-locks
-    const { id: transaction, ids, options, lockEpoch: epoch } = state;
+    const { id: transaction, ids, options } = state;
     this.#round = requested.map(({ key, strength }) => ({ key, strength, grant: undefined, isInDoubt: false }));
     this.#open = this.#groups().map((locks) => {
       const [{ key, strength }] = locks;
-      const plain: TabletRequest =
+      const plain: LockingRequest =
         locks.length > 1
           ? { type: "try-locks", transaction, locks: locks.map((lock) => ({ key: lock.key, strength: lock.strength })) }
           : { type: "lock", transaction, key, strength, waitMs, ...(this.#isArbiter ? { isArbiter: true } : {}) };
       const yielding = this.#turnMs === undefined ? plain : { ...plain, turnMs: this.#turnMs };
-      const request = epoch === 0 ? yielding : { ...yielding, epoch };
+      const request = state.withLockFields(yielding, this.#asOf);
       return { locks, call: new RetriedRequest({ key, request }, ids, options) };
     });
     const sends = this.#open.map(({ call }) => call.send());

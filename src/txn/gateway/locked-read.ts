@@ -99,7 +99,7 @@ export function planLockedRead(statement: LockedRead, state: TransactionState): 
     witness,
     needsProof: isClientVisible,
   };
-  return { request: state.lockEpoch === 0 ? request : { ...request, epoch: state.lockEpoch }, key, needsTimestamp };
+  return { request: state.withLockFields(request), key, needsTimestamp };
 }
 
 /** The keys that the tablet has to lock and read. undefined: the statement cannot be a locked read. */

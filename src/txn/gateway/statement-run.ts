@@ -35,10 +35,12 @@ import type {
 import { TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
 import { type LockCall, LockSequence } from "./lock-sequence.ts";
+import { LockTimeouts } from "./lock-timeouts.ts";
 import type { LockedRead } from "./locked-read.ts";
 import { LockedReadRun, WitnessProof } from "./locked-read-run.ts";
 import { RangeBatch } from "./range-batch.ts";
 import { pieceOf, restOf } from "./read-now.ts";
+import { distinct, each, locksForReads, locksForWrites, missingLocks } from "./requested-locks.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import { done, fail, type StatementEffect } from "./statement-effects.ts";
 import type { TransactionState } from "./transaction-state.ts";
@@ -46,12 +48,7 @@ import { UndecidedWait, wasIgnored } from "./undecided-wait.ts";
 
 type Stage =
   | { readonly type: "timing" }
-  | {
-      readonly type: "locking";
-      readonly sequence: LockSequence;
-      readonly waitUntilMs: number;
-      readonly untilMs: number;
-    }
+  | { readonly type: "locking"; readonly sequence: LockSequence; readonly timeouts: LockTimeouts }
   | { readonly type: "locked-read"; readonly run: LockedReadRun }
   /** The statement has its snapshot, and continues after the proof. */
   /** `isTiming`: the statement also waits for its snapshot, so that both share one round trip. */
@@ -72,12 +69,6 @@ const LOCK_TIMEOUT: TransactionOutcome = { type: "aborted", why: { type: "lock-t
 const TOO_LARGE: StatementResult = { type: "rejected", why: TOO_MANY_BYTES };
 /** Maximum concurrent lock requests of a statement with `bytesMax`, because each grant carries a value. */
 const LIMITED_LOCKS = 64;
-/** The gateway waits this much longer for a lock than the tablet does, to let the response arrive. */
-const GRACE_MS = 1_000;
-/**
- * A lock request that was not rejected for this long is in the tablet's queue. Below `LOCK_RESEND_MS` of `gateway.ts`.
- */
-const QUEUED_MS = 4_000;
 /** statement/flush-when-full. Below the smallest share of lock-table/reserve. With fewer locks a statement waits. */
 const FLUSHED_LOCKS_MIN = 16;
 
@@ -102,9 +93,8 @@ export class StatementRun {
   #isTruncated = false;
   /** A grant reported a version newer than the snapshot. */
   #isOutdated = false;
-  /** Start and latest time of the current series of rejected lock requests. */
-  #rejectedFromMs = Number.NEGATIVE_INFINITY;
-  #rejectedAtMs = Number.NEGATIVE_INFINITY;
+  /** undefined: the statement has requested no lock. */
+  #lockTimeouts: LockTimeouts | undefined;
   /** `lock-rows`: the states other than `locked`, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
   /** Above READ COMMITTED, or with `ignoresWeakWrites`: keys under `key-share` that were written after the snapshot. */
@@ -233,7 +223,7 @@ export class StatementRun {
     switch (statement.type) {
       case "read":
         if (statement.lock === undefined) return this.#read(this.#unwritten(statement.keys));
-        return this.#lock(each(this.#unlocked(statement.keys, statement.lock), statement.lock), nowMs);
+        return this.#lock(locksForReads(statement.keys, statement.lock, this.#state), nowMs);
       case "scan":
         return this.#scan(statement);
       case "scan-ranges": {
@@ -245,11 +235,8 @@ export class StatementRun {
         return this.#compute(statement);
       case "locked-read":
         return this.#readLocked(statement);
-      case "lock": {
-        const { keys, strength } = statement;
-        const requested = keys.filter((key) => !this.#isLocked({ key, strength }));
-        return this.#lock(each(distinct(requested), strength), nowMs);
-      }
+      case "lock":
+        return this.#lock(missingLocks(statement.keys, statement.strength, this.#state), nowMs);
       case "lock-rows": {
         const { keys, strength, shared } = statement;
         const first = shared === undefined || this.#isCovered(shared, "key-share") ? [] : each([shared], "key-share");
@@ -257,15 +244,8 @@ export class StatementRun {
         const requested = keys.filter((key) => !this.#isCovered(key, strength));
         return this.#lock([...first, ...each(distinct(requested), strength)], nowMs);
       }
-      case "write": {
-        const locked = statement.writes.filter((write) => write.locks === true && !this.#isLocked(write));
-        const requested = new Map<string, RequestedLock>();
-        for (const { key, strength = "update" } of locked) {
-          const name = keyName(key);
-          if (requested.get(name)?.strength !== "update") requested.set(name, { key, strength });
-        }
-        return this.#lock([...requested.values()], nowMs);
-      }
+      case "write":
+        return this.#lock(locksForWrites(statement.writes, this.#state), nowMs);
     }
   }
 
@@ -277,16 +257,6 @@ export class StatementRun {
     if (isChanged && this.#ignoresWeakWrites) (this.#toValidate ??= []).push(key);
     else if (isChanged) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
     return true;
-  }
-
-  /** The transaction holds the lock that the write needs, and the write does not depend on the key's value. */
-  #isLocked({
-    key,
-    strength,
-    ifAbsent,
-  }: Pick<WriteStatement, "key" | "ifAbsent"> & { readonly strength?: LockStrength }): boolean {
-    if (!this.#state.locks.covers(key, strength ?? "update")) return false;
-    return ifAbsent !== true || this.#state.buffer.get(key) !== undefined;
   }
 
   /** Number of the transaction's writes that the statement sees; undefined: all. */
@@ -303,12 +273,6 @@ export class StatementRun {
     return distinct(keys).filter((key) => this.#state.buffer.get(key, this.#written) === undefined);
   }
 
-  /** Keys to lock: written ones too, as a buffered write is no lock, and locked unwritten ones, for their values. */
-  #unlocked(keys: readonly Uint8Array[], strength: LockStrength): readonly Uint8Array[] {
-    const { buffer, locks } = this.#state;
-    return distinct(keys).filter((key) => buffer.get(key) === undefined || !locks.covers(key, strength));
-  }
-
   // Locks
 
   #lock(requested: readonly RequestedLock[], nowMs: number): readonly StatementEffect[] {
@@ -317,33 +281,38 @@ export class StatementRun {
     const neverWaits = this.#isIfFree;
     const isArbiter = this.#unlocksIfFound && !neverWaits && this.#state.options.level === "read-committed";
     const turnMs = this.#statement.type === "lock" ? this.#statement.turnMs : undefined;
-    const options = { windowMax, isArbiter, neverWaits, turnMs };
+    const statement = this.#statement;
+    const asOf = statement.type === "read" && this.#usesGrant(statement.lock) ? this.#snapshot : undefined;
+    const options = { windowMax, isArbiter, neverWaits, turnMs, asOf };
     return this.#lockRound(new LockSequence(this.#state, requested, options), nowMs);
   }
 
   #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
-    const { options } = this.#state;
-    const longestMs = ("waitMs" in this.#statement ? this.#statement.waitMs : undefined) ?? options.lockMs;
-    const waitMs = this.#excludesLockWait ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
-    // SKIP LOCKED does not wait for other transactions, but does wait for a new leader.
-    const graceMs = this.#excludesLockWait ? options.statementMs : GRACE_MS;
-    this.#stage = { type: "locking", sequence, waitUntilMs: nowMs + waitMs, untilMs: nowMs + waitMs + graceMs };
-    return sequence.startRound(waitMs);
+    const timeouts = (this.#lockTimeouts ??= new LockTimeouts(this.#statement, this.#state.options));
+    this.#stage = { type: "locking", sequence, timeouts };
+    return sequence.startRound(timeouts.startRound(this.#untilMs, nowMs));
+  }
+
+  /**
+   * Only READ COMMITTED may use the value that a grant carries (isolation/locked-value), and not under `key-share`:
+   * such a lock may be granted while another transaction's write of the key is being committed. The higher levels
+   * read the key at their snapshot, because only a read raises the timestamp cache. Without it a write could be
+   * placed below the snapshot once the lock is released (tablet-leader/read-waits).
+   */
+  #usesGrant(strength: LockStrength | undefined): boolean {
+    const [state, { type }] = [this.#state, this.#statement];
+    if (strength === "key-share" || !state.usesLockedValues) return false;
+    return type === "write" || (type === "read" && state.hasLockTerms);
   }
 
   #granted({ key, strength }: RequestedLock, response: LockGrant): void {
     const { seen, value } = response;
-    const { locks, usesLockedValues } = this.#state;
+    const { locks } = this.#state;
     const snapshot = this.#snapshot;
     const wasLost = locks.add(key, strength, response);
     this.#lockedRead?.granted(response);
-    // Only READ COMMITTED may use the value that the grant carries (isolation/locked-value), and not under `key-share`:
-    // such a lock may be granted while another transaction's write of the key is being committed. The higher levels
-    // read the key at their snapshot, because only a read raises the timestamp cache. Without it a write could be
-    // placed below the snapshot once the lock is released (tablet-leader/read-waits).
     const isRetained = value === undefined || !this.#unlocksIfFound;
-    if (strength !== "key-share" && usesLockedValues && isRetained && this.#statement.type !== "lock-rows")
-      this.#storeValue(key, value);
+    if (isRetained && this.#usesGrant(strength)) this.#storeValue(key, value);
     const isTooOld = (seen > snapshot && snapshot !== TIMESTAMP_ZERO) || wasIgnored(this.#state, snapshot, seen);
     if (isTooOld && !wasLost && strength === "key-share" && (!this.#mayRestart || this.#ignoresWeakWrites)) {
       (this.#toValidate ??= []).push(key);
@@ -430,8 +399,6 @@ export class StatementRun {
   // Reads
 
   #storeValue(key: Uint8Array, value: Uint8Array | undefined): void {
-    const { type } = this.#statement;
-    if (type === "lock" || type === "scan") return; // their results do not use the value
     this.#found.set(keyName(key), value);
     this.#foundBytes += value?.length ?? 0;
   }
@@ -550,7 +517,7 @@ export class StatementRun {
     this.#isOutdated = false;
     this.#rows = scan.rows;
     const keys = scan.rows.map(([key]) => key);
-    return this.#lock(each(this.#unlocked(keys, statement.lock), statement.lock), nowMs);
+    return this.#lock(locksForReads(keys, statement.lock, this.#state), nowMs);
   }
 
   /** Restarts the statement at a newer snapshot. It keeps its locks, so the same rows cannot change again. */
@@ -693,8 +660,7 @@ export class StatementRun {
 
   /** The tablet rejected the request. It is retried, except for statement/flush-when-full. */
   #noLock(sequence: LockSequence, call: LockCall, response: TabletResponse, nowMs: number): readonly StatementEffect[] {
-    if (nowMs - this.#rejectedAtMs >= QUEUED_MS) this.#rejectedFromMs = nowMs;
-    this.#rejectedAtMs = nowMs;
+    this.#lockTimeouts?.rejected(nowMs);
     if (response.type !== "unavailable" || response.why !== TOO_MANY_LOCKS) return NOTHING;
     const [state, statement] = [this.#state, this.#statement];
     // A lock in a run cannot be released, so a statement that may release its own starts again.
@@ -712,8 +678,7 @@ export class StatementRun {
   #resume(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
     this.#found.clear();
     this.#foundBytes = 0;
-    this.#rejectedFromMs = Number.NEGATIVE_INFINITY;
-    this.#rejectedAtMs = Number.NEGATIVE_INFINITY;
+    this.#lockTimeouts = undefined;
     if (this.#excludesLockWait) this.#untilMs = nowMs + this.#state.options.statementMs;
     if (this.#statement.type === "write" && this.#mayRestart) this.#isOutdated = true; // it may have no snapshot
     return this.#unlocksIfFound ? this.#execute(nowMs) : this.#lockRound(sequence, nowMs);
@@ -721,10 +686,9 @@ export class StatementRun {
 
   tick(nowMs: number): readonly StatementEffect[] {
     const stage = this.#stage;
-    if (stage.type === "locking" && nowMs >= stage.untilMs) return fail(LOCK_TIMEOUT);
-    const isRejected = this.#rejectedAtMs - this.#rejectedFromMs >= this.#state.options.statementMs;
+    if (stage.type === "locking" && stage.timeouts.isOver(nowMs)) return fail(LOCK_TIMEOUT);
     const mayBeQueued = stage.type === "locking" && this.#excludesLockWait && !stage.sequence.isTryLock;
-    if (mayBeQueued ? isRejected : nowMs >= this.#untilMs) {
+    if (mayBeQueued ? stage.timeouts.isNeverQueued : nowMs >= this.#untilMs) {
       return fail({ type: "aborted", why: { type: "statement-timeout" } });
     }
     switch (stage.type) {
@@ -734,7 +698,7 @@ export class StatementRun {
         return NOTHING;
       case "locking":
         return stage.sequence.open.flatMap(({ call }) =>
-          call.tick(nowMs).map((send) => withRestOfWait(send, stage.waitUntilMs - nowMs)),
+          call.tick(nowMs).map((send) => stage.timeouts.withRestOfWait(send, nowMs)),
         );
       case "locked-read":
         return stage.run.tick(nowMs);
@@ -757,19 +721,4 @@ export class StatementRun {
     const keys = this.pendingLocks;
     return [...keys.map((key) => ({ type: "unblocked", key }) as const), ...this.#state.restoreLocks(keys)];
   }
-}
-
-const each = (keys: readonly Uint8Array[], strength: LockStrength): readonly RequestedLock[] =>
-  keys.map((key) => ({ key, strength }));
-
-/** A lock request that is repeated, perhaps at another leader, does not begin its wait again. */
-function withRestOfWait(send: SendEffect, restMs: number): SendEffect {
-  const { request } = send;
-  if (request.type !== "lock" || request.waitMs === 0) return send;
-  return { ...send, request: { ...request, waitMs: Math.max(1, Math.ceil(restMs)) } };
-}
-
-function distinct(keys: readonly Uint8Array[]): readonly Uint8Array[] {
-  if (keys.length < 2) return keys;
-  return [...new Map(keys.map((key) => [keyName(key), key])).values()];
 }

@@ -4,6 +4,7 @@
  * Source  read and write sets: Kung & Robinson 1981, section 3; savepoints: Gray & Reuter 1993, section 4.9.
  */
 import { equalBytes } from "../../base/bytes.ts";
+import type { Account } from "../../base/ledger.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
@@ -16,6 +17,7 @@ import type { Routing } from "../tablet-link.ts";
 import type {
   GrantedLock,
   LockEpoch,
+  LockingRequest,
   LockStrength,
   PartialUnlock,
   TabletResponse,
@@ -121,6 +123,8 @@ export class TransactionState {
   ignored: Map<Timestamp, readonly Timestamp[]> | undefined;
   /** The last key whose lock the transaction has waited for. */
   contended: Uint8Array | undefined;
+  /** lock-table/user-share */
+  account: Account | undefined;
   /** lock-table/unlock-epoch */
   lockEpoch: LockEpoch = 0;
   /** undefined until the first flush. */
@@ -138,6 +142,18 @@ export class TransactionState {
   /** isolation/locked-value: false if a statement must read the key again, instead of using the grant's value. */
   get usesLockedValues(): boolean {
     return this.options.level === "read-committed" && this.savepoints.length === 0 && this.runs === undefined;
+  }
+
+  /** False in a cluster with nodes that do not know `LockTerms`. */
+  get hasLockTerms(): boolean {
+    return this.options.features?.isActive("safe-defaults") !== false;
+  }
+
+  /** Adds the optional fields to a request for locks. */
+  withLockFields<Request extends LockingRequest>(request: Request, asOf?: Timestamp): Request {
+    const { lockEpoch: epoch, account } = this;
+    const plain = epoch === 0 ? request : { ...request, epoch };
+    return (account ?? asOf) !== undefined && this.hasLockTerms ? { ...plain, terms: { account, asOf } } : plain;
   }
 
   get isBufferFull(): boolean {

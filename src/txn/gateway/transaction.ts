@@ -19,8 +19,9 @@
  *     transaction that fails before its commit has changed nothing.
  * isolation/locked-value. READ COMMITTED returns a value that came with a lock only if the transaction keeps that lock
  *     until its end. A leader that was deposed, and does not know it yet, still grants locks and returns stale values;
- *     the commit detects that when it checks the lock. Under a savepoint the lock may be released before, so the
- *     statement reads the value, which needs a proof of leadership.
+ *     the commit detects that when it checks the lock. A client may never commit, so a locking read also has the leader
+ *     prove its leadership (tablet-server/proved-grant). Under a savepoint the lock may be released before, so the
+ *     statement reads the value.
  * isolation/key-exists. READ COMMITTED reports that a key locked for an insert exists only after it has read all keys
  *     that were locked since the last savepoint, and none has changed. In SQL that result is an error, so no commit
  *     checks these locks.

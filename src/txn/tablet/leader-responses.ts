@@ -11,6 +11,7 @@ export const DONE: TabletResponse = { type: "done" };
 export const UNKNOWN: TabletResponse = { type: "unknown" };
 export const FORBIDDEN: TabletResponse = { type: "no", rejection: { type: "forbidden" } };
 export const STOPPED: TabletResponse = { type: "unavailable", why: "this node does not lead the tablet any more" };
+export const BEING_WRITTEN: TabletResponse = { type: "unavailable", why: "a transaction is committing the key" };
 export const SEALED: TabletResponse = { type: "unavailable", why: "the tablet is being merged into its neighbour" };
 const STALE_TERM: TabletResponse = { type: "unavailable", why: "the tablet's leader has changed" };
 

@@ -25,6 +25,9 @@
  *     granted and the response is lost.
  * lock-table/reserve. Transactions with few locks may exceed `entriesMax`, the smallest the most. So a client with a
  *     few dozen large transactions, or a few hundred of medium size, does not stop the ordinary ones of others.
+ * lock-table/user-share. Locks are charged to the user of their transaction, on whichever node it runs. A user leaves
+ *     room under each of these limits (ledger/leaves-room), and one who holds little has the highest. So the
+ *     transactions of a user at the limit flush or wait (statement/flush-when-full), and those of others do not.
  * lock-table/unlock-epoch. A partial unlock does not affect a lock that its transaction has requested after sending it,
  *     in whatever order and however often the two messages arrive.
  *
@@ -34,6 +37,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { type Account, isWithinShare } from "../../base/ledger.ts";
 import { RenewedMap } from "../../base/renewed-map.ts";
 import { combineRanks, rankCovers, rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
 import type { LockEpoch, LockStrength, PartialUnlock, TransactionId } from "../tablet-protocol.ts";
@@ -66,6 +70,7 @@ export interface LockRequest {
   readonly untilMs: number;
   readonly sinceMs: number;
   readonly epoch?: LockEpoch;
+  readonly account?: Account | undefined;
   /** lock-table/yields */
   readonly turnMs?: number | undefined;
 }
@@ -121,10 +126,26 @@ interface Lock {
   readonly waiters: Waiter[];
 }
 
+/** lock-table/user-share */
+interface Balance {
+  readonly account: Account;
+  keys: number;
+}
+
+/** The keys that a transaction holds. */
+interface Holdings {
+  readonly locks: Set<Lock>;
+  /** undefined: it has no user, or has only pins and adopted locks. */
+  balance: Balance | undefined;
+}
+
+/** lock-table/user-share: of `entriesMax`. */
+const LITTLE_SHARE = 1 / 64;
+
 /** lock-table/reserve: a transaction with at most this share of `entriesMax` may fill that many times `entriesMax`. */
 const RESERVES = [
-  { share: 1 / 400, factor: 2 },
   { share: 1 / 4_000, factor: 3 },
+  { share: 1 / 400, factor: 2 },
 ] as const;
 
 const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
@@ -138,8 +159,9 @@ export class LockTable {
   readonly #entriesMax: number;
   readonly #runHolders: RunHolders;
   readonly #locks = new RenewedMap<string, Lock>();
-  /** The locks that each transaction holds. */
-  readonly #held = new RenewedMap<TransactionId, Set<Lock>>();
+  readonly #held = new RenewedMap<TransactionId, Holdings>();
+  /** Only of users who hold a key. */
+  readonly #balances = new RenewedMap<Account, Balance>();
   readonly #waiters = new RenewedMap<number, Waiter>();
   #hints = 0;
   #nextGrant: number;
@@ -186,16 +208,19 @@ export class LockTable {
       replaced.push(before.id);
       return "waiting";
     }
-    if (this.isFull(request.transaction) && (own === undefined || own.hint < 0)) return "full";
+    if (this.isFull(request.transaction, request.account) && (own === undefined || own.hint < 0)) return "full";
     return this.#enqueue(lock ?? this.#lock(request.name), request, rank);
   }
 
-  /** lock-table/reserve */
-  isFull(transaction: TransactionId): boolean {
+  /** lock-table/reserve, lock-table/user-share */
+  isFull(transaction: TransactionId, account?: Account): boolean {
     const [entries, max] = [this.entries, this.#entriesMax];
-    if (entries < max) return false;
-    const own = (this.#held.get(transaction)?.size ?? 0) + 1;
-    return !RESERVES.some(({ share, factor }) => own <= share * max && entries < factor * max);
+    if (2 * entries < max) return false;
+    const own = (this.#held.get(transaction)?.locks.size ?? 0) + 1;
+    const ofUser = account === undefined ? 0 : (this.#balances.get(account)?.keys ?? 0) + 1;
+    const isLittle = account !== undefined && ofUser <= LITTLE_SHARE * max;
+    const factor = RESERVES.find(({ share }) => isLittle || own <= share * max)?.factor ?? 1;
+    return !isWithinShare(ofUser, entries + 1, factor * max);
   }
 
   #enqueue(lock: Lock, request: LockRequest, rank: StrengthRank): LockReply {
@@ -205,7 +230,7 @@ export class LockTable {
     const isHeld = run !== undefined && rankCovers(run.rank, rank);
     const position = isHeld ? 0 : isUpgrade ? firstWithoutHold(lock) : lock.waiters.length;
     if (this.#isFree(lock, request.transaction, rank, position)) {
-      this.#hold(lock, request.transaction, rank, request.epoch);
+      this.#hold(lock, request.transaction, rank, request.epoch, request.account);
       return "granted";
     }
     const waiter: Waiter = { ...request, rank, lock };
@@ -219,7 +244,13 @@ export class LockTable {
    * Like `acquire`, but succeeds only if the transaction holds the lock, or the key has no waiter and no conflicting
    * holder. False: nothing was done.
    */
-  acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength, epoch: LockEpoch = 0): boolean {
+  acquireIfFree(
+    transaction: TransactionId,
+    name: string,
+    strength: LockStrength,
+    epoch: LockEpoch = 0,
+    account?: Account,
+  ): boolean {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
     const own = lock?.holders.get(transaction);
@@ -227,10 +258,10 @@ export class LockTable {
       own.epoch = Math.max(own.epoch, epoch);
       return true;
     }
-    if (this.isFull(transaction)) return false;
+    if (this.isFull(transaction, account)) return false;
     if (lock !== undefined && (lock.waiters.some(isInLine) || !this.#isFree(lock, transaction, rank, 0))) return false;
     if (lock === undefined && this.#conflictingRuns(name, transaction, rank).length > 0) return false;
-    this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
+    this.#hold(lock ?? this.#lock(name), transaction, rank, epoch, account);
     return true;
   }
 
@@ -267,13 +298,13 @@ export class LockTable {
     const waiter = this.#locks.get(name)?.waiters.find((each) => each.transaction === transaction);
     if (waiter === undefined || !this.#isFree(waiter.lock, transaction, waiter.rank, 0)) return NONE;
     this.#removeWaiter(waiter);
-    this.#hold(waiter.lock, transaction, waiter.rank, waiter.epoch);
+    this.#hold(waiter.lock, transaction, waiter.rank, waiter.epoch, waiter.account);
     return [waiter.id, ...this.#serve(waiter.lock)];
   }
 
   /** Releases all hints of a transaction. Returns the requests that are granted by it. */
   releaseAll(transaction: TransactionId): readonly number[] {
-    const locks = this.#held.get(transaction);
+    const locks = this.#held.get(transaction)?.locks;
     if (locks === undefined) return NONE;
     let granted: number[] | undefined;
     for (const lock of this.#waiters.size === 0 ? locks : [...locks]) {
@@ -318,7 +349,7 @@ export class LockTable {
   /** Whether a request waits for a key that the transaction holds. */
   isAwaited(transaction: TransactionId): boolean {
     if (this.#waiters.size === 0) return false;
-    for (const { waiters } of this.#held.get(transaction) ?? []) if (waiters.length > 0) return true;
+    for (const { waiters } of this.#held.get(transaction)?.locks ?? []) if (waiters.length > 0) return true;
     return false;
   }
 
@@ -337,7 +368,7 @@ export class LockTable {
 
   /** The keys in [from, to) that other transactions hold, except by their runs. */
   *heldByOthers(transaction: TransactionId, from: string, to: string): Iterable<readonly [string, StrengthRank]> {
-    for (const [other, locks] of this.#held) {
+    for (const [other, { locks }] of this.#held) {
       if (other === transaction) continue;
       for (const { name, holders } of locks) {
         const holder = name >= from && name < to ? holders.get(other) : undefined;
@@ -389,7 +420,7 @@ export class LockTable {
 
   /** The keys that the transaction holds. */
   namesOf(transaction: TransactionId): readonly string[] {
-    const locks = this.#held.get(transaction);
+    const locks = this.#held.get(transaction)?.locks;
     return locks === undefined ? NO_NAMES : [...locks].map(({ name }) => name);
   }
 
@@ -403,7 +434,7 @@ export class LockTable {
   /** Returns the transactions that hold a key at or above `from`. */
   holdersFrom(from: string, isIgnored?: KeyFilter): readonly TransactionId[] {
     const found: TransactionId[] = [];
-    for (const [transaction, locks] of this.#held) {
+    for (const [transaction, { locks }] of this.#held) {
       for (const { name } of locks) {
         if (name < from || isIgnored?.(name) === true) continue;
         found.push(transaction);
@@ -570,7 +601,7 @@ export class LockTable {
         continue;
       }
       this.#removeWaiter(waiter);
-      this.#hold(lock, waiter.transaction, waiter.rank, waiter.epoch);
+      this.#hold(lock, waiter.transaction, waiter.rank, waiter.epoch, waiter.account);
       granted ??= [];
       granted.push(waiter.id);
     }
@@ -587,20 +618,26 @@ export class LockTable {
     return lock;
   }
 
-  #holder(lock: Lock, transaction: TransactionId): Holder {
+  #holder(lock: Lock, transaction: TransactionId, account?: Account): Holder {
     let holder = lock.holders.get(transaction);
     if (holder === undefined) {
       holder = { grant: 0, hint: -1, pin: -1, epoch: 0 };
       lock.holders.set(transaction, holder);
-      const locks = this.#held.get(transaction);
-      if (locks === undefined) this.#held.set(transaction, new Set([lock]));
-      else locks.add(lock);
+      let holdings = this.#held.get(transaction);
+      if (holdings === undefined) this.#held.set(transaction, (holdings = { locks: new Set(), balance: undefined }));
+      if (holdings.balance === undefined && account !== undefined) {
+        holdings.balance = this.#balances.get(account);
+        if (holdings.balance === undefined) this.#balances.set(account, (holdings.balance = { account, keys: 0 }));
+        holdings.balance.keys += holdings.locks.size;
+      }
+      holdings.locks.add(lock);
+      if (holdings.balance !== undefined) holdings.balance.keys++;
     }
     return holder;
   }
 
-  #hold(lock: Lock, transaction: TransactionId, rank: StrengthRank, epoch: LockEpoch = 0): void {
-    const holder = this.#holder(lock, transaction);
+  #hold(lock: Lock, transaction: TransactionId, rank: StrengthRank, epoch: LockEpoch = 0, account?: Account): void {
+    const holder = this.#holder(lock, transaction, account);
     if (holder.hint < 0) {
       this.#hints++;
       holder.grant = this.#nextGrant++;
@@ -621,9 +658,11 @@ export class LockTable {
   #settle(lock: Lock, transaction: TransactionId, holder: Holder): void {
     if (held(holder) >= 0) return;
     lock.holders.delete(transaction);
-    const locks = this.#held.get(transaction);
-    locks?.delete(lock);
-    if (locks?.size === 0) this.#held.delete(transaction);
+    const holdings = this.#held.get(transaction);
+    if (holdings?.locks.delete(lock) !== true) return;
+    const { locks, balance } = holdings;
+    if (balance !== undefined && --balance.keys === 0) this.#balances.delete(balance.account);
+    if (locks.size === 0) this.#held.delete(transaction);
   }
 
   #removeWaiter(waiter: Waiter): void {

@@ -9,6 +9,8 @@
  * row-lock/intent-holds-key. A write in flight or an intent holds its key like a lock. The lock table checks for it
  *     whenever a lock on that key is requested. So a new leader misses no intent. A local commit holds its keys against
  *     all but the transactions that follow it (local-commit/early-release).
+ * row-lock/current-value. A grant carries the newest applied version. So a request that does not follow local commits
+ *     gets no grant while one of them writes the key, even if its transaction still has the lock from an earlier wait.
  * row-lock/one-response. Every request gets one response, also when the leader stops or the tablet loses the key.
  * row-lock/lost-lock. A lock is lost when its leader fails, and when its gateway is unresponsive. A planned change
  *     keeps it (`lock-handover.ts`). A transaction that relied on a lost lock cannot commit, except at SERIALIZABLE,
@@ -24,6 +26,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
+import type { Account } from "../../base/ledger.ts";
 import { RenewedMap } from "../../base/renewed-map.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, singleKeyRange } from "../../keyspace/key-range.ts";
@@ -38,6 +41,7 @@ import type {
   LockedKey,
   LockedReadRequest,
   LockStrength,
+  LockTerms,
   PartialUnlock,
   Rejection,
   RequestOf,
@@ -48,6 +52,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
+import { BEING_WRITTEN } from "./leader-responses.ts";
 import {
   type HeldLock,
   type KeyFilter,
@@ -80,6 +85,7 @@ export interface RowLocksPort {
 
 type RequestedLock = Pick<RowLockRequest, "transaction" | "key" | "strength"> & {
   readonly epoch?: LockEpoch | undefined;
+  readonly terms?: LockTerms | undefined;
 };
 type Locked = Extract<TabletResponse, { readonly type: "locked" }>;
 type RejectionReason = Extract<TabletResponse, { readonly type: "lock-rejected" }>["why"];
@@ -168,22 +174,40 @@ export class RowLocks {
   }
 
   /** Grants the lock if that needs no wait. undefined: the transaction's locks are unchanged. */
-  requestNow({ transaction, key, strength, epoch }: RequestedLock, nowMs: number): Locked | undefined {
+  requestNow({ transaction, key, strength, epoch, terms }: RequestedLock, nowMs: number): Locked | undefined {
     const name = this.#port.latin1(key);
-    this.#pinWriter(key, name);
-    if (!this.#table.acquireIfFree(transaction, name, strength, epoch)) return undefined;
+    if (!this.#acquireIfFree(transaction, key, name, strength, epoch, terms)) return undefined;
     this.#heartbeats.heartbeat(transaction, nowMs);
     return this.#lockedResponse(transaction, key, name);
   }
 
+  #acquireIfFree(
+    transaction: TransactionId,
+    key: Uint8Array,
+    name: string,
+    strength: LockStrength,
+    epoch?: LockEpoch,
+    terms?: LockTerms,
+  ): boolean {
+    this.#pinWriter(key, name);
+    if (this.#isAhead(transaction, name, strength)) return false;
+    return this.#table.acquireIfFree(transaction, name, strength, epoch, terms?.account);
+  }
+
+  /** row-lock/current-value: whether the transaction has this lock only as the follower of a commit in flight. */
+  #isAhead(transaction: TransactionId, name: string, strength: LockStrength): boolean {
+    const isWritten = this.#port.inFlight.on(name) !== undefined && this.#table.covers(transaction, name, strength);
+    return isWritten && this.#table.conflict(transaction, name, strength) !== undefined;
+  }
+
   /** Stops at the first lock that is not free (lock-order/no-later-locks), or when the values fill the response. */
-  tryLocks({ transaction, locks, epoch }: RequestOf<"try-locks">, nowMs: number): TabletResponse {
+  tryLocks({ transaction, locks, epoch, terms }: RequestOf<"try-locks">, nowMs: number): TabletResponse {
     const { state, limits } = this.#port;
     const grants: Locked[] = [];
     let bytes = 0;
     for (const { key, strength } of locks) {
       if (bytes > limits.scanBytesMax || !containsKey(state.range, key)) break;
-      const grant = this.requestNow({ transaction, key, strength, epoch }, nowMs);
+      const grant = this.requestNow({ transaction, key, strength, epoch, terms }, nowMs);
       if (grant === undefined) break;
       grants.push(grant);
       bytes += grant.value?.length ?? 0;
@@ -193,7 +217,7 @@ export class RowLocks {
 
   /** locked-read/one-leader and locked-read/existing-rows. Never waits. */
   lockAndRead(request: LockedReadRequest, nowMs: number): TabletResponse {
-    const { transaction, guard, shared, keys, strength, witness, epoch } = request;
+    const { transaction, guard, shared, keys, strength, witness, epoch, terms } = request;
     const { state, latin1 } = this.#port;
     if (shared !== undefined && !containsKey(state.range, shared)) return NOT_DONE;
     if (guard !== undefined && !this.#holds(guard)) return NOT_DONE;
@@ -206,14 +230,13 @@ export class RowLocks {
       if (strength === "key-share" && this.#hasWriter(transaction, key)) return NOT_DONE;
       found.push(newest);
     }
-    const first = shared && this.requestNow({ transaction, key: shared, strength: "key-share", epoch }, nowMs);
+    const first = shared && this.requestNow({ transaction, key: shared, strength: "key-share", epoch, terms }, nowMs);
     if (shared === undefined) this.#heartbeats.heartbeat(transaction, nowMs);
     else if (first === undefined) return NOT_DONE;
     let isFree = true; // lock-order/no-later-locks
     const rows = keys.map((key, i) => {
       const name = latin1(key);
-      this.#pinWriter(key, name);
-      isFree &&= this.#table.acquireIfFree(transaction, name, strength, epoch);
+      isFree &&= this.#acquireIfFree(transaction, key, name, strength, epoch, terms);
       return isFree ? this.#lockedResponse(transaction, key, name, found[i]) : undefined;
     });
     return { type: "locked-values", shared: first, rows, isProved: false };
@@ -242,8 +265,10 @@ export class RowLocks {
     this.#heartbeats.heartbeat(transaction, nowMs);
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
+    if (this.#isAhead(transaction, name, strength)) return this.#port.respond(id, BEING_WRITTEN);
     const replaced: number[] = [];
-    const requested = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs, turnMs, epoch };
+    const [untilMs, account] = [nowMs + waitMs, request.terms?.account];
+    const requested = { id, transaction, name, strength, sinceMs: nowMs, untilMs, turnMs, epoch, account };
     const reply = this.#table.acquire(requested, replaced);
     // The sender has abandoned the replaced request, or already got this response before it retried.
     for (const each of replaced) if (this.#waiting.delete(each)) this.#port.respond(each, { type: "unknown" });
@@ -315,14 +340,15 @@ export class RowLocks {
     name: string,
     strength: LockStrength,
     epoch: LockEpoch,
+    account?: Account,
   ): number | "locked" | "full" {
     const table = this.#table;
     this.#pinWriter(key, name);
     this.#calling = transaction;
-    const isGranted = table.acquireIfFree(transaction, name, strength, epoch);
+    const isGranted = table.acquireIfFree(transaction, name, strength, epoch, account);
     this.#calling = undefined;
     const grant = isGranted ? table.grantOf(transaction, name) : undefined;
-    return grant ?? (table.isFull(transaction) ? "full" : "locked");
+    return grant ?? (table.isFull(transaction, account) ? "full" : "locked");
   }
 
   /** Another transaction that holds the key, apart from local commits that have released their locks. */

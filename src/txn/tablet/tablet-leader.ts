@@ -81,7 +81,7 @@ import {
   type ReadOnlyRequest,
   recordReads,
 } from "./leader-reads.ts";
-import { DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
+import { BEING_WRITTEN, DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
 import type { HeldLock, KeyFilter, WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { requestError } from "./request-check.ts";
@@ -125,7 +125,6 @@ const NO_TRANSACTION = transactionId({ start: TIMESTAMP_ZERO, process: 0, counte
 const NOTHING: readonly LeaderEffect[] = [];
 const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
-const BEING_WRITTEN: TabletResponse = { type: "unavailable", why: "a transaction is committing the key" };
 const SUSPENDED: TabletResponse = { type: "unavailable", why: "the tablet is being split, merged or moved" };
 const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };

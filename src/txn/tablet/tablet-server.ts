@@ -24,6 +24,8 @@
  *     timestamp in the same term, because every later leader writes only above it. So a snapshot needs one proof per
  *     tablet. A validation of locks, and a read of the transaction's own run, always need a new proof. So does a read
  *     of the transaction's own run, to which a later leader may have added rows.
+ * tablet-server/proved-grant. The grants of a request with `asOf` are returned only with a proof that holds for that
+ *     timestamp. Without one the response is `unknown`, because the locks are held.
  *
  * What tablet-server/proof-then-read prevents: n1 leads, and is suspended for a minute. n2 is elected, and commits
  * a=new. n1 wakes up with a read of a in its queue, and still believes that it leads. The round of heartbeats, which
@@ -58,7 +60,7 @@ import type {
   TransactionId,
   Write,
 } from "../tablet-protocol.ts";
-import { isRead } from "../tablet-protocol.ts";
+import { isLocking, isRead } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
 import { defaultTxnLimits, LEADER_DISK_FULL, MALFORMED, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
@@ -124,6 +126,8 @@ const LOCK_TICK_MS = 500;
 const IDLE_MS = 30_000;
 /** How often lock waits are reported to gateways. */
 const REPORT_MS = 100;
+/** The timeout of a proof for grants. That of their request includes the wait for the lock. */
+const PROOF_MS = 1_000;
 
 /** After this time the outcome of a local commit is unknown, as that of a gateway's request would be. */
 const LOCAL_COMMIT: CallOptions = { urgent: false, timeoutMs: 2_000 };
@@ -333,12 +337,13 @@ export class TabletServer {
     return confirmation !== undefined && this.#options.group.isConfirmedBy?.(confirmation) === true;
   }
 
-  /** Grants a free lock synchronously. Locks need no proof of leadership, because the commit checks them. */
+  /** Grants a free lock synchronously. Only its value may need a proof, because the commit checks the lock. */
   lockNow(request: LockingRequest): TabletResponse | undefined {
     if (this.#behindLarge !== undefined) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.lockGate.admits(request.transaction, nowMs)) return undefined;
     if (request.type === "locked-read" && request.needsProof && !this.#options.group.mayReadNow()) return undefined;
+    if (!this.#isGrantProved(request)) return undefined;
     let response: TabletResponse | undefined;
     try {
       response = this.#lifecycle.leader?.lockNow(request, nowMs);
@@ -348,7 +353,14 @@ export class TabletServer {
     if (response === undefined) return undefined;
     this.#lastRequestMs = nowMs;
     this.#tickWithin(LOCK_TICK_MS, nowMs);
-    return this.#withProof(response);
+    return this.#isGrantProved(request) ? this.#withProof(response) : UNKNOWN;
+  }
+
+  /** tablet-server/proved-grant */
+  #isGrantProved({ terms }: LockingRequest, confirmation?: TermConfirmation): boolean {
+    const asOf = terms?.asOf;
+    if (asOf === undefined || this.#isProvedAt(asOf)) return true;
+    return this.#isConfirmed(confirmation) || this.#options.group.mayReadNow();
   }
 
   /** Draws tickets synchronously, if leadership needs no message (tablet-server/read-then-proof). */
@@ -447,11 +459,10 @@ export class TabletServer {
   #evaluate(leader: TabletLeader, call: PendingRequest, nowMs: number): void {
     const { id, request } = call;
     const { type } = request;
-    const isLocking = type === "lock" || type === "locked-read" || type === "try-locks";
+    const locks = isLocking(request);
     if (type === "lock") this.lockGate.exemptIfLease(request, nowMs);
-    if (isLocking && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
-    if (isLocking || type === "watch" || type === "flush" || type === "prepare-run")
-      this.#tickWithin(LOCK_TICK_MS, nowMs);
+    if (locks && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
+    if (locks || type === "watch" || type === "flush" || type === "prepare-run") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
     // leader learns of the change as soon as that leader does.
@@ -592,17 +603,23 @@ export class TabletServer {
     }
   }
 
-  /** tablet-server/read-then-proof. Without a proof the gateway still gets the locks, and validates one of them. */
+  /** tablet-server/read-then-proof. Without a proof a locked read still gets its locks, and validates one of them. */
   #respondWithProof(leader: TabletLeader, call: PendingRequest, response: TabletResponse): void {
     const { id, request, timeoutMs } = call;
-    const isRequested = request.type === "locked-read" && request.needsProof;
-    if (!isRequested || response.type !== "locked-values" || response.isProved || response.rows.includes(undefined))
-      return this.#calls.respond(call, response);
+    if (!isLocking(request) || !this.#needsProof(request, response, call)) return this.#calls.respond(call, response);
     const proved = (error: AlthingError | undefined): void => {
       const isProved = error === undefined && this.#lifecycle.isCurrent(leader);
-      if (this.#calls.get(id) !== undefined) this.#calls.respond(call, { ...response, isProved });
+      if (this.#calls.get(id) === undefined) return;
+      if (response.type === "locked-values") this.#calls.respond(call, { ...response, isProved });
+      else this.#calls.respond(call, isProved ? response : UNKNOWN);
     };
-    this.#options.group.whenReadable("lease", proved, { timeoutMs: timeoutMs / 2 });
+    this.#options.group.whenReadable("lease", proved, { timeoutMs: Math.min(timeoutMs / 2, PROOF_MS) });
+  }
+
+  #needsProof(request: LockingRequest, response: TabletResponse, { confirmation }: PendingRequest): boolean {
+    if (response.type === "locked" || response.type === "grants") return !this.#isGrantProved(request, confirmation);
+    const isRequested = request.type === "locked-read" && request.needsProof;
+    return isRequested && response.type === "locked-values" && !response.isProved && !response.rows.includes(undefined);
   }
 
   /** tablet-server/own-proposals */

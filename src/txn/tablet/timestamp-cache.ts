@@ -16,7 +16,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import { containsKey, containsRange, isOneKey, type KeyRange } from "../../keyspace/key-range.ts";
+import { containsKey, containsRange, isEmptyRange, isOneKey, type KeyRange } from "../../keyspace/key-range.ts";
 
 export interface TimestampCacheOptions {
   /** Slots for single keys: a power of two. The table is allocated at the first read, and grows up to this size. */
@@ -95,7 +95,7 @@ export class TimestampCache {
 
   raiseRange(range: KeyRange, at: Timestamp): void {
     if (isOneKey(range)) return this.raise(range.from, at);
-    if (at <= this.#low) return;
+    if (at <= this.#low || isEmptyRange(range)) return;
     if (at > this.#high) this.#high = at;
     if (at > this.#spansHigh) this.#spansHigh = at;
     const spans = this.#spans;
