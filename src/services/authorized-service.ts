@@ -65,7 +65,7 @@ export class KeyspaceAccess implements TransactionOwner {
   restrict(service: TransactionService): TransactionService {
     const begin = (options: PlainTransactionOptions): PlainTransaction => {
       this.#checkOptions(options);
-      const plain = service.begin(options);
+      const plain = service.begin(options, this.account);
       const checked = (check: () => void): void => {
         try {
           check();

@@ -166,7 +166,7 @@ export class SqlTransaction {
   get #plain(): PlainTransaction {
     if (this.#begun === undefined) {
       try {
-        this.#begun = this.#service.begin(PLAIN_OPTIONS[this.#level]);
+        this.#begun = this.#service.begin(PLAIN_OPTIONS[this.#level], this.#budget?.account);
       } catch (error) {
         throwAsSql(error);
       }

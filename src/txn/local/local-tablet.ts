@@ -13,6 +13,7 @@
  * local-tablet/newest-timestamp. The timestamp of a local commit is above that of every write that the leader has
  *     accepted, and of every read of its keys. A commit with another timestamp takes the general path.
  */
+import type { Account } from "../../base/ledger.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { CommitWork } from "../gateway/commit-work.ts";
@@ -72,6 +73,7 @@ export type LockRule = "row" | "key" | "reserve";
 export interface LocalLocker {
   readonly id: TransactionId;
   readonly lockEpoch: LockEpoch;
+  readonly account: Account | undefined;
 }
 
 /** The newest version of a key. */
@@ -168,7 +170,7 @@ export class LocalTablet {
   }
 
   #lock(
-    { id, lockEpoch }: LocalLocker,
+    { id, lockEpoch, account }: LocalLocker,
     key: Uint8Array,
     strength: LockStrength,
     rule: LockRule,
@@ -189,9 +191,9 @@ export class LocalTablet {
       // Its holder may delete the key, and a wait for that has its own rule (row-lock/arbiter).
       return this.#isHeld(id, key, name, strength) ? "general" : { value, seen, grant: 0, predecessor };
     }
-    let grant = locks.acquireLocally(id, key, name, strength, lockEpoch);
+    let grant = locks.acquireLocally(id, key, name, strength, lockEpoch, account);
     if (grant === "locked" && !this.#isHeld(id, key, name, strength))
-      grant = locks.acquireLocally(id, key, name, strength, lockEpoch);
+      grant = locks.acquireLocally(id, key, name, strength, lockEpoch, account);
     if (typeof grant === "number") return { value, seen, grant, predecessor };
     return grant === "full" ? "general" : "locked";
   }
