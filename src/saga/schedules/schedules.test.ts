@@ -124,15 +124,15 @@ it.each([
 });
 
 it.each([
-  ["retains a due occurrence", "10,50 * * * * *", ["10"]],
-  ["catches up no occurrence that only they have", "20,50 * * * * *", []],
-])("an update to new times %s", async (_, cron, seconds) => {
+  ["retains a due occurrence", "10,50 * * * * *", ["10"], 0],
+  ["catches up no occurrence that only they have, and counts the dropped one", "20,50 * * * * *", [], 1],
+])("an update to new times %s", async (_, cron, seconds, missed) => {
   const rig = new SagaRig();
   const client = await rig.engine([]);
   await passNext(rig, 60_000);
   await rig.until(client.schedules.create({ id: "s", cron: "10 * * * * *", saga: report, input: "a" }));
   await rig.clock.advance(30_000);
-  await rig.until(client.schedules.update("s", { cron }));
+  expect(await rig.until(client.schedules.update("s", { cron }))).toMatchObject({ missed });
   await rig.engine([report]);
   await rig.clock.advance(5_000);
   expect((await rig.until(client.list())).map(({ id }) => id.slice(-3, -1))).toEqual(seconds);

@@ -85,6 +85,9 @@ export function checkDefinition(doing: string, given: Definition, ports: Schedul
   return nextMs;
 }
 
+/** The due occurrences that an update counts. Computing one takes up to a millisecond. */
+const DROPPED_MAX = 100;
+
 export function calendarOf({ calendar }: SchedulePorts): Calendar {
   if (calendar !== undefined) return calendar;
   throw new AlthingError("CONFIG_INVALID", "Cannot use schedules: this engine has no calendar");
@@ -160,9 +163,25 @@ export class Schedules {
         // A due occurrence stays, unless the new times would be caught up from there.
         const dueMs = before.nextMs !== undefined && before.nextMs <= nowMs ? before.nextMs : undefined;
         const staysDue = dueMs !== undefined && checkDefinition(doing, after, this.#ports, dueMs) === nextMs;
-        return staysDue ? after : { ...after, nextMs };
+        const dropped = this.#dueTimes(before, nowMs).slice(staysDue ? 1 : 0); // saga-schedule/missed
+        const counts = { missed: after.missed + dropped.length, lastMissedMs: dropped.at(-1) ?? after.lastMissedMs };
+        return { ...after, ...counts, ...(!staysDue && { nextMs }) };
       });
     });
+  }
+
+  /** The occurrences that no worker has served yet. A stored pattern may be invalid, and then has no further ones. */
+  #dueTimes({ cron, timeZone, nextMs }: StoredSchedule, nowMs: number): readonly number[] {
+    const times: number[] = [];
+    try {
+      for (let atMs = nextMs; atMs !== undefined && atMs <= nowMs && times.length < DROPPED_MAX; ) {
+        times.push(atMs);
+        atMs = calendarOf(this.#ports).next(cron, timeZone, atMs);
+      }
+    } catch (error) {
+      if (!hasCode(error, "REQUEST_INVALID")) throw error;
+    }
+    return times;
   }
 
   /** Starts no more runs. Occurrences during the pause are not caught up, and do not count as missed. */
