@@ -18,7 +18,10 @@ test("sandbox/own-files secrets below a visible directory are hidden, also behin
   for (const path of [join(keys, "1.pem"), loose]) writeFileSync(path, "");
   symlinkSync(join(keys, "1.pem"), join(outside, "tls.key"));
   const hidden = [data, join(data, "certs"), outside, join(outside, "tls.key"), loose, join(visible, "missing")];
-  const words = sandboxCommand({ command: [], hasNetwork: false, hidden });
+  const words = sandboxCommand({ command: [], hasNetwork: false, filterFd: 0, hidden });
   const after = (word: string) => words.filter((_, i) => words[i - 1] === word);
-  expect([after("--tmpfs"), after("/dev/null")]).toEqual([[data, keys], [loose]]);
+  expect([after("--tmpfs"), after("/dev/null").filter((path) => path !== "/proc/keys")]).toEqual([
+    [data, keys],
+    [loose],
+  ]);
 });

@@ -28,6 +28,7 @@ import {
 import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { AlthingError, messageOf } from "../base/errors.ts";
+import { syscallFilter } from "./syscall-filter.ts";
 import { hasErrno } from "./system-error.ts";
 
 /** Whether this machine can confine jobs. Plain data, for other processes. */
@@ -39,6 +40,8 @@ export type Confinement =
 export interface SandboxOptions {
   readonly command: readonly string[];
   readonly hasNetwork: boolean;
+  /** The descriptor of the child to which the caller writes `syscallFilter()`. */
+  readonly filterFd: number;
   /** Files and directories with secrets, such as the node's data directory. They need not exist. */
   readonly hidden?: readonly string[];
   /** Becomes `/tmp` and `/dev/shm`. A tmpfs would be memory without a limit. */
@@ -68,7 +71,7 @@ const O_CLOEXEC = 0o2000000;
 
 /** The program and the arguments that precede `--` and the confined command. */
 export function sandboxCommand(options: SandboxOptions): readonly string[] {
-  const { command, hasNetwork, hidden = [], temporary, writable = [], readable = [] } = options;
+  const { command, hasNetwork, filterFd, hidden = [], temporary, writable = [], readable = [] } = options;
   const visible = [...SYSTEM_PATHS, ...(hasNetwork ? NETWORK_PATHS : []), ...codePaths()].filter(existsSync);
   const masks = masksOf(hidden, visible); // sandbox/own-files
   return [
@@ -76,6 +79,8 @@ export function sandboxCommand(options: SandboxOptions): readonly string[] {
     ...["--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"],
     ...(hasNetwork ? [] : ["--unshare-net"]), // sandbox/no-network
     ...["--die-with-parent", "--cap-drop", "ALL", "--proc", "/proc", "--dev", "/dev"],
+    ...["--seccomp", String(filterFd)], // sandbox/no-keyrings
+    ...(existsSync("/proc/keys") ? ["--ro-bind", "/dev/null", "/proc/keys"] : []),
     ...(temporary === undefined ? [] : ["--bind", temporary, "/tmp", "--bind", temporary, "/dev/shm"]),
     ...visible.flatMap((path) =>
       isRootLink(path) ? ["--symlink", readlinkSync(path), path] : ["--ro-bind", path, path],
@@ -120,7 +125,8 @@ export async function probeConfinement(path: string = process.env["PATH"] ?? "")
   let failure: string | undefined;
   // Nested user namespaces expose more of the kernel. The flag needs bubblewrap 0.8, and a writable /proc/sys.
   for (const command of [[program, "--disable-userns"], [program]]) {
-    failure = await failureOf([...sandboxCommand({ command, hasNetwork: false }), "--", process.execPath, "--version"]);
+    const sandbox = sandboxCommand({ command, hasNetwork: false, filterFd: 0 });
+    failure = await failureOf([...sandbox, "--", process.execPath, "--version"]);
     if (failure !== undefined && TRANSIENT.test(failure)) {
       const next = "retry, raise the node's limits on open files, processes and memory, or use --job-confinement off";
       const message = `Cannot check whether jobs can be confined: ${failure}; no task has started; ${next}`;
@@ -133,11 +139,12 @@ export async function probeConfinement(path: string = process.env["PATH"] ?? "")
 
 function failureOf([program = "", ...args]: readonly string[]): Promise<string | undefined> {
   return new Promise<string | undefined>((done) => {
-    execFile(program, args, { timeout: PROBE_MS, env: {} }, (error, _, stderr) => {
+    const { stdin } = execFile(program, args, { timeout: PROBE_MS, env: {} }, (error, _, stderr) => {
       if (error === null) done(undefined);
       else if (error.killed === true || stderr.trim() === "") done(`exit status ${error.signal ?? error.code}`);
       else done(stderr.trim().split("\n")[0]);
     });
+    stdin?.on("error", () => undefined).end(syscallFilter()); // its exit is reported
   }).catch(messageOf);
 }
 

@@ -15,12 +15,13 @@ import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../base/errors.ts";
 import { withPipes } from "../host/child-pipes.ts";
 import { type SandboxOptions, sandboxCommand } from "../host/job-sandbox.ts";
+import { syscallFilter } from "../host/syscall-filter.ts";
 import { CHANNEL_FD, CONFINED_FLAG, onReports, sendCommand } from "./confined-channel.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
 import type { Processes } from "./executor-usage.ts";
 import { adoptRuns } from "./stored-runs.ts";
 
-export interface ExecutorSandbox extends Omit<SandboxOptions, "temporary"> {
+export interface ExecutorSandbox extends Omit<SandboxOptions, "temporary" | "filterFd"> {
   /** The job's directory of map output on this node. The executor can only read it. */
   readonly runsDirectory: string;
 }
@@ -38,6 +39,7 @@ export interface ConfinedOptions {
 }
 
 const INFO_FD = 4;
+const FILTER_FD = 5;
 const POLL_MS = 10;
 
 export class ConfinedChild {
@@ -55,16 +57,21 @@ export class ConfinedChild {
     const temporary = join(directory, "tmp");
     for (const path of [temporary, runsDirectory]) mkdirSync(path, { recursive: true });
     const paths = { temporary, writable: [...writable, directory], readable: [...readable, runsDirectory] };
-    const [program = "", ...flags] = sandboxCommand({ ...sandbox, ...paths });
+    const [program = "", ...flags] = sandboxCommand({ ...sandbox, ...paths, filterFd: FILTER_FD });
     const command = [...flags, "--chdir", directory, "--info-fd", String(INFO_FD), "--", process.execPath];
     const child = spawn(program, [...command, ...args, CONFINED_FLAG], {
       env,
-      stdio: ["ignore", "pipe", "pipe", "pipe", "pipe"],
+      stdio: ["ignore", "pipe", "pipe", "pipe", "pipe", "pipe"],
       detached: true, // also removes the controlling terminal, into which a job could otherwise inject input
     });
     this.process = withPipes(child);
     this.#channel = child.stdio[CHANNEL_FD] as Duplex; // a pipe is a socket
     this.#init = initIn(child.stdio[INFO_FD] as Duplex);
+    const filter = child.stdio.at(FILTER_FD) as Duplex;
+    filter
+      .on("error", () => undefined)
+      .resume()
+      .end(syscallFilter());
     this.#channel.on("error", () => undefined); // its exit is reported
     onReports(this.#channel, (report) => this.#receive(report));
   }

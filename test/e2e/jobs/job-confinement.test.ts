@@ -1,4 +1,5 @@
 /** Hostile jobs of an unprivileged user, on a real node with bubblewrap. */
+import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,8 +7,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { jsonLines, runCli } from "../../../src/cli/testing/run-cli.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
 import type { Files } from "../../../src/fs/files/files.ts";
-import { probeConfinement } from "../../../src/host/job-sandbox.ts";
+import { probeConfinement, sandboxCommand } from "../../../src/host/job-sandbox.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
+import { syscallFilter } from "../../../src/host/syscall-filter.ts";
 import { JobClient } from "../../../src/jobs/cluster/job-client.ts";
 import type { RunJobOptions } from "../../../src/jobs/job-options.ts";
 import { runJobFile } from "../../../src/jobs/run-job.ts";
@@ -124,6 +126,17 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
   ])("%s fails the job, and not the worker", async (_, attack, reason) => {
     await expect(run(attack, { memoryMb: 64 })).rejects.toThrow(reason);
     expect(cluster.node(1).process.logTail()).not.toContain("job-worker-failed");
+  });
+
+  test("sandbox/no-keyrings the three calls of keyrings fail, and their neighbours do not", () => {
+    const sandbox = sandboxCommand({ command: [], hasNetwork: false, filterFd: 0 });
+    const addKey = process.arch === "x64" ? 248 : 217;
+    // The arguments are invalid, so no call has an effect.
+    const script = `for (${addKey - 1} .. ${addKey + 3}) { syscall($_, -1, -1, -1, -1, -1); print $! == 13 ? "denied " : "passed " }`;
+    const { stdout } = spawnSync("bwrap", [...sandbox, "--", "/usr/bin/perl", "-e", script], {
+      input: syscallFilter(),
+    });
+    expect(String(stdout)).toBe("passed denied denied denied passed ");
   });
 
   test("job-grants/current and executor/dead-before-cleanup a revocation fails the job, and ends all its processes", async () => {
