@@ -50,6 +50,8 @@ export interface ProposerRoute {
   send(part: Uint8Array): boolean;
 }
 
+/** With more, the consumed part of the queue would survive scavenges. */
+const CONSUMED_MAX = 32;
 const NONCES_MAX = 100;
 const PARTS_IN_FLIGHT_MAX = 8;
 /** The assumed throughput of a slow link between the leader and another node. */
@@ -217,7 +219,7 @@ export class Proposer<Result> {
     if (this.#sent > 0) this.#sent--;
     this.#progressMs = nowMs;
     while ((this.#partEnds[0] ?? Number.POSITIVE_INFINITY) <= this.#base) this.#partEnds.shift();
-    if (this.#head > 1024 && this.#head * 2 > this.#queue.length) {
+    if (this.#head >= CONSUMED_MAX && this.#head * 2 > this.#queue.length) {
       this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
     }

@@ -8,6 +8,7 @@
 
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { term } from "../../base/ids.ts";
+import { messageWriter } from "../../base/slab.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { readGroupId } from "../../base/wire-ids.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
@@ -67,9 +68,14 @@ const commandTags = [
   "commit",
 ] as const;
 
+const COMMIT_TAG = commandTags.indexOf("commit");
+
+/** True for an encoded command of the type `commit`. */
+export const isCheckedCommit = (bytes: Uint8Array): boolean => bytes[0] === COMMIT_TAG;
+
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
-  const out = new ByteWriter(sizeOf(command));
-  out.u8(commandTags.indexOf(command.type));
+  const out = messageWriter(sizeOf(command));
+  out.u8(command.type === "commit" ? COMMIT_TAG : commandTags.indexOf(command.type));
   switch (command.type) {
     case "commit":
       encodeWrites(out.varint(command.term).u53(command.at), command.writes);

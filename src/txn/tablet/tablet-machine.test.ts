@@ -238,7 +238,7 @@ describe("TabletMachine", () => {
         const before = await shown(atOnce);
         const saving = prng.below(8) === 0 ? slicing.checkpoint(index - 1) : undefined; // it ends between the slices
         const meter = new SliceMeter(ROW_UNITS * (1 + prng.below(2)));
-        const steps = slicing.machine.applyInSlices(bytes, point(index), meter);
+        const steps = slicing.machine.applyInSlices(bytes, point(index), meter) ?? expect.unreachable();
         let step = steps.next();
         await saving;
         for (; step.done !== true; step = steps.next()) {
@@ -260,7 +260,7 @@ describe("TabletMachine", () => {
     const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
     const bytes = encodeCommand({ type: "one-phase-commit", term: term(1), transaction, at: timestamp(9), work });
     ahead.machine.apply(bytes, point(1));
-    const steps = behind.machine.applyInSlices(bytes, point(1), new SliceMeter(1));
+    const steps = behind.machine.applyInSlices(bytes, point(1), new SliceMeter(1)) ?? expect.unreachable();
     while (behind.store.sizeBytes === 0) steps.next();
     await expect(behind.checkpoint(0)).rejects.toThrow("tablet-store/exact-checkpoint");
     await behind.store.measure();

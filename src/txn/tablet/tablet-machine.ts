@@ -5,7 +5,7 @@
  * Leaves  storage to `keyspace/`, and requests to `tablet-leader.ts`, which is notified of every applied command
  *         through `listener`.
  */
-import type { GroupId } from "../../base/ids.ts";
+import type { GroupId, Term } from "../../base/ids.ts";
 import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ApplyPoint, Codec, DurableState, MachineSnapshot, StateMachine } from "../../group/state-machine.ts";
@@ -17,7 +17,7 @@ import type { Attempt, RecordState, TransactionId } from "../tablet-protocol.ts"
 import { type LeftMerge, leftMergeOf, type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { Participant, type SplitPlan } from "./participant.ts";
 import type { MergeId, TabletCommand, TabletResult } from "./tablet-command.ts";
-import { decodeCommand, decodeResult, encodeResult } from "./tablet-command-codec.ts";
+import { decodeCommand, decodeResult, encodeResult, isCheckedCommit } from "./tablet-command-codec.ts";
 import { decodeIntent, metadataOf, recordOf, recordsOf, sideOf } from "./transaction-records.ts";
 import { rowsOfWork } from "./validation.ts";
 
@@ -132,7 +132,11 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
     return this.#applied(command, this.#participant.apply(command, term));
   }
 
-  *applyInSlices(bytes: Uint8Array, { term }: ApplyPoint, meter: SliceMeter): Steps<TabletResult> {
+  applyInSlices(bytes: Uint8Array, { term }: ApplyPoint, meter: SliceMeter): Steps<TabletResult> | undefined {
+    return isCheckedCommit(bytes) ? undefined : this.#applySteps(bytes, term, meter);
+  }
+
+  *#applySteps(bytes: Uint8Array, term: Term, meter: SliceMeter): Steps<TabletResult> {
     const [store, command] = [this.#store, decodeCommand(bytes)];
     if (store.asOneWrite === undefined || rowsOf(command, store) * ROW_UNITS <= meter.units) {
       return this.#applied(command, this.#participant.apply(command, term));
