@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { compareBytes, fromUtf8, utf8 } from "../base/bytes.ts";
+import { compareBytes, EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
 import { timestamp } from "../base/timestamp.ts";
 import { KeyIndex } from "./key-index.ts";
@@ -49,6 +49,28 @@ test("keys with one hash are all found (key-index/bounded-probes)", () => {
   const added = keys.map((key, chunk) => index.add(key, 42, chunk, 0));
   expect([keys.map((key) => index.find(key, 42)), index.find(utf8("key 7x"), 42)]).toEqual([added, 0]);
   const sorted: Uint8Array[] = [];
-  for (let key = index.next(0); key !== 0; key = index.next(key)) sorted.push(index.bytes(key));
+  for (let key = index.lowerBound(EMPTY_BYTES); key !== 0; key = index.next(key)) sorted.push(index.bytes(key));
   expect(sorted).toEqual(keys.toSorted(compareBytes));
+});
+
+test("keys that are put in order in batches are in order, also in ascending runs and between scans", () => {
+  const table = new Memtable();
+  const numbers = Array.from({ length: 10_000 }, (_, i) => (Math.floor(i / 200) * 7_919 + (i % 200) * 13) % 100_003);
+  const keys = [...new Set(numbers)].map((number) => utf8(String(number).padStart(6, "0")));
+  const scanned = (): Uint8Array[] => {
+    const found: Uint8Array[] = [];
+    for (const cursor = new MemtableCursor(table.live, EVERY_KEY, false); cursor.key !== undefined; cursor.next())
+      found.push(cursor.key);
+    return found;
+  };
+  for (const [i, key] of keys.entries()) {
+    table.put(key, timestamp(1), undefined);
+    if ([0, 1, 777, keys.length - 1].includes(i))
+      expect(scanned().join()).toBe(
+        keys
+          .slice(0, i + 1)
+          .sort(compareBytes)
+          .join(),
+      );
+  }
 });
