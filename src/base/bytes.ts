@@ -113,6 +113,7 @@ export function varintSize(value: number): number {
 
 /** Up to this length a loop is faster than `set`. */
 const COPIED_BY_LOOP_MAX = 128;
+const PART_BY_LOOP_MAX = 48;
 
 /** Appends to a buffer that grows as needed. `finish` returns the bytes; after it the writer must not be used. */
 export class ByteWriter {
@@ -152,7 +153,7 @@ export class ByteWriter {
   u53(value: number): this {
     assert(value >= 0 && Number.isSafeInteger(value), "u53 out of range", { value });
     this.#reserve(8);
-    putU32(this.#bytes, this.#length, value % 0x1_0000_0000);
+    putU32(this.#bytes, this.#length, value >>> 0);
     putU32(this.#bytes, this.#length + 4, Math.floor(value / 0x1_0000_0000));
     this.#length += 8;
     return this;
@@ -181,7 +182,7 @@ export class ByteWriter {
     assert(value >= 0 && Number.isSafeInteger(value), "varint out of range", { value });
     this.#reserve(8);
     while (value >= 0x80) {
-      this.#bytes[this.#length++] = (value % 0x80) | 0x80;
+      this.#bytes[this.#length++] = (value & 0x7f) | 0x80;
       value = Math.floor(value / 0x80);
     }
     this.#bytes[this.#length++] = value;
@@ -193,6 +194,16 @@ export class ByteWriter {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
+    return this;
+  }
+
+  /** `bytes[start, end)` without a length. */
+  part(bytes: Uint8Array, start: number, end: number): this {
+    if (end - start > PART_BY_LOOP_MAX) return this.raw(bytes.subarray(start, end));
+    this.#reserve(end - start);
+    const out = this.#bytes;
+    for (let i = start, at = this.#length; i < end; i++, at++) out[at] = bytes[i] as number; // below `end`
+    this.#length += end - start;
     return this;
   }
 

@@ -19,6 +19,8 @@ export function storeVersion(value: Uint8Array | undefined): Uint8Array {
   return stored;
 }
 
+export const storedFlag = (kind: RowKind): number => (kind === RowKind.put ? VALUE : DELETED);
+
 /** A view of the value; undefined for a deletion. */
 export const storedValue = (stored: Uint8Array): Uint8Array | undefined =>
   stored[0] === DELETED ? undefined : stored.subarray(1);

@@ -5,7 +5,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { KeyRange } from "./key-range.ts";
 import { allParts, EMPTY_MANIFEST, type Manifest } from "./runs/manifest.ts";
 import { versionBytes } from "./stored-version.ts";
-import { encodeRow, type StateView, stateRows } from "./tablet-stream.ts";
+import { encodeRow, encodeVersion, type StateView, transactionRows } from "./tablet-stream.ts";
 import { TabletView } from "./tablet-view.ts";
 
 /** Bytes and rows between two yields to the event loop. */
@@ -40,16 +40,31 @@ export function* digestSteps(
   kernels: Pick<Kernels, "crc32">,
 ): Generator<number, TabletDigest> {
   let [crc, rows, bytes] = [0, 0, 0];
-  let out = new ByteWriter(BATCH_BYTES);
+  const out = new ByteWriter(4_096);
   let inBatch = 0;
   const sum = (): void => {
     const batch = out.finish();
     crc = kernels.crc32(batch, crc);
     bytes += batch.length;
-    out = new ByteWriter(BATCH_BYTES);
+    out.clear();
     inBatch = 0;
   };
-  for (const row of stateRows(view, range)) {
+  const { merge, retention } = view.versionMerge(range ?? view.range);
+  while (merge.next()) {
+    for (let isLast = false; !isLast; ) {
+      const row = merge.nextRetained(retention);
+      isLast = row === undefined;
+      if (row !== undefined) {
+        encodeVersion(out, merge.keyBytes, merge.keyLength, row);
+        rows++;
+      }
+      // A key counts too, because it may have only garbage.
+      if (++inBatch < 2 * BATCH_ROWS && out.length < BATCH_BYTES) continue;
+      sum();
+      yield BATCH_BYTES;
+    }
+  }
+  for (const row of transactionRows(view, range)) {
     if (row !== undefined) {
       encodeRow(out, row);
       rows++;

@@ -327,6 +327,7 @@ describe("TabletStore snapshots", () => {
       (store) => store.setRow("record", k("x"), k("row")),
       (store) => store.setRow("intent", k("b"), k("row")),
       (store) => put(store, "a", 30, "3"),
+      (store) => put(store, "d", 26),
       (store) => store.raiseHorizon(at(25)),
     ];
     for (const command of commands) {
@@ -338,6 +339,10 @@ describe("TabletStore snapshots", () => {
     expect(Buffer.concat(await chunksOf(a)).equals(Buffer.concat(await chunksOf(b)))).toBe(true);
     const digest = await a.digest();
     expect(digest).toEqual(await b.digest());
+    // Nodes of other versions compare it, so it stays the checksum of the snapshot's rows.
+    const stream = Buffer.concat(await chunksOf(a));
+    const rows = stream.subarray(12 + stream.readUInt32LE(8), -13);
+    expect(digest).toEqual({ crc: nodeKernels.crc32(rows), rows: 5, bytes: rows.length });
     expect(await a.digest(singleKeyRange(k("a")))).toEqual(await b.digest(singleKeyRange(k("a"))));
     put(b, "c", 31, "x");
     expect((await b.digest()).crc).not.toBe(digest.crc);

@@ -12,16 +12,24 @@
  * omitted, and so are discarded rows. So equal states give equal bytes, whatever is in memory, on disk or not yet
  * collected.
  */
-import { ByteReader, BytesError, ByteWriter, compareBytes, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";
+import {
+  ByteReader,
+  BytesError,
+  ByteWriter,
+  compareBytes,
+  concatBytes,
+  EMPTY_BYTES,
+  varintSize,
+} from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type Timestamp, timestamp } from "../base/timestamp.ts";
+import { TIMESTAMP_BYTES, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { containsKey, decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
 import { RowKind, TAG_MAX } from "./runs/block.ts";
 import { decodeRun, encodeRun } from "./runs/manifest.ts";
 import type { CursorRow, ProvisionalRun, RunReader } from "./runs/provisional-run.ts";
 import { STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX } from "./stored-keys.ts";
-import { checkFlag } from "./stored-version.ts";
+import { checkFlag, storedFlag } from "./stored-version.ts";
 import type { RowSpace } from "./tablet-state.ts";
 import type { TabletView, VersionRow } from "./tablet-view.ts";
 import { ROW_SPACES as spaces, type RowView } from "./transaction-rows.ts";
@@ -39,7 +47,9 @@ const RUN_ROW = 6;
 const SKIPPED_KEYS_MAX = 1_024;
 
 /** The replicated state of a tablet. */
-export type StateView = Pick<TabletView, "range" | "horizon" | "versions"> & Pick<RowView, "rows"> & RunReader;
+export type StateView = Pick<TabletView, "range" | "horizon" | "versions" | "versionMerge"> &
+  Pick<RowView, "rows"> &
+  RunReader;
 
 export interface RunRow {
   readonly key: Uint8Array;
@@ -63,6 +73,11 @@ export type StateRow =
 export function* stateRows(view: StateView, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
   for (const row of view.versions(range ?? view.range))
     yield row && { type: "version", key: row.key, timestamp: row.timestamp, stored: row.stored };
+  yield* transactionRows(view, range);
+}
+
+/** The rows of `stateRows` after the versions. */
+export function* transactionRows(view: StateView, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
   for (const space of spaces) {
     if (range !== undefined && space !== "intent") continue;
     for (const [key, bytes] of view.rows(space, space === "intent" ? (range ?? view.range) : undefined))
@@ -108,6 +123,14 @@ export function encodeRow(out: ByteWriter, row: StateRow): void {
   else if (row.type === "run-row") out.u53(row.sequence).u8(row.kind).u8(row.tag).raw(row.bytes);
   else out.raw(row.bytes);
   out.patchU32(at, out.length - at - 4);
+}
+
+/** As `encodeRow`, for a version whose key is the first `keyLength` bytes of `key`. */
+export function encodeVersion(out: ByteWriter, key: Uint8Array, keyLength: number, row: CursorRow): void {
+  const { kind, stamp, bytes, start } = row;
+  const end = kind === RowKind.put ? row.end : start;
+  out.u8(VERSION).u32(varintSize(keyLength) + keyLength + TIMESTAMP_BYTES + 1 + end - start);
+  out.varint(keyLength).part(key, 0, keyLength).u53(stamp).u8(storedFlag(kind)).part(bytes, start, end);
 }
 
 function kindOf({ type }: StateRow): number {

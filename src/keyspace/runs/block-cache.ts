@@ -1,5 +1,6 @@
 /**
  * Verified blocks and filter pages of all tablets of a node, for point reads and short scans. Long scans bypass it.
+ * Each segment has an array of its cached blocks, so a hit needs no hash table.
  *
  * A full cache admits only a fraction of the blocks that were missing. Frequently read blocks still get in soon, and
  * random reads of a large table do not replace the whole cache several times a second. Each replaced block is garbage
@@ -12,48 +13,90 @@ const ADMITTED_ONE_IN = 16;
 /** The blocks that were read last, for lookups of neighbouring keys. */
 const RECENT_BYTES = 256 * 1024;
 /** The memory of a cached block, in addition to its bytes. */
-const BLOCK_OVERHEAD_BYTES = 400;
-/** Later blocks of a segment are not cached. */
-const BLOCKS_MAX = 2 ** 13;
+const BLOCK_OVERHEAD_BYTES = 300;
 
 /** A block, or a page of a filter. The pages of a segment have the numbers after those of its blocks. */
 type Cached = Block | Uint8Array;
 
-/** Evicts the oldest block that has not been read since its last chance (CLOCK). A hit changes only a flag. */
+/** What the cache has of one segment, by number. */
+export class CachedBlocks {
+  readonly slots: (Cached | undefined)[];
+  /** 1: read since its last chance. */
+  readonly used: Uint8Array;
+
+  constructor(count: number) {
+    this.slots = new Array<Cached | undefined>(count).fill(undefined);
+    this.used = new Uint8Array(count);
+  }
+
+  get(number: number): Cached | undefined {
+    this.used[number] = 1;
+    return this.slots[number];
+  }
+}
+
+/** Evicts the next block in a circle that has not been read since its last chance (CLOCK). */
 class ClockBlocks {
   bytes = 0;
   readonly #bytesMax: number;
-  /** The oldest first. */
-  readonly #entries = new Map<number, { readonly block: Cached; isUsed: boolean }>();
+  /** The circle, as two parallel lists. */
+  readonly #segments: CachedBlocks[] = [];
+  readonly #numbers: number[] = [];
+  #hand = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  get(name: number): Cached | undefined {
-    const entry = this.#entries.get(name);
-    if (entry !== undefined) entry.isUsed = true;
-    return entry?.block;
-  }
-
-  set(name: number, block: Cached): void {
+  /** The slot is empty. */
+  add(segment: CachedBlocks, number: number, block: Cached): void {
     if (sizeOf(block) > this.#bytesMax / 4) return;
-    const entries = this.#entries;
     this.bytes += sizeOf(block);
-    for (const [oldest, entry] of this.bytes > this.#bytesMax ? entries : []) {
-      entries.delete(oldest);
-      if (entry.isUsed) entries.set(oldest, { block: entry.block, isUsed: false });
-      else if ((this.bytes -= sizeOf(entry.block)) <= this.#bytesMax) break;
+    let at = this.#numbers.length;
+    while (this.bytes > this.#bytesMax) {
+      if (at < this.#numbers.length) this.#close(at);
+      at = this.#nextVictim();
+      this.#release(at);
     }
-    entries.set(name, { block, isUsed: false });
+    this.#segments[at] = segment;
+    this.#numbers[at] = number;
+    segment.slots[number] = block;
+    segment.used[number] = 0;
   }
 
-  evict(segments: ReadonlySet<number>): void {
-    for (const [name, { block }] of this.#entries) {
-      if (!segments.has(Math.floor(name / BLOCKS_MAX))) continue;
-      this.#entries.delete(name);
-      this.bytes -= sizeOf(block);
+  evict(segments: ReadonlySet<CachedBlocks>): void {
+    for (let at = this.#segments.length - 1; at >= 0; at--) {
+      if (!segments.has(this.#segments[at] as CachedBlocks)) continue; // a position in the circle; also below
+      this.#release(at);
+      this.#close(at);
     }
+  }
+
+  #nextVictim(): number {
+    for (;;) {
+      const at = this.#hand < this.#numbers.length ? this.#hand : 0;
+      const { used } = this.#segments[at] as CachedBlocks;
+      const number = this.#numbers[at] as number;
+      this.#hand = at + 1;
+      if (used[number] === 0) return at;
+      used[number] = 0;
+    }
+  }
+
+  #release(at: number): void {
+    const { slots } = this.#segments[at] as CachedBlocks;
+    const number = this.#numbers[at] as number;
+    this.bytes -= sizeOf(slots[number] as Cached);
+    slots[number] = undefined;
+  }
+
+  /** Removes a released position from the circle. */
+  #close(at: number): void {
+    const segment = this.#segments.pop() as CachedBlocks;
+    const number = this.#numbers.pop() as number;
+    if (at === this.#numbers.length) return;
+    this.#segments[at] = segment;
+    this.#numbers[at] = number;
   }
 }
 
@@ -62,6 +105,7 @@ const sizeOf = (cached: Cached): number =>
 
 export class BlockCache {
   readonly #bytesMax: number;
+  readonly #segments = new Map<number, CachedBlocks>();
   readonly #blocks: ClockBlocks;
   readonly #recent: ClockBlocks;
   readonly #random = new Prng(1);
@@ -78,39 +122,32 @@ export class BlockCache {
     return this.#blocks.bytes + this.#recent.bytes;
   }
 
-  get(segment: number, number: number): Block | undefined {
-    if (number >= BLOCKS_MAX) return undefined;
-    const name = segment * BLOCKS_MAX + number;
-    const block = this.#blocks.get(name) ?? this.#recent.get(name);
-    if (block instanceof Block) {
-      this.hits++;
-      return block;
-    }
-    this.misses++;
-    return undefined;
-  }
-
-  filterPage(segment: number, number: number): Uint8Array | undefined {
-    const page = number < BLOCKS_MAX ? this.#blocks.get(segment * BLOCKS_MAX + number) : undefined;
-    return page instanceof Block ? undefined : page;
+  /** `count`: the number of the segment's blocks and filter pages. */
+  of(segment: number, count: number): CachedBlocks {
+    let blocks = this.#segments.get(segment);
+    if (blocks === undefined) this.#segments.set(segment, (blocks = new CachedBlocks(count)));
+    return blocks;
   }
 
   /** Called after a miss. A page serves thousands of keys, so it is always admitted. */
-  addFilterPage(segment: number, number: number, page: Uint8Array): void {
-    if (number < BLOCKS_MAX) this.#blocks.set(segment * BLOCKS_MAX + number, page);
-  }
-
-  /** Called for deleted segments. Their blocks would otherwise fill the cache, however little data the node has. */
-  evict(segments: ReadonlySet<number>): void {
-    this.#blocks.evict(segments);
-    this.#recent.evict(segments);
+  addFilterPage(segment: CachedBlocks, number: number, page: Uint8Array): void {
+    this.#blocks.add(segment, number, page);
   }
 
   /** Called after a miss. */
-  offer(segment: number, number: number, block: Block): void {
-    if (number >= BLOCKS_MAX) return;
+  offer(segment: CachedBlocks, number: number, block: Block): void {
+    this.misses++;
     const hasSpace = this.#blocks.bytes + sizeOf(block) <= this.#bytesMax;
     const target = hasSpace || this.#random.below(ADMITTED_ONE_IN) === 0 ? this.#blocks : this.#recent;
-    target.set(segment * BLOCKS_MAX + number, block);
+    target.add(segment, number, block);
+  }
+
+  /** Called for deleted segments. Their blocks would otherwise fill the cache, however little data the node has. */
+  evict(ids: readonly number[]): void {
+    const segments = new Set(ids.flatMap((id) => this.#segments.get(id) ?? []));
+    if (segments.size === 0) return;
+    for (const id of ids) this.#segments.delete(id);
+    this.#blocks.evict(segments);
+    this.#recent.evict(segments);
   }
 }

@@ -29,7 +29,8 @@ export class Block {
   readonly bytes: Uint8Array;
   readonly count: number;
   /** All keys begin with it. */
-  readonly prefix: Uint8Array;
+  readonly prefixAt: number;
+  readonly prefixLength: number;
   readonly hasRepeatedKeys: boolean;
   /** The flags of all rows; -1 if they differ. */
   readonly commonFlags: number;
@@ -53,7 +54,8 @@ export class Block {
     const flags = trailer.u8();
     const properties = trailer.u8();
     this.count = count;
-    this.prefix = bytes.subarray(prefixAt, trailerAt);
+    this.prefixAt = prefixAt;
+    this.prefixLength = trailerAt - prefixAt;
     this.hasRepeatedKeys = (properties & HAS_REPEATED_KEYS) !== 0;
     this.commonFlags = (properties & HAS_FLAGS) === 0 ? flags : -1;
     this.#isWide = offsetBytes === 4;
@@ -153,10 +155,10 @@ export class Block {
 
   /** 0: `key` begins with the prefix. */
   #comparePrefix(key: Uint8Array, length: number): number {
-    const { prefix } = this;
-    for (let i = 0; i < prefix.length; i++) {
+    const { bytes, prefixAt, prefixLength } = this;
+    for (let i = 0; i < prefixLength; i++) {
       if (i === length) return 1;
-      const difference = (prefix[i] as number) - (key[i] as number);
+      const difference = (bytes[prefixAt + i] as number) - (key[i] as number);
       if (difference !== 0) return difference;
     }
     return 0;
@@ -166,7 +168,7 @@ export class Block {
     const { bytes, count } = this;
     const end = this.offset(count + row + 1);
     let at = this.offset(count + row);
-    let i = this.prefix.length;
+    let i = this.prefixLength;
     for (; at < end && i < length; at++, i++) {
       const difference = (bytes[at] as number) - (key[i] as number);
       if (difference !== 0) return difference;

@@ -3,6 +3,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { compareEnds, type KeyRange } from "../key-range.ts";
 import type { Discards } from "./discards.ts";
+import { PartIndex } from "./part-index.ts";
 import type { Segment } from "./segment.ts";
 
 /** The rows of a segment in the key range [from, to). */
@@ -73,6 +74,7 @@ export class SegmentList {
   readonly newest: number;
   readonly topLevel: number;
   #layers: readonly Layer[] | undefined;
+  #index: PartIndex | undefined;
 
   constructor(parts: readonly SegmentPart[]) {
     this.parts = parts.toSorted((a, b) => compareBytes(a.from, b.from));
@@ -92,6 +94,18 @@ export class SegmentList {
     }
     this.#layers = layers;
     return layers;
+  }
+
+  /** The parts whose ranges contain `key`, the newest first. */
+  partsAt(key: Uint8Array): readonly SegmentPart[] {
+    return (this.#index ?? this.#buildIndex()).partsAt(key);
+  }
+
+  #buildIndex(): PartIndex {
+    const { layers } = this;
+    const search = (key: Uint8Array): readonly SegmentPart[] =>
+      layers.flatMap((layer) => partAt(layer, key) ?? []).sort((a, b) => newestOf(b) - newestOf(a));
+    return (this.#index = new PartIndex(layers, search));
   }
 
   /** The parts that overlap `range`, layer by layer. Layers without such a part are omitted. */

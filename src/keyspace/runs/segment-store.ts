@@ -175,7 +175,7 @@ export class SegmentStore implements SegmentSource {
       this.#unused.delete(id);
       this.#stored.delete(id);
     }
-    this.blockCache.evict(new Set(ids));
+    this.blockCache.evict(ids);
     return true;
   }
 

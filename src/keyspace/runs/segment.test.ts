@@ -128,8 +128,9 @@ test("the block cache stays within its size, and admits a block that is read oft
   const block = openSegment(segmentOf(["a"], 1), kernels).block(0);
   const cache = new BlockCache(100_000);
   const read = (segment: number): boolean => {
-    if (cache.get(segment, 0) !== undefined) return true;
-    cache.offer(segment, 0, block);
+    const blocks = cache.of(Math.floor(segment / 100), 100);
+    if (blocks.get(segment % 100) !== undefined) return true;
+    cache.offer(blocks, segment % 100, block);
     return false;
   };
   let hits = 0;

@@ -35,6 +35,7 @@ export const stateViewOf = (view: TabletView, rows: RowView): StateView => ({
   range: view.range,
   horizon: view.horizon,
   versions: (range) => view.versions(range),
+  versionMerge: (range) => view.versionMerge(range),
   rows: (space, range) => rows.rows(space, range),
   runs: view.manifest.runs,
   runCursor: (owner, range, reverse) => runCursorOf(view.manifest, owner, range, reverse),
