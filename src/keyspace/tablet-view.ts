@@ -19,12 +19,13 @@ import { TIMESTAMP_MAX, type Timestamp } from "../base/timestamp.ts";
 import { containsKey, intersectRanges, isOneKey, type KeyRange } from "./key-range.ts";
 import type { MemtableView } from "./memtable.ts";
 import { RowKind } from "./runs/block.ts";
+import { NO_DISCARDS } from "./runs/discards.ts";
 import { hashKey } from "./runs/key-filter.ts";
 import { clearedUpTo, type Manifest } from "./runs/manifest.ts";
 import type { CursorRow } from "./runs/provisional-run.ts";
 import { KeyRows } from "./runs/row-merge.ts";
-import { newestOf, oldestOf, partAt, type SegmentList, type SegmentPart } from "./runs/segment-list.ts";
-import { VersionMerge } from "./runs/version-merge.ts";
+import { newestOf, oldestOf, type SegmentList, type SegmentPart } from "./runs/segment-list.ts";
+import { type Retention, VersionMerge } from "./runs/version-merge.ts";
 import { storeVersion } from "./stored-version.ts";
 import {
   NO_VERSION,
@@ -150,11 +151,7 @@ export class TabletView implements VersionReader {
    * means that much garbage was skipped, and that the caller should yield to the event loop.
    */
   *versions(requested: KeyRange): Generator<VersionRow | undefined, void, undefined> {
-    const range = intersectRanges(requested, this.range);
-    if (range === undefined) return;
-    const { committed, cleared } = this.manifest;
-    const retention = { horizon: this.horizon, cleared, others: [] };
-    const merge = new VersionMerge(this.memtables, committed.layersIn(range), range, { isTransient: true });
+    const { merge, retention } = this.versionMerge(requested);
     for (let skipped = 0; merge.next(); ) {
       let key: Uint8Array | undefined;
       for (let row = merge.nextRetained(retention); row !== undefined; row = merge.nextRetained(retention)) {
@@ -163,6 +160,14 @@ export class TabletView implements VersionReader {
       }
       if (key === undefined && ++skipped % SKIPPED_KEYS_MAX === 0) yield undefined;
     }
+  }
+
+  /** The rows of `versions` without an object for each: `merge.nextRetained(retention)` for each key. */
+  versionMerge(requested: KeyRange): { readonly merge: VersionMerge; readonly retention: Retention } {
+    const range = intersectRanges(requested, this.range) ?? { from: this.range.from, to: this.range.from };
+    const { committed, cleared } = this.manifest;
+    const merge = new VersionMerge(this.memtables, committed.layersIn(range), range, { isTransient: true });
+    return { merge, retention: { horizon: this.horizon, cleared, others: [] } };
   }
 
   /** tablet-state/logical-reads: compaction may remove a deletion at or below the horizon, so it is no version. */
@@ -183,7 +188,6 @@ function versionOf({ kind, stamp, bytes, start, end }: CursorRow): Version {
 
 /** For point reads, each of which ends before the next one begins. */
 const found = new KeyRows();
-const candidates: (SegmentPart | undefined)[] = [];
 
 /** The newest row of `key` in (after, at]. It is valid until the next call. */
 function lookUp(
@@ -193,27 +197,24 @@ function lookUp(
   after: number,
   at: number,
 ): CursorRow | undefined {
-  let count = 0;
-  for (const layer of segments.layers) {
-    const part = partAt(layer, key);
-    if (part === undefined || newestOf(part) <= after || oldestOf(part) > at) continue;
-    // The newest first: a row of it usually makes the others unnecessary.
-    let i = count++;
-    for (; i > 0 && newestOf(candidates[i - 1] as SegmentPart) < newestOf(part); i--) candidates[i] = candidates[i - 1];
-    candidates[i] = part;
-  }
+  const parts = segments.partsAt(key);
   found.count = 0;
-  for (let i = 0; i < count; i++) {
-    const part = candidates[i] as SegmentPart; // below `count`
-    candidates[i] = undefined;
+  for (let i = 0; i < parts.length; i++) {
+    const part = parts[i] as SegmentPart; // in range by the loop bound
+    // A row of a newer part usually makes the others unnecessary.
+    if (newestOf(part) <= after || newestOf(part) < (found.newest?.stamp ?? 0)) break;
     const { segment } = part;
-    if (newestOf(part) < (found.newest?.stamp ?? 0) || !segment.mayHave(hash)) continue;
+    if (oldestOf(part) > at || !segment.mayHave(hash)) continue;
     const number = segment.blockOf(key);
     const block = segment.block(number);
     const first = block.lowerBound(key);
     if (first === block.count || block.compareKey(first, key) !== 0) continue;
+    if (part.commit === undefined && block.stamp(first) + part.firstSequence <= at) {
+      found.addStored(part, block, first, NO_DISCARDS);
+      continue;
+    }
     const end = (block.hasRepeatedKeys ? block.edgeOfKey(first, 1) : first) + 1;
-    found.addVersionAt(at, part, { blockNumber: number, block, first, end, continuation: (n) => segment.block(n) });
+    found.addVersionAt(at, part, { blockNumber: number, block, first, end, continuation: segment.block.bind(segment) });
   }
   const row = found.newest;
   return row !== undefined && row.stamp > after ? row : undefined;

@@ -93,9 +93,9 @@ export class LayerCursor implements KeyPosition {
     this.end = end;
     const start = block.offset(block.count + first);
     const stop = block.offset(block.count + first + 1);
-    const length = block.prefix.length + stop - start;
+    const length = block.prefixLength + stop - start;
     if (length > this.keyBytes.length) this.#growKey(length);
-    copy(block.bytes, start, stop, this.keyBytes, block.prefix.length);
+    copy(block.bytes, start, stop, this.keyBytes, block.prefixLength);
     this.keyLength = length;
     this.isValid = true;
   }
@@ -159,9 +159,9 @@ export class LayerCursor implements KeyPosition {
     this.blockNumber = number;
     this.#low = block.compareKey(0, this.#from) >= 0 ? 0 : block.lowerBound(this.#from);
     this.high = block.compareKey(block.count - 1, this.#to) < 0 ? block.count : block.lowerBound(this.#to);
-    const { prefix } = block;
-    if (prefix.length > this.keyBytes.length) this.keyBytes = new Uint8Array(2 * prefix.length);
-    copy(prefix, 0, prefix.length, this.keyBytes, 0);
+    const { bytes, prefixAt, prefixLength } = block;
+    if (prefixLength > this.keyBytes.length) this.keyBytes = new Uint8Array(2 * prefixLength);
+    copy(bytes, prefixAt, prefixAt + prefixLength, this.keyBytes, 0);
   }
 
   #read(number: number): Block {

@@ -322,7 +322,10 @@ export function copy(from: Uint8Array, start: number, end: number, to: Uint8Arra
 
 /** Writes a little-endian integer, and returns the position after it. */
 function put(out: Uint8Array, at: number, value: number, width: number): number {
-  for (let i = 0, rest = value; i < width; i++, rest = Math.floor(rest / 0x100)) out[at + i] = rest % 0x100;
+  for (let i = 0, rest = value >>> 0; i < width; i++, rest >>>= 8) {
+    if (i === 4) rest = Math.floor(value / 0x1_0000_0000);
+    out[at + i] = rest;
+  }
   return at + width;
 }
 

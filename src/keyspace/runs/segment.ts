@@ -12,7 +12,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { KeyRange } from "../key-range.ts";
 import { Block } from "./block.ts";
-import type { BlockCache } from "./block-cache.ts";
+import type { BlockCache, CachedBlocks } from "./block-cache.ts";
 import { FILTER_LINE_BYTES, FILTER_PAGE_BYTES, lineAccepts, lineOf } from "./key-filter.ts";
 import { LOCAL_VERSION } from "./segment-writer.ts";
 
@@ -82,6 +82,7 @@ export class Segment {
   #loaded: Index | undefined;
   /** Views of `#bytes`. In the node's cache they would keep the whole segment in memory after it is saved. */
   #unsavedBlocks: (Block | undefined)[] = [];
+  #cached: CachedBlocks | undefined;
 
   constructor({ id, length, kernels, source, bytes }: SegmentOptions) {
     this.id = id;
@@ -126,11 +127,11 @@ export class Segment {
     if (filterBytes === 0) return true;
     const line = lineOf(hash, filterBytes);
     const number = Math.floor(line / FILTER_PAGE_BYTES);
-    const cache = this.#source?.blockCache;
-    let page = cache?.filterPage(this.id, blocks + number);
+    const cached = this.#cached ?? this.#enterCache();
+    let page = cached?.get(blocks + number) as Uint8Array | undefined; // the numbers after the blocks are pages
     if (page === undefined) {
       page = this.filterPage(number);
-      if (this.#bytes === undefined) cache?.addFilterPage(this.id, blocks + number, page);
+      if (cached !== undefined) this.#source?.blockCache?.addFilterPage(cached, blocks + number, page);
     }
     return lineAccepts(page, line % FILTER_PAGE_BYTES, hash);
   }
@@ -246,15 +247,25 @@ export class Segment {
 
   /** One block, through the cache. */
   block(number: number): Block {
-    const isSaved = this.#bytes === undefined;
     const cache = this.#source?.blockCache;
-    const cached = isSaved ? cache?.get(this.id, number) : this.#unsavedBlocks[number];
-    if (cached !== undefined) return cached;
+    const cached = this.#cached ?? this.#enterCache();
+    const known = cached === undefined ? this.#unsavedBlocks[number] : (cached.get(number) as Block | undefined); // no page
+    if (known !== undefined) {
+      if (cache !== undefined && cached !== undefined) cache.hits++;
+      return known;
+    }
     const [block] = this.blocks(number, number + 1);
     assert(block !== undefined, "a block of the segment");
-    if (isSaved) cache?.offer(this.id, number, block);
-    else this.#unsavedBlocks[number] = block;
+    if (cached !== undefined) cache?.offer(cached, number, block);
+    else if (this.#bytes !== undefined) this.#unsavedBlocks[number] = block;
     return block;
+  }
+
+  /** Undefined: the segment is unsaved, or there is no cache. */
+  #enterCache(): CachedBlocks | undefined {
+    if (this.#bytes === undefined)
+      this.#cached = this.#source?.blockCache?.of(this.id, this.blockCount + this.filterPages);
+    return this.#cached;
   }
 
   /** The blocks in [first, end), with one read and without the cache. `bufferOf` may return the memory for them. */
