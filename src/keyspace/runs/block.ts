@@ -64,6 +64,10 @@ export class Block {
     this.#flagsAt = this.#stampsAt - count;
   }
 
+  get prefix(): Uint8Array {
+    return this.bytes.subarray(this.prefixAt, this.prefixAt + this.prefixLength);
+  }
+
   /** The value of row i is at [offset(i), offset(i + 1)). Its key suffix is found likewise, at `count` + i. */
   offset(index: number): number {
     const { bytes } = this;

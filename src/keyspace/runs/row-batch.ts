@@ -222,7 +222,7 @@ class BlockBatches {
     batch.reserve(end - first, isEveryRowVisible);
     batch.bytes = block.bytes;
     batch.isInPlace = true;
-    batch.keyPrefix = block.bytes.subarray(block.prefixAt, block.prefixAt + block.prefixLength);
+    batch.keyPrefix = block.prefix;
     batch.examined = end - first;
     batch.lastStart = block.offset(block.count + end - 1);
     batch.lastEnd = block.offset(block.count + end);
