@@ -13,6 +13,8 @@ export interface SqlStatement {
   /** The server plans a statement once for each connection and name. */
   readonly name: string;
   readonly text: string;
+  /** It is not repeated if it may have run, and then fails with OUTCOME_UNKNOWN. */
+  readonly runsOnce?: boolean;
 }
 
 /** Values are null, booleans, numbers for `smallint`, `integer` and `double precision`, and otherwise text. */
@@ -21,8 +23,8 @@ export type SqlRow = Readonly<Record<string, unknown>>;
 export interface PostgresLink {
   /**
    * Runs one statement in its own transaction. **It may execute twice**, because it is retried when the connection
-   * breaks, so it must be idempotent. Fails with AlthingError UNREACHABLE or OUTCOME_UNKNOWN when the server remains
-   * unavailable, ACCESS_DENIED, NOT_FOUND (there is no such database), DISK_FULL.
+   * breaks, so it must be idempotent or have `runsOnce`. Fails with AlthingError UNREACHABLE or OUTCOME_UNKNOWN when
+   * the server remains unavailable, ACCESS_DENIED, NOT_FOUND (there is no such database), DISK_FULL.
    */
   query(statement: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]>;
   /** Runs several statements without parameters, separated by semicolons. They may also execute twice. */

@@ -46,6 +46,16 @@ whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: p
       await expect(link.query(one, [])).rejects.toMatchObject({ code: "CLOSED" });
     });
 
+    it("does not repeat a statement with runsOnce whose connection breaks", async () => {
+      const link = await PgLink.open((await sharedPostgres()).url);
+      await link.script("create sequence attempts");
+      const text = "select pg_terminate_backend(pg_backend_pid()) from nextval('attempts')";
+      const failure = await link.query({ name: "once", text, runsOnce: true }, []).catch((error: unknown) => error);
+      const rows = await link.query({ name: "attempts", text: "select last_value::int as n from attempts" }, []);
+      await link.close();
+      expect([failure, rows]).toMatchObject([{ code: "OUTCOME_UNKNOWN" }, [{ n: 1 }]]);
+    });
+
     it("pg-link/unknown-stays-unknown: a statement commits, its connection breaks, and the retry is rejected", async () => {
       const { url } = await sharedPostgres();
       const admin = await PgLink.open(url);

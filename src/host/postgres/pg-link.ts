@@ -102,11 +102,11 @@ export class PgLink implements PostgresLink {
     return new PgLink((await import("pg")).default, url, retryTimeoutMs);
   }
 
-  async query({ name, text }: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]> {
+  async query({ name, text, runsOnce }: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]> {
     return await this.#withRetries(async (client) => {
       const { rows } = await client.query<SqlRow>({ name, text, values: [...values] });
       return rows;
-    });
+    }, runsOnce);
   }
 
   async script(text: string): Promise<void> {
@@ -127,7 +127,7 @@ export class PgLink implements PostgresLink {
   }
 
   /** pg-link/retry-until-timeout */
-  async #withRetries<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
+  async #withRetries<T>(work: (client: PoolClient) => Promise<T>, runsOnce = false): Promise<T> {
     const retries = new Retries(ports, { ...BACKOFF, timeoutMs: this.#retryTimeoutMs });
     let mayHaveRun = false;
     for (;;) {
@@ -155,7 +155,7 @@ export class PgLink implements PostgresLink {
       if (classification instanceof Error) throw classification;
       mayHaveRun ||= classification === "lost";
       if (classification === "lost" && sentTo !== undefined) this.#lostBackends.add(sentTo);
-      if (!(await retries.wait())) throw this.#unavailableError(error, mayHaveRun);
+      if ((runsOnce && mayHaveRun) || !(await retries.wait())) throw this.#unavailableError(error, mayHaveRun);
     }
   }
 

@@ -63,7 +63,7 @@ export class PostgresInVirtualTime {
 
   #query(statement: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]> {
     this.#count++;
-    const isRetry = this.#prng.chance(REPEATED);
+    const isRetry = this.#prng.chance(REPEATED) && statement.runsOnce !== true;
     const result = this.#last.then(async () => {
       const link = await (opened ?? open());
       if (isRetry) await link.query(statement, values);

@@ -260,7 +260,9 @@ export class PostgresJournal implements Journal {
     const { id, sentMs, ...rest } = message;
     const limit = inboxLimitFor(message);
     const values = [run, id, sentMs, JSON.stringify(rest), limit?.count ?? null, limit?.chars ?? null];
-    const [target] = await this.#link.query(sql.send, values);
+    // A repeated pause could undo a resume that has followed it.
+    const send = message.type === "pause" ? { ...sql.send, runsOnce: true } : sql.send;
+    const [target] = await this.#link.query(send, values);
     if (target === undefined) throw unknownRunError(run);
     const status = statusOf(target);
     const isCancel = message.type === "cancel";
@@ -351,10 +353,12 @@ export class PostgresJournal implements Journal {
       tried = { before: status, after: await decide(rows, status, view) };
       return tried;
     };
+    // Repeated for an operator, it could undo a pause that has followed it.
+    const statement = decide.reason === "operator" ? { ...sql.resume, runsOnce: true } : sql.resume;
     const commit: Commit<Resumed | undefined> = async (resumed, reads, writes) => {
       if (resumed === undefined) return [{ is_committed: true }];
       const { before, after } = resumed;
-      return await this.#link.query(sql.resume, [run, before, after.status, after.note ?? null, reads, writes]);
+      return await this.#link.query(statement, [run, before, after.status, after.note ?? null, reads, writes]);
     };
     await share(this.#link, resume, commit);
     this.#notify(WORK);
