@@ -5,6 +5,7 @@ import { PassThrough, Readable } from "node:stream";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";
+import { StagedFiles } from "../fs/files/staged-files.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
 const WAIT = { timeout: 30_000 };
@@ -250,6 +251,32 @@ test("sql-files/permitted-at-commit: if_match of a file in parts still needs the
     select althing.put_file_part('invoices/dora/a', 'b')`);
   await node.revoke(dora, "read bucket:invoices");
   expect(await stateOf(session.query("commit"))).toBe("42501");
+});
+
+test("sql-files/permitted-at-commit: a tag that is set while the commit begins protects its file", async () => {
+  const eve = await node.addUser("eve", "all database:althing", "delete bucket:tagged");
+  const objects = node.server.node.files?.objects ?? expect.unreachable();
+  const Condition = { StringEquals: { "s3:ExistingObjectTag/keep": "yes" } };
+  const deny = {
+    Effect: "Deny",
+    Principal: "*",
+    Action: "s3:DeleteObject",
+    Resource: "arn:aws:s3:::tagged/*",
+    Condition,
+  };
+  const documents = { policy: JSON.stringify({ Version: "2012-10-17", Statement: [deny] }) };
+  await client.files.createBucket("tagged");
+  await objects.changeBucket("tagged", (settings) => ({ ...settings, documents }));
+  await client.files.write("tagged/a", "kept");
+  const publish = vi.spyOn(StagedFiles.prototype, "publish");
+  publish.mockImplementationOnce(async function (this: StagedFiles, ...request) {
+    await objects.setAttributes({ bucket: "tagged", key: "a" }, { tags: { keep: "yes" } });
+    await this.publish(...request);
+  });
+  onTestFinished(() => publish.mockRestore());
+  const session = await node.connectSql(eve);
+  expect(await stateOf(session.query("select althing.delete_file('tagged/a')"))).toBe("42501");
+  expect([publish.mock.calls.length, await client.files.text("tagged/a")]).toEqual([2, "kept"]);
 });
 
 test("sql-files/permitted-at-commit: a revocation stops the changes of an open transaction", async () => {

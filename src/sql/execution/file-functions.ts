@@ -200,4 +200,6 @@ export async function publishFiles({ services }: SessionContext, block: Transact
   };
   const files = new Map(changes.map(([path, { file }]) => [path, file]));
   await filesByTransaction.get(transaction)?.publish(host, files, origin).catch(throwAsSqlError);
+  // The tags or the ACL of a file may decide, and could change until its row was locked.
+  for (const [, { authorize }] of changes) await authorize();
 }
