@@ -94,6 +94,8 @@ export interface UserType {
   readonly labels?: readonly { readonly label: string; readonly order: number }[];
   /** Set for a composite type. */
   readonly fields?: readonly Pick<Column, "name" | "type" | "typmod" | "collation">[];
+  /** How many attributes have been dropped (temporary/no-dangling). 0.1.0 does not count them. */
+  readonly droppedFields?: number;
   /** Set for a domain. */
   readonly domain?: DomainDefinition;
   /** Set for a range type. `difference`: the function SUBTYPE_DIFF, which is only recorded. */
@@ -178,6 +180,8 @@ export interface Table extends Relation {
   readonly extendedStatistics?: readonly ExtendedStatistics[];
   /** DISABLE TRIGGER ALL: changes of this table run no checks and actions of foreign keys. */
   readonly skipsReferences?: boolean | undefined;
+  /** Limits `skipsReferences` to the foreign keys that existed at that time. Absent in 0.1.0, which skips all. */
+  readonly skippedReferences?: readonly Oid[] | undefined;
   /** ON COMMIT of a temporary table. Absent: PRESERVE ROWS. */
   readonly onCommit?: "delete-rows" | "drop";
   /** Set for a materialized view, which is a table that only REFRESH writes. */
@@ -442,3 +446,7 @@ export interface ColumnStatistics {
   /** The bounds of an equi-depth histogram of the other values. */
   readonly histogram: readonly string[];
 }
+
+/** Whether DISABLE TRIGGER ALL has turned off the foreign key for changes of this table. */
+export const skipsReference = (table: Table, { oid }: { readonly oid: Oid }): boolean =>
+  table.skipsReferences === true && table.skippedReferences?.includes(oid) !== false;

@@ -2,7 +2,7 @@
 import type { AlterTableCmd } from "@pgsql/types";
 import { referencingTables } from "../catalog/catalog-indexes.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
-import type { Table } from "../catalog/relation.ts";
+import { skipsReference, type Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { expressionDependencies, typedRow } from "./expression-dependencies.ts";
@@ -56,11 +56,20 @@ export function enableTriggers(
   const result = table.triggers === undefined ? table : { ...table, triggers: changed };
   if (!subtype.endsWith("All")) return result;
   const referenced = [table, ...ancestorsOf(ddl.change.catalog, table)].map(({ oid }) => oid);
-  const hasReferences = [table, ...referencingTables(ddl.change.catalog, referenced)].some(({ oid, constraints }) =>
-    constraints.some((it) => it.type === "foreign-key" && (oid === table.oid || referenced.includes(it.parent))),
+  const references = [table, ...referencingTables(ddl.change.catalog, referenced)].flatMap(({ oid, constraints }) =>
+    constraints.flatMap((it) =>
+      it.type === "foreign-key" && (oid === table.oid || referenced.includes(it.parent)) ? it : [],
+    ),
   );
-  if (hasReferences) ddl.authority.requireAdministrator("permission denied: a foreign key is a system trigger");
-  return { ...result, skipsReferences: hasReferences && enabled === "disabled" ? true : undefined };
+  if (references.length > 0) ddl.authority.requireAdministrator("permission denied: a foreign key is a system trigger");
+  const above = root === undefined ? [] : referenced.slice(referenced.indexOf(root.oid));
+  const isCovered = (it: (typeof references)[number]): boolean =>
+    root === undefined ||
+    it.inheritedFrom !== undefined ||
+    (!table.constraints.includes(it) && above.includes(it.parent));
+  const skipped = references.filter((it) => (isCovered(it) ? enabled === "disabled" : skipsReference(table, it)));
+  const skippedReferences = skipped.length === 0 ? undefined : [...new Set(skipped.map(({ oid }) => oid))];
+  return { ...result, skipsReferences: skippedReferences && true, skippedReferences };
 }
 
 /** Fails with 0A000, for a change of the column's type. */

@@ -58,6 +58,8 @@ export interface ChangeSession extends TableLocks {
   spend(rows: number): Promise<void> | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
   countChanges(table: Table, changed: number, grown: number): void;
+  /** Reports a changed primary key, which WHERE CURRENT OF follows. */
+  rowMoved(key: Uint8Array, newKey: Uint8Array): void;
   /** The sum of those counts for the table in this transaction. A statement adds its own when it ends. */
   changeCountOf(table: Table): number;
   /** Runs a referential action as the table's owner, whose privileges its BEFORE triggers then have. */

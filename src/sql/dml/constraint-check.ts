@@ -3,7 +3,7 @@
  * in a temporary file.
  */
 import { ByteWriter } from "../../base/bytes.ts";
-import type { Constraint, ForeignKey, Index, Table } from "../catalog/relation.ts";
+import { type Constraint, type ForeignKey, type Index, skipsReference, type Table } from "../catalog/relation.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import type { SpillFile } from "../storage/spill-files.ts";
 import { encodeKey } from "../values/key-codec.ts";
@@ -58,7 +58,7 @@ function kindOf(check: ConstraintCheck): string | undefined {
   if (check.type === "key") return check.values && `key ${check.index.storage} ${check.isNew === true}`;
   // Partitions of a parent share the reference, and each can have its triggers disabled.
   const isDelete = check.type === "parent" && check.to === undefined;
-  return `${check.type} ${check.reference.oid} ${isDelete} ${check.table.skipsReferences === true}`;
+  return `${check.type} ${check.reference.oid} ${isDelete} ${skipsReference(check.table, check.reference)}`;
 }
 
 function typesOf(check: ReferenceCheck, types: SqlTypes): readonly SqlType[] {

@@ -51,33 +51,37 @@ export class RelationTriggers {
   readonly #afterRow: Lists;
   readonly #beforeStatement: Lists;
   readonly #afterStatement: Lists;
-  readonly #capturers: readonly Capturer[];
+  readonly #capturer: Capturer | undefined;
   readonly #generated: readonly number[];
   readonly #nulls: SqlRow;
 
-  /** `assigned`: the names of the columns that the statement updates. undefined: the relation needs no triggers. */
+  /**
+   * `assigned`: the names of the columns that the statement updates. `target`: the relation that it names, of which
+   * `relation` may be a partition. undefined: the relation needs no triggers.
+   */
   static of(
     context: PlanContext,
     relation: Table | View,
     assigned: readonly string[] = [],
+    target: Table | View = relation,
   ): RelationTriggers | undefined {
-    const capturers = capturersOf(context, relation);
-    if ((relation.triggers?.length ?? 0) + capturers.length === 0) return undefined;
-    return new RelationTriggers(context, relation, assigned, capturers);
+    const capturer = capturerOf(relation, target);
+    if ((relation.triggers?.length ?? 0) === 0 && capturer === undefined) return undefined;
+    return new RelationTriggers(context, relation, assigned, capturer);
   }
 
   private constructor(
     context: PlanContext,
     relation: Table | View,
     assigned: readonly string[],
-    capturers: readonly Capturer[],
+    capturer: Capturer | undefined,
   ) {
     const updated = updatedColumns(context, relation, assigned);
     const planned = (relation.triggers ?? [])
       .filter(({ enabled }) => enabled !== "disabled")
       .map((trigger) => ({
         trigger,
-        condition: trigger.condition && planTriggerCondition(context, relation, trigger.condition),
+        condition: planTriggerCondition(context, relation, trigger),
         call: triggerFunction(context, relation, trigger, updated),
       }))
       .sort((a, b) => compareText(a.trigger.name, b.trigger.name));
@@ -99,10 +103,10 @@ export class RelationTriggers {
     this.#afterRow = listsOf(true, "ROW");
     this.#beforeStatement = listsOf(false, "STATEMENT");
     this.#afterStatement = listsOf(true, "STATEMENT");
-    this.#capturers = capturers;
+    this.#capturer = capturer;
     this.#generated = relation.columns.flatMap((column, i) => ("generated" in column ? i : []));
     this.#nulls = relation.columns.map(() => null);
-    this.hasStatementWork = capturers.length > 0 || planned.some(({ trigger }) => trigger.level === "STATEMENT");
+    this.hasStatementWork = capturer !== undefined || planned.some(({ trigger }) => trigger.level === "STATEMENT");
     this.mayRunSql = planned.some(
       ({ trigger }) => trigger.timing === "BEFORE" && trigger.level === "ROW" && mayRunSql(context, trigger),
     );
@@ -112,7 +116,7 @@ export class RelationTriggers {
 
   /** Whether the statement has to pass each row of this operation to `afterRow`. */
   watches(operation: RowOperation): boolean {
-    return this.#afterRow[operation].planned.length + this.#capturers.length > 0;
+    return this.#afterRow[operation].planned.length > 0 || this.#capturer !== undefined;
   }
 
   /** Fires the BEFORE STATEMENT triggers, and queues the AFTER STATEMENT ones. */
@@ -227,11 +231,11 @@ export class RelationTriggers {
 
   /** Adds a written row to the transition tables. */
   capture(operation: RowOperation, old: SqlRow | undefined, row: SqlRow | undefined, { work }: ChangeExecution): void {
-    for (const { relation, positions } of this.#capturers) {
-      const tables = work.triggers?.statement({ relation, operation });
-      work.triggers?.capture(tables?.oldRows, reordered(old, positions));
-      work.triggers?.capture(tables?.newRows, reordered(row, positions));
-    }
+    if (this.#capturer === undefined) return;
+    const { relation, positions } = this.#capturer;
+    const tables = work.triggers?.statement({ relation, operation });
+    work.triggers?.capture(tables?.oldRows, reordered(old, positions));
+    work.triggers?.capture(tables?.newRows, reordered(row, positions));
   }
 
   /**
@@ -280,19 +284,12 @@ const reordered = (row: SqlRow | undefined, positions: readonly number[] | undef
 
 const union = (a: Firing, b: Firing): Firing => ({ ...a, triggers: [...new Set([...a.triggers, ...b.triggers])] });
 
-/** The relation and its partitioned ancestors, as far as they have triggers with transition tables. */
-function capturersOf({ catalog }: PlanContext, own: Table | View): readonly Capturer[] {
-  const capturers: Capturer[] = [];
-  let relation: Table | View | undefined = own;
-  while (relation !== undefined) {
-    if (relation.triggers?.some(({ oldTable, newTable }) => (oldTable ?? newTable) !== undefined) === true) {
-      const positions = relation.columns.map(({ name }) => own.columns.findIndex((column) => column.name === name));
-      capturers.push({ relation, positions: relation === own ? undefined : positions });
-    }
-    const parent: number | undefined = relation.kind === "table" ? relation.partitionOf?.parent : undefined;
-    relation = parent === undefined ? undefined : catalog.tableOf(parent);
-  }
-  return capturers;
+/** Only the relation that a statement names gets its rows, even if another part of the statement writes a partition. */
+function capturerOf(own: Table | View, relation: Table | View): Capturer | undefined {
+  if (relation.triggers?.some(({ oldTable, newTable }) => (oldTable ?? newTable) !== undefined) !== true)
+    return undefined;
+  const positions = relation.columns.map(({ name }) => own.columns.findIndex((column) => column.name === name));
+  return { relation, positions: relation === own ? undefined : positions };
 }
 
 /** For UPDATE OF: the assigned columns, and the generated columns that depend on them. */

@@ -56,14 +56,14 @@ export class TableWriter {
   readonly #usedPositions: readonly number[];
 
   /** `assigned`: the names of the columns that the statement updates, for triggers with UPDATE OF. */
-  constructor(context: PlanContext, table: Table, assigned?: readonly string[]) {
+  constructor(context: PlanContext, table: Table, assigned?: readonly string[], target: Table = table) {
     this.table = table;
     this.counters = countersOf(context, table.oid);
-    this.triggers = RelationTriggers.of(context, table, assigned);
+    this.triggers = RelationTriggers.of(context, table, assigned, target);
     this.capture = captureOf(context.catalog, table);
     this.partitions =
       table.partitioning &&
-      new PartitionRouter<TableWriter>(context, this, (inner, leaf) => new TableWriter(inner, leaf, assigned));
+      new PartitionRouter<TableWriter>(context, this, (inner, leaf) => new TableWriter(inner, leaf, assigned, table));
     this.mayRunSql = this.triggers?.mayRunSql === true || this.partitions?.mayRunSql === true;
     this.#types = context.catalog.types;
     this.columnTypes = table.columns.map((column) => requireType(this.#types, column.type));
@@ -286,6 +286,7 @@ export class TableWriter {
     work.changedRows?.add(key);
     if (isMoved) {
       work.affected?.written(newKey);
+      execution.session.rowMoved(key, newKey);
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
       writes.remove(moveMarkerOf(key), true);

@@ -1,6 +1,8 @@
 /** The WHEN condition of a trigger. */
 import type { Node } from "@pgsql/types";
+import type { Catalog } from "../catalog/catalog.ts";
 import { withDeclaredCollation } from "../catalog/collations.ts";
+import { parentOf } from "../catalog/partitions.ts";
 import type { Table, View } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import { binders } from "../query/bind/binders.ts";
@@ -47,13 +49,31 @@ export function bindTriggerCondition(
   return { condition, variables: rows.flatMap(({ variables }) => variables) };
 }
 
+/** The table on which the trigger was created. A partition has a copy. */
+function originOf(
+  catalog: Catalog,
+  relation: Table | View,
+  { inheritedFrom }: Pick<Trigger, "inheritedFrom">,
+): Table | View {
+  const parent = relation.kind === "table" && inheritedFrom !== undefined ? parentOf(catalog, relation) : undefined;
+  const original = parent?.triggers?.find(({ oid }) => oid === inheritedFrom);
+  return parent === undefined || original === undefined ? relation : originOf(catalog, parent, original);
+}
+
+/** It takes rows with the columns of `relation`. A whole row in it has the type of the table that defines it. */
 export function planTriggerCondition(
   context: PlanContext,
   relation: Table | View,
-  { sql, searchPath }: NonNullable<Trigger["condition"]>,
-): RowExpression {
+  trigger: Pick<Trigger, "condition" | "inheritedFrom">,
+): RowExpression | undefined {
+  if (trigger.condition === undefined) return undefined;
+  const { sql, searchPath } = trigger.condition;
   const { node, text } = parseStored(sql);
   const binding = new Binding({ ...context, searchPath, parameterTypes: [], isStored: true }, text, binders);
-  const { condition, variables } = bindTriggerCondition(binding, relation, node);
-  return rowExpression(binding, condition, variables);
+  const { condition, variables } = bindTriggerCondition(binding, originOf(context.catalog, relation, trigger), node);
+  const byName = new Map(variables.map((it) => [`${it.tableName}.${it.name}`, it]));
+  const row = ["old", "new"].flatMap((side) =>
+    relation.columns.flatMap(({ name }) => byName.get(`${side}.${name}`) ?? []),
+  );
+  return rowExpression(binding, condition, row);
 }

@@ -7,7 +7,7 @@
 
 import type { RangeVar } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Constraint, Table } from "../catalog/relation.ts";
+import { type Constraint, skipsReference, type Table } from "../catalog/relation.ts";
 import type { TriggerConstraint } from "../catalog/trigger.ts";
 import { orderedCascades } from "../dml/cascade-order.ts";
 import type { ChangeWork } from "../dml/change-work.ts";
@@ -288,7 +288,7 @@ const constraintOf = (check: ConstraintCheck): Constraint =>
   check.type === "key" ? check.constraint : check.reference;
 
 export const isEnforced = (check: ConstraintCheck, { state }: TransactionBlock): boolean =>
-  !("reference" in check && (state.settings.isReplica || check.table.skipsReferences === true));
+  !("reference" in check && (state.settings.isReplica || skipsReference(check.table, check.reference)));
 
 /** Whether a check of a statement waits for the commit. */
 export const isPostponed = (check: ConstraintCheck, block: TransactionBlock): boolean =>

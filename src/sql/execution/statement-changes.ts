@@ -9,6 +9,7 @@ import { isTemporary, type Sequence, type Table, type View } from "../catalog/re
 import type { ChangeExecution, ChangeSession, SequenceSource } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
+import { withMove } from "../state/cursor-rows.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
 import { storageOfKey, viewLockId } from "../storage/row-keys.ts";
@@ -51,7 +52,7 @@ export interface PointSequences {
 }
 
 export interface StatementScope {
-  readonly session: Pick<SessionContext, "sequenceValues" | "drawnValues" | "roles" | "database">;
+  readonly session: Pick<SessionContext, "sequenceValues" | "drawnValues" | "roles" | "database" | "cursors">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
@@ -86,6 +87,14 @@ export class StatementChanges implements ChangeSession {
 
   get batchSizes(): BatchSizes {
     return this.#services.batchSizes ?? defaultBatchSizes;
+  }
+
+  rowMoved(key: Uint8Array, newKey: Uint8Array): void {
+    const { session, block } = this.#scope;
+    if (session.cursors.size === 0) return;
+    const fetched = [...session.cursors.values()].flatMap((cursor) => cursor.fetchedKeys);
+    const movedRows = withMove(block.state.movedRows, fetched, { from: key, key: newKey, statement: this });
+    if (movedRows !== undefined) block.state = { ...block.state, movedRows };
   }
 
   rowNumber(): bigint {

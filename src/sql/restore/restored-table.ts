@@ -173,7 +173,7 @@ function checkExpressions(context: PlanContext, table: Table, outside: OutsideOb
   for (const stored of expressionsOf(table)) {
     outside.bound(`expression ${stored.sql}`, () =>
       conditions.includes(stored)
-        ? withinSteps(() => planTriggerCondition(context, table, stored))
+        ? withinSteps(() => planTriggerCondition(context, table, { condition: stored }))
         : planStoredExpression(context, table, stored, { clause: "UPDATE" }),
     );
   }

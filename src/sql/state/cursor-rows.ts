@@ -103,6 +103,10 @@ export class CursorRows {
     return rows.filter((row) => keysOf(row).every((key) => same.has(key)));
   }
 
+  keysOf(row: SqlRow | undefined): SqlRow | undefined {
+    return row && this.#keys.get(row);
+  }
+
   /** `row`: the current row of the cursor, if it has one. Fails with 24000. */
   keyOf(cursor: string, row: SqlRow | undefined, table: { readonly oid: number; readonly name: string }): SqlValue {
     const at = this.#tables.indexOf(table.oid);
@@ -113,6 +117,24 @@ export class CursorRows {
     if (row === undefined) throw problem("is not positioned on a row");
     return this.#keys.get(row)?.[at] ?? null;
   }
+}
+
+/** The current rows of cursors whose primary key has changed, by the identity of the key that was fetched. */
+export type MovedRows = ReadonlyMap<SqlValue, { readonly key: Uint8Array; readonly statement: object }>;
+
+/** undefined: no cursor stands on that row. A statement moves a row once, even if another row then takes its key. */
+export function withMove(
+  moved: MovedRows | undefined,
+  fetched: SqlRow,
+  { from, ...move }: { readonly from: Uint8Array; readonly key: Uint8Array; readonly statement: object },
+): MovedRows | undefined {
+  const affected = fetched.filter((original) => {
+    const { key = original, statement } = moved?.get(original) ?? {};
+    return statement !== move.statement && key instanceof Uint8Array && equalBytes(key, from);
+  });
+  if (affected.length === 0) return undefined;
+  const kept = [...(moved ?? [])].filter(([original]) => fetched.includes(original));
+  return new Map([...kept, ...affected.map((original) => [original, move] as const)]);
 }
 
 export const notPositionable = (): SqlError =>

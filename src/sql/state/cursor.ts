@@ -10,7 +10,7 @@ import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { type CursorRows, notPositionable } from "./cursor-rows.ts";
+import { type CursorRows, type MovedRows, notPositionable } from "./cursor-rows.ts";
 import type { Portal } from "./portal.ts";
 
 /** Limits on the returned rows that a cursor retains. */
@@ -70,10 +70,20 @@ export class Cursor {
   }
 
   /** For WHERE CURRENT OF. Fails with 24000. */
-  currentKey(table: Parameters<CursorRows["keyOf"]>[2]): SqlValue {
+  currentKey(table: Parameters<CursorRows["keyOf"]>[2], moved: MovedRows | undefined): SqlValue {
     const { stored } = this.#options;
     if (stored === undefined) throw notPositionable();
-    return stored.keyOf(this.portal.name, this.#rows[this.#at - 1 - this.#discarded], table);
+    const key = stored.keyOf(this.portal.name, this.#current, table);
+    return moved?.get(key)?.key ?? key;
+  }
+
+  /** The keys that the rows behind the current row had when they were fetched. */
+  get fetchedKeys(): SqlRow {
+    return this.#options.stored?.keysOf(this.#current) ?? [];
+  }
+
+  get #current(): SqlRow | undefined {
+    return this.#rows[this.#at - 1 - this.#discarded];
   }
 
   /** A `count` of Infinity means all rows. */
