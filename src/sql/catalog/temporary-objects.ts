@@ -15,11 +15,14 @@ import { referrersOf } from "./catalog-indexes.ts";
 import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
 import { FIRST_OID, ownOids, partsOf } from "./descriptor-parts.ts";
 import { type CatalogObject, isTemporary, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "./relation.ts";
+import { definerOf } from "./user-types.ts";
 
 /** Temporary OIDs stay below this, and then start again. */
 const OID_END = 0x4000_0000;
 
-type StoredTypes = ReadonlyMap<Oid, readonly CompositeType[]>;
+/** `drops` tells a replaced last attribute from a renamed one. */
+type Layout = { readonly type: CompositeType; readonly drops: number };
+type StoredTypes = ReadonlyMap<Oid, readonly Layout[]>;
 
 let overlayCount = 0;
 
@@ -54,7 +57,7 @@ export class TemporaryObjects {
     for (const change of changes) {
       if (change.kind === "dropped") objects.delete(change.oid);
       else objects.set(change.oid, change);
-      const types = compositesIn(change, shared);
+      const types = compositesIn(change, shared).map((type) => ({ type, drops: dropsOf(shared, type) }));
       if (types.length > 0) stored.set(change.oid, types);
       else stored.delete(change.oid);
       for (const oid of oidsIn(change)) if (oid < TEMPORARY_SCHEMA_OID && exists(shared, oid)) needed.add(oid);
@@ -147,9 +150,16 @@ function compositesIn(object: CatalogChange, { types }: Catalog): readonly Compo
   return [...parts].filter((part): part is CompositeType => part.kind === "composite");
 }
 
+function dropsOf(catalog: Catalog, { oid }: CompositeType): number {
+  const definer = definerOf(catalog, oid);
+  if (definer?.kind === "table") return definer.columnNumberNext - 1 - definer.columns.length;
+  return definer?.kind === "composite" ? (definer.droppedFields ?? 0) : 0;
+}
+
 /** Stored fields are read by position. Attributes may have been renamed or appended; only a drop lowers a position. */
-function keepsLayout(old: CompositeType, { types }: Catalog): boolean {
-  const { fields = [] } = (types.byOid(old.oid) ?? {}) as Partial<CompositeType>;
+function keepsLayout({ type: old, drops }: Layout, shared: Catalog): boolean {
+  if (dropsOf(shared, old) > drops) return false;
+  const { fields = [] } = (shared.types.byOid(old.oid) ?? {}) as Partial<CompositeType>;
   const positions = new Map(fields.map(({ name }, at) => [name, at]));
   return old.fields.every(
     ({ name, type }, at) => fields[at]?.type.oid === type.oid && (positions.get(name) ?? at) >= at,

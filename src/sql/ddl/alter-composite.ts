@@ -29,7 +29,8 @@ export async function alterComposite(ddl: DdlContext, statement: AlterTableStmt)
   let type = compositeOf(ddl, statement.relation);
   for (const command of nodesOf(statement.cmds, "AlterTableCmd").toSorted((a, b) => passOf(a) - passOf(b))) {
     const fields = alter(ddl, type, command);
-    type = { ...type, fields };
+    const isDropped = fields.length < (type.fields?.length ?? 0);
+    type = { ...type, fields, ...(isDropped && { droppedFields: (type.droppedFields ?? 0) + 1 }) };
     await ddl.pace(fields.length * FIELD_WORK);
   }
   putChecked(ddl, type);

@@ -51,7 +51,9 @@ import {
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
+import { withTypedStrings } from "./stored-literals.ts";
 import { withOwnNames } from "./stored-references.ts";
+import { mapExpressions } from "./stored-sql.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { needsColumn } from "./view-columns.ts";
@@ -309,7 +311,7 @@ async function withInitialValue(ddl: DdlContext, table: Table, column: Column, w
   if (column.sequence !== undefined)
     work.values.set(column.number, { sql: `nextval(${column.sequence}::regclass)`, searchPath: [] });
   if (expression === undefined || column.sequence !== undefined) return column;
-  const plan = withOwnNames(ddl.plan);
+  const plan = { ...withOwnNames(ddl.plan), routineAuthority: ddl.authority };
   const clause = column.generated === undefined ? "DEFAULT expressions" : "column generation expressions";
   const bound = columnExpression(plan, table, expression, column, clause);
   // The constraints of a domain fail only if the table has rows.
@@ -401,7 +403,17 @@ async function changeType(
   await retypeIdentitySequence(ddl, changed);
   const isSameValue = keepsRows || (isPlain && integers.includes(type.oid) && integers.includes(column.type));
   work.newTypes.set(column.number, isSameValue);
-  return withColumn(table, withDimensions(changed, definition?.typeName));
+  const types = [column.type, type.oid].map((oid) => ddl.change.catalog.types.byOid(oid));
+  const comparesOtherwise =
+    column.type !== type.oid &&
+    types.every((it) => it?.category === "S") &&
+    types.some((it) => it?.name !== "text" && it?.name !== "varchar");
+  const typed = (stored: StoredExpression, target?: Column): StoredExpression =>
+    target === undefined && usesIt(stored) ? withTypedStrings(ddl.plan, stored, table) : stored;
+  return withColumn(
+    comparesOtherwise ? mapExpressions(table, typed) : table,
+    withDimensions(changed, definition?.typeName),
+  );
 }
 
 /** Recognizes `USING a::bigint`, as migration tools write it. */

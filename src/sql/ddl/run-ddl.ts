@@ -37,6 +37,7 @@ import { alterSequence, createSequence } from "./sequences.ts";
 import { checkTableNames } from "./stored-aliases.ts";
 import { checkFieldsKept } from "./stored-fields.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
+import { checkNoHiddenBuiltins } from "./hidden-builtins.ts";
 import { qualifyShadowed } from "./stored-names.ts";
 import { checkNoTemporaryNames } from "./temporary-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
@@ -144,6 +145,7 @@ export async function preservingReferences<T>(ddl: DdlContext, node: Node, work:
   freezeTimeLiterals(ddl, before);
   checkFieldsKept(ddl, before);
   checkTableNames(ddl, before);
+  checkNoHiddenBuiltins(ddl, before);
   await lockNewlyCaptured(ddl.change, before);
   return result;
 }

@@ -7,12 +7,12 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import { changedSince } from "../catalog/catalog-indexes.ts";
 import { affectedSince } from "../catalog/name-mentions.ts";
-import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { hasState, notSupported, SqlError } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
+import { as, replaceNode } from "../syntax/node-tag.ts";
 import { hasPart } from "../values/domain-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
@@ -131,4 +131,27 @@ export function propagateLabelRename(
     (stored, owner) => withLiterals(old, stored, owner, replace),
     affectedSince(before, ddl.change.catalog),
   );
+}
+
+/**
+ * Before a column changes between two string types: casts the string literals of an expression to their present types.
+ * Otherwise `CHECK (a <> 'x')` would begin to ignore case when `a` becomes `citext`.
+ */
+export function withTypedStrings(context: PlanContext, stored: StoredExpression, table: Table): StoredExpression {
+  const literals = new Map(literalsOf(context, stored, { table }));
+  return rewritten(stored, "expression", (node) => {
+    literals.delete(as(as(node, "TypeCast")?.arg, "A_Const")?.location ?? -1); // a cast is visited before its argument
+    const constant = as(node, "A_Const");
+    const type = literals.get(constant?.location ?? -1)?.type;
+    if (constant === undefined || (type?.element ?? type)?.category !== "S" || type === undefined) return false;
+    literals.delete(constant.location ?? -1);
+    const { schema, name } = type.element ?? type;
+    const typeName = {
+      names: [schema, name].map((sval) => ({ String: { sval } })),
+      typemod: -1,
+      ...(type.element && { arrayBounds: [{ Integer: { ival: -1 } }] }),
+    };
+    replaceNode(node, { TypeCast: { arg: { A_Const: constant }, typeName } });
+    return true;
+  });
 }

@@ -125,6 +125,20 @@ function relationTextIn(node: Node): { sval?: string } | undefined {
 /** Formats a relation name as an argument of nextval. */
 export const relationText = (schema: string, name: string): string => `${quotedName(schema)}.${quotedName(name)}`;
 
+/** Qualifies each relation name in a literal that a relation added since `before` has taken from another. */
+export function withNewRelations(stored: StoredExpression, before: Catalog, after: Catalog): StoredExpression {
+  if (!stored.sql.includes("'")) return stored;
+  return rewritten(stored, "expression", (node) => {
+    const text = relationTextIn(node);
+    if (text?.sval === undefined) return false;
+    const { sval } = text;
+    const [old, now] = [before, after].map((it) => relationOfText(it, sval, stored.searchPath));
+    if (old === undefined || now === undefined || now.oid === old.oid || now.kind === "schema") return false;
+    text.sval = relationText(after.schemaOf(now.schema)?.name ?? "", now.name);
+    return true;
+  });
+}
+
 /** Resolves a TypeName to a user-defined type or row type. */
 function typeOfName(catalog: Catalog, names: readonly string[], path: readonly string[]): CatalogObject | undefined {
   const [name = "", schema] = names.toReversed();

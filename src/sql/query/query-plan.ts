@@ -88,6 +88,10 @@ export interface PlanContext {
   readonly onDepth?: (depth: number, text: string) => void;
   /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
   readonly onObject?: (oid: Oid, text: string) => void;
+  /** The text of the running DDL statement, as opposed to the stored SQL that it binds. */
+  readonly ddlText?: string;
+  /** Called for a routine that the search path puts before a built-in function, which stored SQL calls all the same. */
+  readonly onHiddenBuiltin?: (name: string, text: string) => void;
   /** Called for each function call, with its `ResolvedRoutine` unless it is built in. `location` refers to `text`. */
   readonly onCall?: (text: string, location: number | undefined, resolved: object | undefined) => void;
   /** Called for each name that is a parameter of the routine, or with `isField` a field of one. */
@@ -385,4 +389,10 @@ export const withoutPrivileges = (context: PlanContext): PlanContext => ({
   ...context,
   authority: undefined,
   usageAuthority: context.authority ?? context.usageAuthority,
+});
+
+/** For DDL that evaluates expressions. Its user needs EXECUTE on their functions, and no other privilege. */
+export const forEvaluation = (context: PlanContext): PlanContext => ({
+  ...withoutPrivileges(context),
+  routineAuthority: context.authority,
 });

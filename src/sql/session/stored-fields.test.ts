@@ -37,10 +37,6 @@ describe("stored-sql/same-fields", () => {
     ["create view v as select row(1, 2)::c", "alter type c add attribute z int"],
     ["create policy p on u using (exists (select from rows_of_c() where a = k))", "alter type c add attribute k int"],
     [
-      "create policy p on u using (exists (select from (select (rows_of_c()).*) x where a = k))",
-      "alter type c add attribute k int",
-    ],
-    [
       "create function f(k int) returns bool return exists (select from rows_of_c() where a = k)",
       "alter type c add attribute k int",
     ],
@@ -102,12 +98,24 @@ it("rejects the name of a column for a table whose policy uses its whole row", a
   expect(await session.rows("alter table t rename to a")).toMatch(/^0A000 this change of a name that the policy p /);
 });
 
+const widened = "create or replace function rows_of_c() returns setof c language sql as 'select 1, 2, 3'";
+
 it.each([
-  ["s", "generate_series(1, 2) n where exists (select from rows_of_s() x where x.a = n)"],
-  ["t", "(select 1 as n union all select 2) x where exists (select from (table s union all table s) y where y.a = n)"],
-])("policy/same-columns: rejects a column that would hide one in a policy on %s with %s", async (table, from) => {
+  ["(select (rows_of_c()).*) x where a = k", `alter type c add attribute k int; ${widened}`],
+  ["(table s union all table s) y where y.a = k", "alter table s add k int"],
+])("a `*` in a policy with %s does not include a later column", async (from, change) => {
   const session = await new MemoryServer().connect();
-  const policy = `create policy p on ${table} using (exists (select from ${from}))`;
+  const policy = `create policy p on u using (exists (select from ${from})); alter table u enable row level security`;
+  const rows =
+    "insert into u (k) values (1), (2); insert into s values (1, 2); create role r; grant select on u, s to r";
+  expect(await session.rows([...schema, policy, rows].join(";"))).toEqual([]);
+  expect(await session.rows(`${change}; set role r; select k from u`)).toEqual([["1"]]);
+});
+
+it("policy/same-columns: rejects a column that would hide one in a policy", async () => {
+  const session = await new MemoryServer().connect();
+  const from = "generate_series(1, 2) n where exists (select from rows_of_s() x where x.a = n)";
+  const policy = `create policy p on s using (exists (select from ${from}))`;
   expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
   expect(await session.rows("alter table s add n int")).toMatch(/^0A000 this change of a name that the policy p /);
   expect(await session.rows("alter table s add z int")).toEqual([]);

@@ -114,6 +114,8 @@ test.each([
   ["alter type c drop attribute a, add attribute z int", /^42P01 /],
   ["alter type c alter attribute b type text", /^42P01 /],
   ["alter table r drop n", /^42P01 /],
+  ["alter type c drop attribute b, add attribute b int", /^42P01 /],
+  ["alter table r drop o, add z int", /^42P01 /],
   ["alter table r rename n to old; alter table r add n bigint", /^2$/],
   ["alter type c add attribute z int; alter type c rename attribute a to y; alter table r add m int", /^2$/],
 ])("temporary/no-dangling: stored fields are not misread after another session's %s", async (change, expected) => {

@@ -19,7 +19,7 @@ import { bindPolicy } from "../../query/bind/row-security.ts";
 import { parseStored } from "../../query/bind/stored-expressions.ts";
 import type { Variable } from "../../query/bound/bound-tree.ts";
 import { withinSteps } from "../../query/bound/planning-steps.ts";
-import type { PlanContext } from "../../query/query-plan.ts";
+import type { PlanContext, StarColumn } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf, visit } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
@@ -28,6 +28,7 @@ import type { NamedKind, ObjectKind } from "../object-kind.ts";
 import { type FollowRenames, followingRenames } from "../stored-names.ts";
 import { withOwnNames } from "../stored-references.ts";
 import { tablePartKind } from "../table-parts.ts";
+import { withoutStars } from "../views.ts";
 
 export const policyKind: ObjectKind & NamedKind = tablePartKind<Policy>({
   catalog: "pg_policy",
@@ -141,10 +142,26 @@ export function resolvePolicy(context: PlanContext, table: Table, node: Node, te
 
 const namesToNodes = (...names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
 
-/** Checks the expression (policy/qualified-columns). */
-function stored(ddl: DdlContext, table: Table, given: Node): StoredExpression {
+/** Checks the expression. As in a view, `*` stands for the present columns. */
+function stored(ddl: DdlContext, table: Table, written: Node): StoredExpression {
+  const stars = new Map<object, readonly StarColumn[]>();
+  resolvePolicy({ ...ddl.plan, onStar: (star, found) => void stars.set(star, found) }, table, written, ddl.text);
+  // EXISTS ignores its select list, which then need not depend on any column.
+  visit(written, (inner) => {
+    const { subLinkType, subselect } = as(inner, "SubLink") ?? {};
+    if (subLinkType !== "EXISTS_SUBLINK") return;
+    for (const { val } of nodesOf(as(subselect, "SelectStmt")?.targetList, "ResTarget"))
+      stars.delete(as(val, "ColumnRef") ?? {});
+  });
+  if (stars.size === 0) return withQualifiedColumns(ddl, table, written, ddl.text);
+  const { node, text } = parseStored(ddl.stored(withoutStars(written, stars)).sql);
+  return withQualifiedColumns(ddl, table, node, text);
+}
+
+/** policy/qualified-columns. The locations in `given` refer to `text`. */
+function withQualifiedColumns(ddl: DdlContext, table: Table, given: Node, text: string): StoredExpression {
   const node = JSON.parse(JSON.stringify(given)) as Node; // a copy, because trees are shared
-  const { columns, relations } = resolvePolicy(ddl.plan, table, node, ddl.text);
+  const { columns, relations } = resolvePolicy(ddl.plan, table, node, text);
   const aliases = new Set<string | undefined>();
   visit(node, (inner) => void aliases.add(as(inner, "RangeVar")?.alias?.aliasname ?? as(inner, "RangeVar")?.relname));
   visit(node, (inner) => {

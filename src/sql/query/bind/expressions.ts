@@ -301,17 +301,21 @@ function bindConstant(binding: Binding, constant: A_Const): Expression {
 function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location }: TypeCast): Expression {
   const { type, typmod } = typeOf(binding, typeName);
   const array = type.element !== undefined ? as(arg, "A_ArrayExpr") : undefined;
-  const e =
+  let e =
     array === undefined
       ? bindExpression(binding, scope, arg as Node)
       : bindArray(binding, scope, array, baseTypeOf(type));
+  // A literal stays one despite COLLATE, so that a definition stores its value and not a cast from text.
+  const collated = as(arg, "CollateClause")?.arg;
+  if (as(collated, "A_Const")?.sval !== undefined && (baseTypeOf(type).element ?? type).category !== "S")
+    e = bindExpression(binding, scope, collated as Node);
   // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const coerced = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));
   if (coerced === undefined)
     throw binding.error("42846", `cannot cast type ${e.dataType.sqlName} to ${type.sqlName}`, at);
   // COLLATE directly below a cast overrides the collation of a domain.
-  const use = as(arg, "CollateClause") && e.dataType.collationUse;
+  const use = collated && e.dataType.collationUse;
   if (coerced !== e) return withCollation(coerced, use);
   return typmod < 0 && e.typmod >= 0 ? withoutTypmod(e) : { ...e };
 }

@@ -76,9 +76,14 @@ export function resolveRoutine(
     const candidate = { definition: undefined, arguments: declared, extensionSchema };
     if (!candidates.has(keyOf(candidate))) candidates.set(keyOf(candidate), candidate);
   }
-  const hides = ({ schema }: Routine, { extensionSchema }: Candidate): boolean =>
-    extensionSchema !== undefined &&
-    searchPath.indexOf(catalog.schemaOf(schema)?.name ?? "") < searchPath.indexOf(extensionSchema);
+  const hiding = new Set<Routine>();
+  const hides = (routine: Routine, { definition, extensionSchema }: Candidate): boolean => {
+    const at = searchPath.indexOf(catalog.schemaOf(routine.schema)?.name ?? "");
+    if (extensionSchema !== undefined) return at < searchPath.indexOf(extensionSchema);
+    if (definition !== undefined || at >= searchPath.indexOf("pg_catalog")) return false;
+    hiding.add(routine);
+    return true;
+  };
   for (const routine of routines) {
     spend(20);
     const match = matchOf(routine, args.length, form);
@@ -98,6 +103,14 @@ export function resolveRoutine(
     throw new SqlError("42725", `${noun} ${callText(names, args, form)} is not unique`, {
       hint: `Could not choose a best candidate ${noun}. You might need to add explicit type casts.`,
     });
+  }
+  if (match !== undefined && hiding.has(match.routine)) {
+    // Existing indexes and views depend on the built-in function, so DDL rejects such a call in a new definition.
+    if (binding.isStored || binding.context.authority === undefined) {
+      binding.context.onHiddenBuiltin?.(match.routine.name, binding.text);
+      return undefined;
+    }
+    binding.usesSession = true; // a query thread plans without an authority
   }
   return match && arranged(binding, match, args);
 }
