@@ -336,6 +336,25 @@ describe("SQL", () => {
     }
   });
 
+  test("feed/own-acknowledgements: a read-only token advances only the slots of its user", async () => {
+    const [anna, bert] = [await addUser("all database:althing"), await addUser("all database:althing")];
+    for (const [name, user] of Object.entries({ own: anna, foreign: bert }))
+      await (await node.connectSql(user)).query(`select pg_create_logical_replication_slot('${name}', 'pgoutput')`);
+    const permissions = permissionsOf(["connect,read database:althing"]);
+    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    const admin = await node.connectSql(await addUser("admin"));
+    await admin.query(`alter role "${anna.name}" replication; create publication nothing`);
+    const reader = await node.connectSql({ ...anna, token });
+    const changes = (verb: string, slot: string): string =>
+      `select pg_logical_slot_${verb}_binary_changes('${slot}', null, null,
+        'proto_version', '1', 'publication_names', 'nothing')`;
+    const advance = (slot: string): string => `select pg_replication_slot_advance('${slot}', pg_current_wal_lsn())`;
+    for (const text of [advance("foreign"), changes("get", "foreign")])
+      await expect(reader.query(text)).rejects.toMatchObject({ code: "42501" });
+    for (const text of [advance("own"), changes("get", "own"), changes("peek", "foreign")]) await reader.query(text);
+    await admin.query("select pg_drop_replication_slot(slot_name) from pg_replication_slots");
+  });
+
   test("a guest needs no password until authentication is enabled, whichever users exist", async () => {
     const open = await SecuredNode.open({ guestAccess: "data" });
     try {

@@ -61,7 +61,7 @@ export class LazySqlServer implements SqlServer {
   /** If the server is not loaded, it has nothing to report. */
   async report(request: ActivityRequest): Promise<readonly unknown[]> {
     if (request.type === "refresh-roles") await this.#options.roles?.refresh();
-    return (await this.#server)?.report(request) ?? [];
+    return (await (await this.#server)?.report(request)) ?? [];
   }
 
   sessionCounts(): SessionCounts {

@@ -67,6 +67,48 @@ export const sqlObjectMutants: readonly Mutant[] = [
     why: "the order of a view's rows reveals how many hidden ones match",
   },
   {
+    name: "former-database-owner-stays",
+    engine: "unit",
+    invariant: "session-roles/current-owner",
+    test: "src/sql/session/activity.test.ts",
+    edits: [
+      {
+        file: "src/sql/execution/cluster-activity.ts",
+        find: "roles.followOwner(databases);",
+        replace: "roles.followOwner([]);",
+      },
+    ],
+    why: "an open session keeps the privileges of the database's owner",
+  },
+  {
+    name: "dropped-column-readable",
+    engine: "unit",
+    invariant: "past-catalog/dropped-columns",
+    test: "src/sql/session/as-of.test.ts",
+    edits: [
+      {
+        file: "src/sql/catalog/past-catalog.ts",
+        find: "if (past.columns.every(exists)) return past;",
+        replace: "if (past.columns.some(exists)) return past;",
+      },
+    ],
+    why: "a new grant shows a column that was dropped before it",
+  },
+  {
+    name: "read-token-advances-slot",
+    engine: "unit",
+    invariant: "feed/own-acknowledgements",
+    test: "src/server/access-limits.test.ts",
+    edits: [
+      {
+        file: "src/sql/feed/session-slots.ts",
+        find: "slot.creator !== budget.account",
+        replace: "slot.creator === undefined",
+      },
+    ],
+    why: "a read-only token discards another consumer's changes",
+  },
+  {
     name: "no-policy-admits-all",
     engine: "unit",
     invariant: "row-security/default-deny",
@@ -287,9 +329,9 @@ export const sqlObjectMutants: readonly Mutant[] = [
     test: "src/server/sql-roles.test.ts",
     edits: [
       {
-        file: "src/sql/execution/session-roles.ts",
-        find: "await this.#session.services.queryPeers",
-        replace: "void this.#session.services.queryPeers",
+        file: "src/sql/execution/cluster-activity.ts",
+        find: "Promise.allSettled([peers, ",
+        replace: "Promise.allSettled([void peers, ",
       },
     ],
     why: "another node uses a membership after its REVOKE",

@@ -24,6 +24,7 @@ const setup = `
   create statistics s.st on id, n from s.t; create policy own on s.t; create trigger g after delete on s.t execute function s.fire();
   create text search dictionary s.dict (template = simple); create text search configuration s.conf (copy = simple);
   create table t (id int primary key, n int, x text); create publication pub for table s.loose;
+  insert into t values (1, 1, 'a'); -- PostgreSQL checks the functions of an index only when it evaluates them
   create table parent (id int, n int, unique (id, n)) partition by list (id);
   create table s.distant partition of parent for values in (1);
   create table keyed (id int primary key) partition by list (id); create table s.unkeyed (id int not null);

@@ -3,6 +3,7 @@
  *
  * past-catalog/todays-privileges. Owners, access control lists and row security come from the current catalog, so a
  *     REVOKE also ends the access to old rows. An object that has been dropped since is open only to its owner.
+ * past-catalog/dropped-columns. So is a dropped column: today's SELECT on its table covers only the remaining ones.
  * past-catalog/todays-schema. A name is looked up in the schema of that time. So an object that has been moved since
  *     keeps only the grants to its owner, and to the roles to which its current schema grants USAGE directly.
  * past-catalog/old-code-old-owner. A view or a routine keeps its owner of that time, because it runs with the owner's
@@ -86,7 +87,22 @@ function withPrivilegesOf(
   if (object.kind === "view") return { ...object, acl, columns: object.columns.map(column) };
   if (object.kind !== "table") return Object.assign({ ...object }, { owner, acl });
   const security = today?.kind === "table" ? rowSecurityOf(today, object, rebound) : {};
-  return { ...object, owner, acl, columns: object.columns.map(column), ...security };
+  const table = { ...object, owner, acl, columns: object.columns.map(column), ...security };
+  return today?.kind === "table" ? withoutDroppedGrants(table, today) : table;
+}
+
+/** past-catalog/dropped-columns */
+function withoutDroppedGrants(past: Table & { readonly acl: Acl }, today: Table): Table {
+  const exists = ({ number }: Column): boolean => today.columns.some((it) => it.number === number);
+  if (past.columns.every(exists)) return past;
+  const readers = past.acl.flatMap((it) =>
+    it.privileges.includes("r") ? { ...it, privileges: "r", grantable: "" } : [],
+  );
+  return {
+    ...past,
+    acl: past.acl.filter(({ grantee }) => grantee === past.owner),
+    columns: past.columns.map((it) => (exists(it) ? { ...it, acl: [...(it.acl ?? []), ...readers] } : it)),
+  };
 }
 
 /** past-catalog/todays-schema. `schema` is undefined for an object that has not been moved. */

@@ -4,6 +4,7 @@
  */
 
 import { oidOfRole } from "../../access/role-oids.ts";
+import type { Authority } from "../catalog/authority.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { tableOfIndex } from "../catalog/catalog-indexes.ts";
@@ -46,26 +47,34 @@ export class SessionNames implements CatalogNames {
   readonly #users: () => readonly string[];
   /** undefined: the database in a name is ignored. */
   readonly #database: string | undefined;
+  readonly #authority: (() => Authority) | undefined;
+  /** The authority needs USAGE on the schema of a name. False for the names of stored SQL. */
+  readonly #checksUsage: boolean;
 
   constructor(
     catalog: Catalog | undefined,
     path: readonly string[],
     users: () => readonly string[],
     database?: string,
+    authority?: () => Authority,
+    checksUsage = true,
   ) {
     this.#catalog = catalog;
     this.#path = path;
     this.#users = users;
     this.#database = database;
+    this.#authority = authority;
+    this.#checksUsage = checksUsage;
   }
 
   /** Stored SQL may name the database from which this one was copied. */
-  withPath(path: readonly string[], checksDatabase = false): CatalogNames {
-    return new SessionNames(this.#catalog, path, this.#users, checksDatabase ? this.#database : undefined);
+  withPath(path: readonly string[], checksDatabase = false, checksUsage = false): CatalogNames {
+    const database = checksDatabase ? this.#database : undefined;
+    return new SessionNames(this.#catalog, path, this.#users, database, this.#authority, checksUsage);
   }
 
   withCatalog(catalog: Catalog): CatalogNames {
-    return new SessionNames(catalog, this.#path, this.#users, this.#database);
+    return new SessionNames(catalog, this.#path, this.#users, this.#database, this.#authority, this.#checksUsage);
   }
 
   textOf(kind: NamedKind, oid: number): string | undefined {
@@ -151,6 +160,11 @@ export class SessionNames implements CatalogNames {
     const { name, schema } = qualified(text, kind === "regclass" ? "relation" : "other", this.#database);
     if (schema !== undefined && (kind === "regrole" || kind === "regnamespace")) throw invalidName();
     if (kind === "regrole") return this.#roles().includes(name) ? oidOfRole(name) : undefined;
+    const [catalog, authority] = [this.#catalog, this.#checksUsage ? this.#authority?.() : undefined];
+    if (catalog !== undefined && authority !== undefined) {
+      if (schema !== undefined) authority.requireUsage(catalog, schema);
+      return this.withPath(authority.usablePath(catalog, this.#path)).oidOf(kind, text);
+    }
     const search = kind === "regconfig" || kind === "regdictionary" ? this.#searchOid(kind, name, schema) : undefined;
     const own = kind === "regnamespace" ? this.#catalog?.schema(name)?.oid : search;
     const relation = kind === "regclass" ? this.#relationOid(name, schema) : undefined;

@@ -23,8 +23,36 @@ export type Signal = Extract<ActivityRequest, { readonly type: "signal" }>["sign
 
 const POLL_MS = 50;
 
-/** The reports of this node. */
-export function reportActivity(services: SharedServices, request: ActivityRequest): readonly unknown[] {
+/** Carries out a request on this node, and returns its reports. */
+export async function respond(services: SharedServices, request: ActivityRequest): Promise<readonly unknown[]> {
+  if (request.type === "refresh-roles") await refreshSessions(services);
+  const signalled =
+    request.type === "signal" ? [...services.sessions()].find((it) => it.processId === request.processId) : undefined;
+  const reports = reportActivity(services, request);
+  await signalled?.advisoryLocks.settled(); // so that the caller can take over the locks of a terminated session
+  return reports;
+}
+
+/** Ends the sessions of dropped roles, except `committing`, and applies session-roles/current-owner to the others. */
+export async function refreshSessions(
+  services: Pick<SharedServices, "sessions" | "store">,
+  committing?: SessionContext,
+): Promise<void> {
+  const sessions = [...services.sessions()];
+  if (sessions.length === 0) return;
+  for (const session of sessions) if (session !== committing) session.roles.checkLogin();
+  const databases = await services.store.databases();
+  for (const { roles } of services.sessions()) roles.followOwner(databases);
+}
+
+/** session-roles/applied-everywhere. The transaction has committed, so this neither fails nor can be cancelled. */
+export async function announceRoles(session: SessionContext): Promise<void> {
+  const { services } = session;
+  const peers = services.queryPeers?.({ type: "refresh-roles" }, new AbortController().signal);
+  await Promise.allSettled([peers, refreshSessions(services, session)]);
+}
+
+function reportActivity(services: SharedServices, request: ActivityRequest): readonly unknown[] {
   const sessions = (): readonly SessionContext[] =>
     [...services.sessions()].filter(({ processId }) => (request.processId ?? processId) === processId);
   switch (request.type) {
@@ -53,7 +81,7 @@ export function reportActivity(services: SharedServices, request: ActivityReques
       services.activity.reset(request.database, request.relation);
       return [];
     case "refresh-roles":
-      return []; // `LazySqlServer` has waited for them
+      return []; // `LazySqlServer` and `respond` have done the work
   }
 }
 
@@ -86,7 +114,7 @@ export async function queryCluster<R extends ActivityRequest>(
     if (reports === undefined && !isQuiet)
       warn(session, "01000", `node ${node} did not respond, so its sessions are not included`);
   }
-  const all = [reportActivity(services, request), ...responses.map(({ reports }) => reports ?? [])];
+  const all = [await respond(services, request), ...responses.map(({ reports }) => reports ?? [])];
   session.check(); // it may have signalled itself
   return all.flat() as ActivityReports[R["type"]][]; // each node has responded to this type of request
 }

@@ -235,7 +235,7 @@ const all: readonly SessionFunction[] = [
   }),
   define("pg_cancel_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "cancel")),
   define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "terminate")),
-  // A session has ended when its node responds. The release of its locks is not awaited.
+  // A session has ended when its node responds, so there is nothing more to wait for.
   define("pg_terminate_backend(int4,int8)", "bool", ({ owner }, id, timeoutMs) => {
     if (Number(timeoutMs) < 0) throw new SqlError("22003", '"timeout" must not be negative');
     return signalSession(owner, Number(id), "terminate");

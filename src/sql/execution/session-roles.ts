@@ -27,9 +27,11 @@
  * session-roles/whole-commit. A transaction that revokes the credential of its own session, for example by changing the
  *     password of a login's token, commits before the session ends. Otherwise it would change the role and no rows.
  * session-roles/applied-everywhere. A commit that changes roles returns when every node that responds has applied them.
+ * session-roles/current-owner. The same holds for the owner of a database, so the former one loses the privileges of
+ *     `pg_database_owner` in its open sessions. A node that has not responded finds the change in its next round.
  */
 
-import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
+import { BOOTSTRAP_ROLE, oidOfRole } from "../../access/role-oids.ts";
 import { isSameRole, type RoleChange, type SqlRole, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -45,7 +47,6 @@ import {
   reachesBeyondDatabase,
 } from "../catalog/roles.ts";
 import type { Routine } from "../catalog/routine.ts";
-import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { TriggerCaller } from "../dml/trigger-events.ts";
@@ -59,7 +60,6 @@ interface RoleSession {
   readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & {
     readonly transactions: TransactionService;
     readonly store: CatalogStore;
-    readonly queryPeers?: QueryPeers | undefined;
   };
   readonly database: SqlDatabase;
   settings: SessionSettings;
@@ -91,6 +91,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** The serials of the roles that SET ROLE and SET SESSION AUTHORIZATION have selected. */
   readonly #assumed = new Map<string, number>();
   #catalog: RoleCatalog | undefined;
+  /** The row of the session's database, if its owner has changed since the session began. */
+  #database: SqlDatabase | undefined;
   /** The last authorities of `#catalog`, by user. */
   readonly #authorities = new Map<string, Authority>();
   /** The last `untrustedAuthor`. Views ask for each row. */
@@ -166,7 +168,7 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   authorityOf(user: string, appliesPolicies = true): Authority {
     const roles = this.catalog;
-    const { database } = this.#session;
+    const database = this.#database ?? this.#session.database;
     const known = this.#authorities.get(user);
     if (known?.scope.appliesPolicies === appliesPolicies && known.scope.database === database) return known;
     // In this order: the session has no settings yet while its startup options are checked.
@@ -205,6 +207,16 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** session-roles/one-at-a-time. Call it where no function can be running as another role. */
   checkOwnUser(): void {
     if (this.#depth > 0) this.#session.abandon("a function of another role is still running");
+  }
+
+  get databaseOwner(): string {
+    return (this.#database ?? this.#session.database).owner;
+  }
+
+  /** session-roles/current-owner */
+  followOwner(databases: readonly SqlDatabase[]): void {
+    const [{ oid }, owner] = [this.#session.database, this.databaseOwner];
+    this.#database = databases.find((it) => it.oid === oid && it.owner !== owner) ?? this.#database;
   }
 
   /** Terminates the session if its role was dropped or renamed. Otherwise it would become the next of that name. */
@@ -415,14 +427,22 @@ export class SessionRoles implements RoleRules, RoleClient {
     const isCurrent = all.every(({ name, before }) => isSameRole(this.#store.role(name), before));
     if (!isCurrent || !(await this.#apply(early))) throw concurrentRoleChange();
     try {
+      this.#checkOids(early);
       await commit();
     } catch (error) {
       if (error instanceof SqlError && error.retry !== "unsafe") await this.#undo(early, error);
       throw error;
     }
     await this.#remove(all.filter(({ after }) => after === undefined));
-    // session-roles/applied-everywhere. The transaction has committed, so it cannot be cancelled.
-    await this.#session.services.queryPeers?.({ type: "refresh-roles" }, new AbortController().signal);
+  }
+
+  /** Of two transactions that publish roles with the same OID, the later one finds the other's. Fails with 40001. */
+  #checkOids(changes: readonly RoleChange[]): void {
+    const added = new Map(
+      changes.flatMap(({ name, before }) => (before === undefined ? [[oidOfRole(name), name]] : [])),
+    );
+    if (added.size > 0 && this.#store.list().some(({ name }) => (added.get(oidOfRole(name)) ?? name) !== name))
+      throw concurrentRoleChange();
   }
 
   /** `cause` is the error of the commit. It would tell the client that nothing has changed. */

@@ -6,6 +6,7 @@
  * feed/one-consumer. A session reads or drops a slot only while it holds the slot's advisory lock. So the slot of a
  *     dead node becomes free a few seconds later.
  * feed/replication-role. Only a role with REPLICATION, or an administrator of the database, uses its slots.
+ * feed/own-acknowledgements. Acknowledging discards changes, so a read-only token may do so only in its user's slots.
  * feed/consistent-point. A new slot has exactly the transactions that its snapshot does not include.
  */
 import { isWithinShare } from "../../base/ledger.ts";
@@ -62,10 +63,16 @@ export class SessionSlots {
   }
 
   /** Fails with 42501 or 42704. */
-  async find(name: string): Promise<Subscriber> {
+  async find(name: string, acknowledges = false): Promise<Subscriber> {
     this.authorize();
     const slot = (await this.#all()).find((it) => it.name === name);
     if (slot === undefined) throw missingSlot(name);
+    const { permissions, database, budget } = this.#session;
+    // feed/own-acknowledgements
+    if (acknowledges && slot.creator !== budget.account && permissions?.isWithinToken("write", database.name) === false)
+      throw new SqlError("42501", `permission denied to advance replication slot "${name}" with a read-only token`, {
+        hint: "Use a slot that this user has created, or a token that includes the permission write.",
+      });
     return slot;
   }
 

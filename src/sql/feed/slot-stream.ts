@@ -37,10 +37,11 @@ export class SlotStream implements ReplicationStream {
     name: string,
     start: bigint,
     options: readonly (readonly [string, string])[],
+    acknowledges = true,
   ): Promise<SlotStream> {
     const { services, database } = session;
     const slots = slotsOfSession(session);
-    const slot = await slots.find(name);
+    const slot = await slots.find(name, acknowledges);
     const publications = publicationsInOptions(options);
     publicationOids(await services.store.current(database.oid), publications);
     const after = endOfCommit(await issuedBefore(services.transactions, start));

@@ -5,6 +5,7 @@ import type { Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { findCast } from "../functions/casts.ts";
 import type { ResolvedCast } from "../functions/resolved-call.ts";
 import { hasPart } from "../values/domain-type.ts";
+import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
@@ -95,7 +96,14 @@ export function planStoredExpression(
   use: TableExpressionUse,
 ): TableExpression {
   const { sql, searchPath } = stored;
-  const planned = planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
+  let planned: TableExpression;
+  try {
+    planned = planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState !== "42501") throw error;
+    // The position refers to the stored text, which the client has not sent.
+    throw new SqlError(error.sqlState, error.message, { ...error.fields, position: undefined });
+  }
   if (!KEY_CLAUSES.includes(use.clause)) return planned;
   return { ...planned, evaluate: (row, execution) => planned.evaluate(row, withExactFloats(execution)) };
 }

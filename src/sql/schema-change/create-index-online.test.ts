@@ -93,7 +93,10 @@ describe("CREATE INDEX CONCURRENTLY", () => {
       revoke execute on function f from public; create role r; grant create on schema public to r; set role r;
       create table small (n int); insert into small values (1);
       create table large (n int); insert into large select generate_series(1, 5)`);
-    for (const table of ["small", "large"]) expect(await a.run(`${sql} on ${table} (f(n))`)).toEqual(["CREATE INDEX"]);
+    for (const expected of ["42501 permission denied for function f", "CREATE INDEX"]) {
+      for (const table of ["small", "large"]) expect(await a.run(`${sql} on ${table} (f(n))`)).toEqual([expected]);
+      await a.run("reset role; grant execute on function f to r; set role r");
+    }
   });
 
   test("REINDEX finds the functions that writers find, whatever the search path", async () => {

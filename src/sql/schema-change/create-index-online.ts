@@ -28,7 +28,7 @@ import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes
 import type { TableEntry } from "../dml/table-indexes.ts";
 import { TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
-import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
+import { forEvaluation, type PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, isRaised, SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
@@ -77,7 +77,7 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
     while (position !== undefined) {
       const from: BackfillPosition = position;
       position = await runner.runDmlSeparately(statement, (execution, context) =>
-        fill(index, from, backfillBatchRows, execution, withoutPrivileges(context)),
+        fill(index, from, backfillBatchRows, execution, forEvaluation(context)),
       );
       session.check();
     }

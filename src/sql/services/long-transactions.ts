@@ -25,14 +25,16 @@ const ROUND_MS = 30_000;
 export class LongTransactions {
   readonly #options: Options;
   readonly #open: () => readonly OpenTransaction[];
+  readonly #afterRound: (() => Promise<void>) | undefined;
   readonly #task: BackgroundTask;
   readonly #starts = new WeakMap<object, Timestamp>();
   /** The timestamps of the last two rounds. Undefined before `start`. */
   #rounds: { readonly older: Timestamp; readonly newer: Timestamp } | undefined;
   #hold: { readonly at: Timestamp; readonly holding: Holding } | undefined;
 
-  /** `open`: one object for each open transaction, the same as long as it is open. */
-  constructor(options: Options, open: () => readonly OpenTransaction[]) {
+  /** `open`: one object for each open transaction, the same as long as it is open. `afterRound` shares the wake-up. */
+  constructor(options: Options, open: () => readonly OpenTransaction[], afterRound?: () => Promise<void>) {
+    this.#afterRound = afterRound;
     this.#options = options;
     this.#open = open;
     this.#task = new BackgroundTask(options, {
@@ -72,6 +74,7 @@ export class LongTransactions {
       return newer; // an older timestamp only retains more
     });
     this.#rounds = { older: newer, newer: next };
+    await this.#afterRound?.().catch((error: unknown) => this.#task.reportError(error));
     return "idle";
   }
 

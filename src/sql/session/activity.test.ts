@@ -13,9 +13,10 @@ async function setUp() {
   const overJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
   const nodeOf = (node: number, peer: number): LocalSqlServer =>
     memory.newServer(node, {
-      queryPeers: (request: ActivityRequest) => {
-        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).report(overJson(request)));
-        return Promise.resolve([{ node: peer, reports }]);
+      queryPeers: async (request: ActivityRequest) => {
+        const server = peer === 2 ? here : there;
+        const reports = silent.has(peer) ? undefined : overJson(await server.report(overJson(request)));
+        return [{ node: peer, reports }];
       },
     });
   const [here, there] = [nodeOf(2, 3), nodeOf(3, 2)];
@@ -146,4 +147,36 @@ describe("pg_stat_statements", () => {
     expect(statistics.reports().length).toBeLessThanOrEqual(ENTRIES_MAX);
     expect(statistics.reports()[0]).toMatchObject({ query: "often", calls: 2 });
   });
+});
+
+it("session-roles/current-owner: the former owner of a database loses its privileges in open sessions", async () => {
+  const { memory, there, silent, ask } = await setUp();
+  await ask("create role ann login; grant select on t to pg_database_owner; alter database althing owner to ann");
+  const ann = await memory.connect(there, "althing", "ann");
+  const read = async (): Promise<string> => (await ann.run("select n from t")).join();
+  expect([await read(), await read()]).toEqual(["0", "0"]);
+  await ask("alter database althing owner to althing");
+  expect(await read()).toMatch(/^42501 /);
+  silent.add(3);
+  await ask("alter database althing owner to ann");
+  await memory.cluster.pass(40_000);
+  expect(await read()).toBe("0");
+});
+
+it("DROP ROLE ends the role's idle sessions, with their locks", async () => {
+  const { memory, here, there, ask } = await setUp();
+  await ask("create role ann login");
+  for (const [i, server] of [here, there].entries())
+    await (await memory.connect(server, "althing", "ann")).run(`select pg_advisory_lock(${i})`);
+  await ask("drop role ann");
+  expect(await ask("select count(*) from pg_stat_activity where usename = 'ann'")).toBe("0");
+  expect(await ask("select pg_advisory_lock(0), pg_advisory_lock(1)")).toBe("|");
+});
+
+it("the advisory locks of a session are free when pg_terminate_backend returns", async () => {
+  const { a, b, idOf, ask } = await setUp();
+  for (const [i, holder] of [a, b].entries()) {
+    await holder.run(`select pg_advisory_lock(${i})`);
+    expect(await ask(`select pg_terminate_backend(${idOf(holder)}, 1000) and pg_try_advisory_lock(${i})`)).toBe("t");
+  }
 });

@@ -103,6 +103,17 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await bob.run(`select * from u ${before}`)).toEqual(["2"]);
   });
 
+  test("past-catalog/dropped-columns", async () => {
+    const { server, a, mark } = await start();
+    const before = await mark();
+    await a.run("alter table t drop column name; create role bob login; grant select on t to bob");
+    const bob = await server.connect(server.server, "althing", "bob");
+    for (const list of ["name", "*", "t"])
+      expect(await bob.run(`select ${list} from t ${before}`), list).toEqual(["42501 permission denied for table t"]);
+    expect(await bob.run(`select id from t ${before} order by id`)).toEqual(["1\n2"]);
+    expect(await a.run(`select * from t ${before} order by id`)).toEqual([ROWS]);
+  });
+
   test("past-catalog/todays-schema", async () => {
     const { server, a, mark } = await start();
     await a.run(`create role bob login; create schema hidden; create table u as select 1 n; create view v as select 2;

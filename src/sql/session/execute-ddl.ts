@@ -26,7 +26,7 @@ import { sendNotice } from "../execution/notices.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
-import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
+import { forEvaluation, type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { StoredRows } from "../schema-change/stored-rows.ts";
 import { NewSequences } from "../services/sequence-values.ts";
 import { readOnly } from "../sql-error.ts";
@@ -235,9 +235,9 @@ async function attemptDdl<T>(
       return change.catalog;
     },
   };
-  const context = (): PlanContext => withoutPrivileges(setup.context(block, change.catalog, []));
+  const context = (): PlanContext => setup.context(block, change.catalog, []);
   const rows = new StoredRows({
-    context,
+    context: () => forEvaluation(context()),
     execution,
     // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
     newStatement: () => block.transaction.statement(block.level !== "read-committed"),
@@ -253,7 +253,7 @@ async function attemptDdl<T>(
   });
   const ddl = new DdlContext({
     change,
-    plan: context(),
+    plan: { ...withoutPrivileges(context()), ddlText: statement.text },
     text: statement.text,
     user,
     settings: session.settings,

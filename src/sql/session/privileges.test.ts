@@ -329,6 +329,25 @@ test("two roles cannot have the same OID", async () => {
   expect(await session.run("alter role clerk rename to tenant_25284")).toEqual(rejection);
 });
 
+test("two concurrent transactions cannot create roles with the same OID", async () => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run("begin; create role tenant_3523");
+  await b.run("create role tenant_25284");
+  expect((await a.run("commit")).join()).toMatch(/^40001 /);
+  expect(await a.run("select rolname from pg_roles where rolname like 'tenant%'")).toEqual(["tenant_25284"]);
+});
+
+test("a new definition cannot have a call in which a routine hides a built-in function", async () => {
+  const a = await new MemoryServer().connect();
+  await a.run(`create function lower(text) returns text immutable return 'mine'; create table t (a text);
+    set search_path = public, pg_catalog`);
+  for (const sql of ["create view v as select lower('A')", "create index on t (lower(a))"])
+    expect(await a.rows(sql), sql).toMatch(/^0A000 /);
+  const qualified = "create view v as select public.lower('A') a, pg_catalog.lower('A') b; table v";
+  expect(await a.run(qualified)).toEqual(["CREATE VIEW", "mine|a"]);
+});
+
 test("routines/stored-calls-stable: a function cannot take the call of a type or of an extension's function", async () => {
   const a = await new MemoryServer().connect();
   await a.run(`create extension pg_trgm; create domain label as text;

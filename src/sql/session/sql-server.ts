@@ -20,7 +20,7 @@ import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
-import { reportActivity } from "../execution/cluster-activity.ts";
+import { refreshSessions, respond } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
@@ -80,10 +80,11 @@ export class LocalSqlServer implements SqlServer {
       ),
       withdrawAbandoned(options, transactions, store, [analyzer, plans, leases, activity]),
     ];
-    this.#longTransactions = new LongTransactions(options, () => [
-      ...[...this.#sessions.values()].flatMap(({ block }) => block ?? []),
-      ...analyzer.running,
-    ]);
+    this.#longTransactions = new LongTransactions(
+      options,
+      () => [...[...this.#sessions.values()].flatMap(({ block }) => block ?? []), ...analyzer.running],
+      () => refreshSessions({ sessions, store }),
+    );
     this.#threads = options.queryThreads && new QueryThreads(options.queryThreads, options);
     const { roles = new MemoryRoles() } = options;
     this.#services = {
@@ -178,8 +179,8 @@ export class LocalSqlServer implements SqlServer {
   }
 
   /** The reports of this node, for the activity views of another. */
-  report(request: ActivityRequest): readonly unknown[] {
-    return reportActivity(this.#services, request);
+  report(request: ActivityRequest): Promise<readonly unknown[]> {
+    return respond(this.#services, request);
   }
 
   sessionCounts(): SessionCounts {

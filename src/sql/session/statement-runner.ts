@@ -20,6 +20,7 @@ import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { writeVersion } from "../catalog/catalog-draft.ts";
+import { announceRoles } from "../execution/cluster-activity.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
@@ -621,6 +622,8 @@ export class StatementRunner implements StatementServices {
     }
     if (block === this.session.block) this.setup.temporary.committed = block.state.temporary;
     if (version !== undefined) services.store.cacheVersion(database.oid, version);
+    if (block.state.roles !== undefined || block.state.changesDatabases === true)
+      yield* awaited(announceRoles(this.session));
   }
 
   #writeVersion({ state: { draft }, transaction, level }: TransactionBlock): Promise<CatalogVersion> | undefined {

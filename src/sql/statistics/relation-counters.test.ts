@@ -67,7 +67,9 @@ test.each([
 
 test("the views sum the counters of all nodes, and a reset reaches them", async () => {
   const memory = new MemoryServer();
-  const server = memory.newServer(2, { queryPeers: async (it) => [{ node: 1, reports: memory.server.report(it) }] });
+  const server = memory.newServer(2, {
+    queryPeers: async (it) => [{ node: 1, reports: await memory.server.report(it) }],
+  });
   const [first, second] = [await memory.connect(), await memory.connect(server)];
   await first.run(`${TABLE}; select * from t where id = 1`);
   await second.run("select * from t where id = 2; select * from t where n = 2");

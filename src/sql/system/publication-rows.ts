@@ -57,7 +57,7 @@ async function slotRows({ catalog, execution: { owner } }: SystemCall): Promise<
 async function advance(session: SessionContext, name: string, lsn: bigint, acquires: boolean): Promise<bigint> {
   const { changeLogs, transactions } = session.services;
   const slots = slotsOfSession(session);
-  const slot = await slots.find(name);
+  const slot = await slots.find(name, true);
   const status = await changeLogs.status(slot.log);
   if (status?.isInvalid !== false) throw status === undefined ? missingSlot(name) : invalidSlot(name);
   const at = Math.max(status.acknowledged.at, Math.min(committedBefore(lsn), await newSnapshot(transactions)));
@@ -83,7 +83,7 @@ async function binaryChanges(
   const options = texts.flatMap((text, i) => (i % 2 === 0 ? [[text, texts[i + 1] ?? ""] as const] : []));
   const now = await newSnapshot(owner.services.transactions);
   const last = typeof untilLsn === "bigint" ? Math.min(now, committedBefore(untilLsn)) : now;
-  const stream = await SlotStream.open(owner, name, 0n, options);
+  const stream = await SlotStream.open(owner, name, 0n, options, consumes);
   const rows: SqlRow[] = [];
   let [bytes, reached] = [0, endLsn(last)];
   try {

@@ -1,6 +1,7 @@
 /** CREATE DATABASE … TEMPLATE. */
 // @slow
 import { expect, test } from "vitest";
+import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";
 
 test("a copy has the rows, indexes, large values and sequences of its template, and outlives it", async () => {
@@ -28,4 +29,30 @@ test("a copy has the rows, indexes, large values and sequences of its template, 
   expect(await admin.run("create database other template model")).toEqual([
     '3D000 template database "model" does not exist',
   ]);
+});
+
+test("a copy has the default privileges of its template", async () => {
+  const server = new MemoryServer();
+  const admin = await server.connect();
+  await admin.run("alter default privileges revoke execute on functions from public");
+  await admin.run("create database copy template althing");
+  const copy = await server.connect(server.server, "copy");
+  const check = "create function f() returns int return 1; select has_function_privilege('public', 'f()', 'execute')";
+  expect(await copy.run(check)).toEqual(["CREATE FUNCTION", "f"]);
+});
+
+test("the owner of a template cannot copy another role's table to a name that a user may read", async () => {
+  class Roles extends MemoryRoles {
+    override holds(user?: string, action?: string, database?: string): boolean {
+      return user === "ann" && action === "read" && database?.startsWith("open") === true;
+    }
+  }
+  const server = new MemoryServer([], { roles: new Roles() });
+  const admin = await server.connect();
+  await admin.run("create table secret (); create role ann login createdb; alter database althing owner to ann");
+  const ann = await server.connect(server.server, "althing", "ann");
+  expect((await ann.run("create database open template althing")).join()).toMatch(/^42501 /);
+  expect(await ann.run("create database closed template althing")).toEqual(["CREATE DATABASE"]);
+  await admin.run("grant select on secret to ann");
+  expect(await ann.run("create database open template althing")).toEqual(["CREATE DATABASE"]);
 });

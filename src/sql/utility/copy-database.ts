@@ -34,7 +34,8 @@ export async function copyDatabase(
   const statement = transaction.statement();
   statement.writes.mode = "early";
   try {
-    const attributes = { owner, settings: settingsOfCopy() }; // sql-copy/no-side-effects
+    // sql-copy/no-side-effects
+    const attributes = { owner, defaultAcls: template.defaultAcls, settings: settingsOfCopy() };
     const contents = { ...(await copyContents(session, statement, template)), attributes };
     if (!(await session.services.store.addDatabases(transaction, [name], owner, contents))) return false;
     await transaction.commit();

@@ -85,6 +85,25 @@ async function createFromTemplate(
     throw denied.with({
       detail: `User "${authority.user}" has the permission ddl on "${name}", but not on "${source}".`,
     });
+  const { roles } = authority.scope;
+  const rankOf = (user: string, database: string): number =>
+    roles.holds(user, "read", database) ? 1 + Number(roles.holds(user, "ddl", database)) : 0;
+  const reader = authority.ownsAll
+    ? undefined
+    : roles.list().find((it) => rankOf(it.name, name) > rankOf(it.name, source));
+  if (reader !== undefined) {
+    const tables = [...(await session.services.store.current(template.oid)).objects()].filter(
+      (it) => it.kind === "table",
+    );
+    const hidden = tables.find(
+      (it) => !authority.owns(it) && (!authority.has(it, "r") || authority.isSubjectToPolicies(it)),
+    );
+    if (hidden !== undefined)
+      throw denied.with({
+        detail: `User "${reader.name}" could read all of table "${hidden.name}" in the copy, which you cannot.`,
+        hint: "Choose another name, or let an administrator copy the database.",
+      });
+  }
   return !databases.some((it) => it.name === name) && (await copyDatabase(session, template, name, owner));
 }
 

@@ -58,8 +58,8 @@ export interface CatalogNames {
   textOf(kind: NamedKind, oid: number): string | undefined;
   /** undefined: there is no such object, and the caller raises the error. Fails for a malformed or ambiguous name. */
   oidOf(kind: NamedKind, text: string): number | undefined;
-  /** The same names with another search path. The database in a name is ignored, unless `checksDatabase`. */
-  withPath?(path: readonly string[], checksDatabase?: boolean): CatalogNames;
+  /** The same names with another search path. A name's database and USAGE on its schema are checked on request. */
+  withPath?(path: readonly string[], checksDatabase?: boolean, checksUsage?: boolean): CatalogNames;
   /** The names in another `Catalog`, such as the one that a DDL statement has changed. */
   withCatalog?(catalog: object): CatalogNames;
   /** The members of the partition tree of a table or index. Each precedes its partitions. */

@@ -136,10 +136,12 @@ async function valueOf(
   const type = map.keyTypes[position] as SqlType; // a bound is as long as the key
   const use = { clause: "partition bound", column: { name, type, typmod } } as const;
   try {
-    const value = await planTableExpression(ddl.plan, parent, { node, text: ddl.text }, use).evaluate(
-      [],
-      ddl.execution,
-    );
+    const value = await planTableExpression(
+      { ...ddl.plan, routineAuthority: ddl.authority },
+      parent,
+      { node, text: ddl.text },
+      use,
+    ).evaluate([], ddl.execution);
     return value === null ? null : encodeConstant(value, type, ddl.change.catalog.types);
   } catch (error) {
     if (!hasState(error, "42804")) throw error;

@@ -167,9 +167,13 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
 /** In a view or default, `'s'::regclass` is resolved with the search path of the definition. */
 function withOwnPath(binding: Binding): ValueEnvironment {
   const { environment } = binding.context;
+  const { names } = environment;
+  // DDL binds the text of its own statement without an authority, and stored definitions without `isStored`.
+  const checksUsage =
+    !binding.isStored && (binding.context.authority !== undefined || binding.context.ddlText === binding.text);
   return {
     ...environment,
-    names: environment.names.withPath?.(binding.searchPath, checksQualifiers(binding)) ?? environment.names,
+    names: names.withPath?.(binding.searchPath, checksQualifiers(binding), checksUsage) ?? names,
   };
 }
 

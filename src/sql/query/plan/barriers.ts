@@ -159,7 +159,7 @@ export function shownStatistics(
   return shown;
 }
 
-/** What the joins and filters directly above a node could move into it. A set: leakproof conditions on these variables. */
+/** What the joins and filters directly above a node could move into it. A set has the ids that leakproof ones read. */
 type Above = "nothing" | ReadonlySet<number> | "anything";
 
 /** Removes the barriers that hold back no condition, so that their tables can be joined through indexes. */
