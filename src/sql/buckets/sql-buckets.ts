@@ -95,13 +95,13 @@ async function fileAt(buckets: SqlBuckets, url: string): Promise<BucketFile> {
   }
 }
 
-/** bucket-sql/one-version. Fails with 55000. */
-export function checkVersion({ versions }: FileContext, file: BucketFile): void {
+/** bucket-sql/one-version. Fails with 55000, or with 53200. */
+export function checkVersion({ versions, environment }: FileContext, file: BucketFile): void {
   if (versions === undefined) return;
   const etag = versions.get(file.path);
   if (etag !== undefined && etag !== file.etag)
     throw fileChanged(`The statement has read another version of ${urlOf(file)}.`);
-  if (versions.size < FILES_MAX) versions.set(file.path, file.etag);
+  environment.budget.checkCapacity(versions.set(file.path, file.etag).size * (100 + file.path.length));
 }
 
 const fileChanged = (detail: string): SqlError =>

@@ -102,7 +102,7 @@ export class StatementSetup {
     const cursor = portals.has(name) ? cursors.get(name) : undefined;
     if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
     roles.checkCursor(cursor.portal);
-    return cursor.currentKey(table);
+    return cursor.currentKey(table, this.#session.block?.state.movedRows);
   };
 
   constructor(session: SessionContext, inner: InnerStatements & Pick<StatementServices, "routines">) {
@@ -203,6 +203,7 @@ export class StatementSetup {
           searchPathIn(known, path),
           () => this.#session.roles.catalog.list().map(({ name }) => name),
           this.#session.database.name,
+          () => this.#session.roles.authority,
         ),
       };
     }

@@ -30,7 +30,7 @@ import { changing } from "../dml/change-execution.ts";
 import { checkKeys } from "../dml/deferrable-keys.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { ATTEMPTS_MAX } from "../execution/statement-setup.ts";
-import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
+import { forEvaluation, type PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, hasState } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
@@ -134,7 +134,7 @@ async function onlineRows(
   const block = session.begin();
   const { transaction } = block;
   const execution = changing(ddl.execution);
-  const context = (): PlanContext => withoutPrivileges(setup.context(block, ddl.change.catalog, []));
+  const context = (): PlanContext => forEvaluation(setup.context(block, ddl.change.catalog, []));
   const pause = async (): Promise<void> => {
     await execution.pause?.();
     execution.check?.();

@@ -44,6 +44,7 @@ export class ReadyStatements {
   #epoch = 0;
   #catalog: CatalogVersion | undefined;
   #rolesVersion = 0;
+  #databaseOwner = "";
   #settings: SessionSettings | undefined;
   #statistics: DatabaseStatistics | undefined;
 
@@ -68,16 +69,19 @@ export class ReadyStatements {
     if (catalog === undefined) return undefined;
     const [{ version }, statistics] = [services.roles, services.analyzer.statistics(database.oid)];
     if (catalog !== this.#catalog) this.#ready = new WeakMap(); // the plans would keep their catalog in memory
+    const { databaseOwner } = this.#session.roles;
     // ready-statement/same-epoch
     if (
       catalog !== this.#catalog ||
       version !== this.#rolesVersion ||
+      databaseOwner !== this.#databaseOwner ||
       settings !== this.#settings ||
       statistics !== this.#statistics
     ) {
       this.#epoch++;
       this.#catalog = catalog;
       this.#rolesVersion = version;
+      this.#databaseOwner = databaseOwner;
       this.#settings = settings;
       this.#statistics = statistics;
     }

@@ -24,6 +24,7 @@ import type { DeferredEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { MovedRows } from "./cursor-rows.ts";
 import type { DeferredWrites } from "./deferred-writes.ts";
 import type { PendingNotifications } from "./pending-notifications.ts";
 import { portalsCreated } from "./portal.ts";
@@ -59,6 +60,7 @@ export interface BlockState {
   readonly constraintModes: ReadonlyMap<number, "deferred" | "immediate">;
   /** The number of locks acquired with `pg_advisory_xact_lock` and related functions. */
   readonly advisoryPins?: number;
+  readonly movedRows?: MovedRows;
 }
 
 /** Rows that were inserted, updated or deleted, and by how many the table has grown. */
