@@ -173,7 +173,7 @@ export async function orderEntryPart(context: PartContext): Promise<void> {
       await pgbench(system, [...SEEDED, ...flags]);
     }
     await requireSameResults(context.own, peer, contents);
-    const workload = { name: "order entry, 6 clients", target: 0.7, run: pgbenchRun(6, flags) };
+    const workload = { name: "order entry, 16 clients", target: 0.7, run: pgbenchRun(16, flags) };
     await compareThroughput(context, peer, [workload], invariants);
   } finally {
     rmSync(directory, { recursive: true, force: true });
@@ -211,10 +211,10 @@ export async function sysbenchPart(context: PartContext): Promise<void> {
   const contents = "SELECT count(*), sum(k), md5(string_agg(c || pad, '' ORDER BY id)) FROM sbtest1";
   await requireSameResults(context.own, peer, [contents]);
   const run: Workload["run"] = async (system, seconds) => {
-    const text = await sysbench(system, "--threads=8", `--time=${seconds}`, "run");
+    const text = await sysbench(system, "--threads=16", `--time=${seconds}`, "run");
     const [, transactions, perSecond] = /transactions:\s+(\d+)\s+\(([\d.]+) per sec/.exec(text) ?? [];
     return { transactions: Number(transactions), perSecond: Number(perSecond) };
   };
-  const workload = { name: "sysbench `oltp_read_write`, 8 clients", target: 0.5, run };
+  const workload = { name: "sysbench `oltp_read_write`, 16 clients", target: 0.5, run };
   await compareThroughput(context, peer, [workload], [`SELECT count(*) = ${rows} FROM sbtest1`]);
 }
