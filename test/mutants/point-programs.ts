@@ -10,7 +10,36 @@ const mutant = (name: string, invariant: string, [file, find, replace]: readonly
   why,
 });
 
+const nested = (...parts: Parameters<typeof mutant>): Mutant => ({
+  ...mutant(...parts),
+  test: "src/sql/session/point-changes.test.ts",
+});
+
 export const pointProgramMutants: readonly Mutant[] = [
+  nested(
+    "stable-function-sees-later-writes",
+    "point/own-writes",
+    ["point-changes.ts", "(isInExpression || running?.bytes === this.bytes)", "true"],
+    "a stable function sees what a volatile one has written in the same statement",
+  ),
+  nested(
+    "trigger-misses-earlier-rows",
+    "point/own-writes",
+    ["point-changes.ts", "return !this.#frame.statement.writes.hasBuffered;", "return true;"],
+    "a BEFORE trigger does not see the earlier rows of its statement",
+  ),
+  nested(
+    "function-writes-inside-a-reader",
+    "point/own-writes",
+    ["point-changes.ts", 'each.kind !== "calling" &&', "false &&"],
+    "a statement reads the rows that its own function has written",
+  ),
+  nested(
+    "nested-program-locks-no-table",
+    "catalog/table-lock",
+    ["point-changes.ts", 'this.#frame.lockTable(target.kind === "table" ? target : stopProgram());', "void target;"],
+    "DDL changes a table while a trigger's rows in it are not committed",
+  ),
   mutant(
     "stopped-program-keeps-notices",
     "point/all-or-nothing",

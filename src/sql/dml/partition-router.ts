@@ -6,9 +6,10 @@
 import { assert } from "../../base/assert.ts";
 import { descendantsOf, leavesOf } from "../catalog/partitions.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { atOnce, stopProgram } from "../storage/point-reads.ts";
 import { moveMarkerOf, storageOfKey } from "../storage/row-keys.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -22,6 +23,8 @@ type Written<T> = (values: SqlValue[], execution: ChangeExecution) => MaybePromi
 export interface RowWriter {
   readonly table: Table;
   readonly triggers: RelationTriggers | undefined;
+  readonly counters: object;
+  readonly isPointTarget: boolean;
   complete: Written<SqlRow>;
   beforeInsert: Written<SqlRow | undefined>;
   beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined>;
@@ -95,13 +98,16 @@ export class PartitionRouter<Writer extends RowWriter> {
   #leaf(table: Table, execution: ChangeExecution): Leaf<Writer> {
     const root = this.#root.table;
     let leaf = this.#leaves.get(table.oid);
-    if (leaf !== undefined) return leaf;
-    leaf = {
-      writer: this.#newWriter(this.#contextOf(execution), table),
-      toLeaf: reordering(root, table),
-      fromLeaf: reordering(table, root),
-    };
-    this.#leaves.set(table.oid, leaf);
+    if (leaf === undefined) {
+      const writer = this.#newWriter(this.#contextOf(execution), table);
+      leaf = { writer, toLeaf: reordering(root, table), fromLeaf: reordering(table, root) };
+      this.#leaves.set(table.oid, leaf);
+    }
+    const { point, session } = execution;
+    if (point === undefined) return leaf;
+    if (!leaf.writer.isPointTarget) stopProgram();
+    atOnce(session.lockForWrites(table)); // a program locks rows without their partitions
+    point.willCount(leaf.writer.counters);
     return leaf;
   }
 
@@ -134,30 +140,40 @@ export class PartitionRouter<Writer extends RowWriter> {
   }
 
   /** A row that moves to another partition also fires the triggers of a DELETE and of an INSERT. Fails with 0A000. */
-  async beforeUpdate(
+  beforeUpdate(
     key: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
     mayMove: boolean,
-  ): Promise<SqlRow | undefined> {
+  ): MaybePromise<SqlRow | undefined> {
+    return runCoroutine(this.#beforeUpdate(key, before, after, execution, mayMove));
+  }
+
+  *#beforeUpdate(
+    key: Uint8Array,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+    mayMove: boolean,
+  ): Coroutine<SqlRow | undefined> {
     const leaf = this.#leafOfKey(key, execution);
     const { writer, toLeaf, fromLeaf } = leaf;
     const { triggers } = writer;
     const row =
       triggers === undefined
         ? toLeaf(after)
-        : await triggers.beforeRow("UPDATE", toLeaf(before), toLeaf(after), execution);
+        : yield* awaited(triggers.beforeRow("UPDATE", toLeaf(before), toLeaf(after), execution));
     if (row === undefined) return undefined;
-    if ((await this.leafOf(fromLeaf(row), execution)) === leaf)
-      return await this.#completed(leaf, writer.complete([...row], execution), execution);
+    if ((yield* awaited(this.leafOf(fromLeaf(row), execution))) === leaf)
+      return yield* awaited(this.#completed(leaf, writer.complete([...row], execution), execution));
     if (!mayMove) {
       throw new SqlError("0A000", "invalid ON UPDATE specification", {
         detail: "The result tuple would appear in a different partition than the original tuple.",
       });
     }
-    if ((await writer.beforeDelete(key, toLeaf(before), execution)) === undefined) return undefined;
-    const moved = await this.beforeInsert(fromLeaf(row), execution);
+    if ((yield* awaited(writer.beforeDelete(key, toLeaf(before), execution))) === undefined) return undefined;
+    const moved = yield* awaited(this.beforeInsert(fromLeaf(row), execution));
     if (moved !== undefined) return moved;
     throw notSupported("a BEFORE INSERT trigger that returns NULL for a row that moves to another partition").with({
       hint: "Delete the row and insert it again, or skip it in a BEFORE UPDATE trigger.",
@@ -176,23 +192,27 @@ export class PartitionRouter<Writer extends RowWriter> {
     });
   }
 
-  async update(
+  update(
     key: Uint8Array,
     stored: Uint8Array | undefined,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
-  ): Promise<void> {
+  ): MaybePromise<void> {
     const leaf = this.#leafOfKey(key, execution);
     const { writer, toLeaf } = leaf;
-    const isMoved = (await this.leafOf(after, execution)) !== leaf;
-    execution.session.countChanges(writer.table, 1, isMoved ? -1 : 0);
-    if (!isMoved) return await writer.update(key, stored, toLeaf(before), toLeaf(after), execution);
-    await execution.session.lockRows(writer.table, [key], "update");
-    execution.writes.remove(moveMarkerOf(key), true); // target-stream/moved-row
-    await writer.remove(key, stored, toLeaf(before), execution, toLeaf(after));
-    await this.insert(after, execution, true);
-    this.#root.triggers?.capture("UPDATE", before, after, execution);
+    const move = async (): Promise<void> => {
+      await execution.session.lockRows(writer.table, [key], "update");
+      execution.writes.remove(moveMarkerOf(key), true); // target-stream/moved-row
+      await writer.remove(key, stored, toLeaf(before), execution, toLeaf(after));
+      await this.insert(after, execution, true);
+      this.#root.triggers?.capture("UPDATE", before, after, execution);
+    };
+    return andThen(this.leafOf(after, execution), (target) => {
+      execution.session.countChanges(writer.table, 1, target === leaf ? 0 : -1);
+      if (target === leaf) return writer.update(key, stored, toLeaf(before), toLeaf(after), execution);
+      return execution.point === undefined ? move() : stopProgram();
+    });
   }
 
   remove(

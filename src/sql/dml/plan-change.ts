@@ -3,13 +3,15 @@
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
+import type { Table } from "../catalog/relation.ts";
 import { andThen } from "../maybe-promise.ts";
 import { checkNames } from "../query/bind/qualified-names.ts";
 import { withinChargedSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
-import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan } from "../query/query-plan.ts";
+import type { ChangePlan, ChangePlanner, PlanContext, PointProgram, QueryPlan } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import { stopProgram } from "../storage/point-reads.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -42,8 +44,7 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
   const outer = { ...context, changes: changesInWith(text) };
   const change = new ChangeBinding(outer, text, statementOf(node));
   const planned = planNode(node, change, outer);
-  const verb =
-    "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DeleteStmt" in node ? "DELETE" : "MERGE";
+  const verb = verbOf(node);
   const run = more === undefined ? planned.run : withMoreRows(planned, more, { node, text, context: outer });
   const reads = [...change.binding.reads];
   const hasChanges = statementOf(node).withClause?.ctes?.some((cte) =>
@@ -51,9 +52,30 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
   );
   const written = hasChanges === true || change.binding.locksRows ? reads : [];
   const targets = [...change.binding.targets];
-  const point = more === undefined && statementOf(node).withClause === undefined ? planned.point : undefined;
+  let point = more === undefined ? planned.point : undefined;
+  // A program computes all rows of a CTE, also those that nothing reads.
+  if (statementOf(node).withClause !== undefined)
+    point = change.binding.hasSideEffects ? undefined : asOnlyChange(planned.table, point);
   return { ...planned, run, point, verb, parameterTypes: parameterTypesOf(change.binding), reads, targets, written };
 }
+
+/** changed-rows/once: a program stops if two parts of its statement may change the same rows. */
+function asOnlyChange(table: Table, program: PointProgram | undefined): PointProgram | undefined {
+  if (program === undefined || (table.partitioning ?? table.partitionOf) !== undefined) return undefined;
+  return (execution, rows) => {
+    const { work } = changing(execution);
+    if (work.targets?.includes(table.oid) === true) stopProgram();
+    work.addTarget(table);
+    return program(execution, rows);
+  };
+}
+
+/** By how many rows each changed row grows the table. An upsert counts as an insert. */
+export const growthOf = (verb: StatementChange["verb"]): number =>
+  verb === "INSERT 0" ? 1 : verb === "DELETE" ? -1 : 0;
+
+const verbOf = (node: Node): StatementChange["verb"] =>
+  "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DeleteStmt" in node ? "DELETE" : "MERGE";
 
 /** Runs the statement with the first rows and then with the rest, planning each batch just before it runs. */
 function withMoreRows(
@@ -84,15 +106,15 @@ function planNode(node: Node, change: ChangeBinding, context: PlanContext): Plan
   const { targets } = change.binding;
   const inCtes = targets.size;
   const planned = planWithoutCtes(node, change, context);
-  const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
-  const run = change.within(counted(planned, growth));
+  const own = counted(planned, growthOf(verbOf(node)));
+  const run = change.within(own);
   const { views } = change;
   // As in PostgreSQL, the target is locked before the tables of subqueries with FOR UPDATE.
   const inSubqueries = [...targets].slice(inCtes);
   for (const target of inSubqueries) targets.delete(target);
   for (const target of [...views, ...(change.instead === undefined ? [planned.table] : []), ...inSubqueries])
     targets.add(target);
-  if (views.length === 0) return { ...planned, run };
+  if (views.length === 0) return { ...planned, run, point: run === own ? planned.point : undefined };
   return {
     ...planned,
     byKey: undefined,
@@ -107,7 +129,6 @@ function planNode(node: Node, change: ChangeBinding, context: PlanContext): Plan
 /** WITH CHECK OPTION produces empty rows if there is no RETURNING. */
 const ignoreRows = (): undefined => undefined;
 
-/** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */
 function counted({ run, table, columns }: PlannedChange, growth: number): PlannedChange["run"] {
   return (execution, emit) => {
     const { session, work } = changing(execution);
@@ -141,12 +162,20 @@ export function changesInWith(text: string): ChangePlanner {
       if ("MergeStmt" in node) throw new SqlError("0A000", "MERGE not supported in WITH query");
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
-      const { columns, description, run } = planNode(node, change, inner.context);
+      const { columns, description, run, table, point } = planNode(node, change, inner.context);
+      const [program, growth] = [asOnlyChange(table, point), growthOf(verbOf(node))];
       const { updatedTables } = change.binding;
       const { catalog } = inner.context;
       return {
         columns,
         description,
+        point:
+          program &&
+          ((execution, rows) => {
+            const count = program(execution, rows);
+            changing(execution).session.countChanges(table, count, growth * count);
+            return count;
+          }),
         run: (execution, emit) => {
           // changed-rows/once. The binding is complete only after planning.
           const { work, statement } = changing(execution);

@@ -400,34 +400,34 @@ const assignedNames = ({ child, reference, to }: ParentCheck): readonly string[]
     quotedName,
   );
 
+/** The statement of CASCADE, SET NULL or SET DEFAULT. Its parameters are `check.from`, and for a cascade `check.to`. */
+export function actionStatementOf(
+  check: ParentCheck,
+  context: ReferenceContext,
+): { readonly sql: string; readonly types: readonly number[] } {
+  const { table, child, reference, from, to } = check;
+  const [action, name] = [actionOf(check), qualifiedName(child, context.catalog)];
+  const parentTypes = columnTypes(context, table, reference.parentColumns);
+  const [where, types] = [whereChild(check, parentTypes, context), oidsOf(parentTypes)];
+  if (action === "cascade" && to === undefined) return { sql: `DELETE FROM ${name} WHERE ${where}`, types };
+  const valueOf = (i: number): string =>
+    action === "cascade" ? `$${from.length + 1 + i}` : action === "set-null" ? "NULL" : "DEFAULT";
+  const sets = assignedNames(check).map((column, i) => `${column} = ${valueOf(i)}`);
+  const sql = `UPDATE ${name} SET ${sets.join(", ")} WHERE ${where}`;
+  return { sql, types: action === "cascade" ? [...types, ...types] : types };
+}
+
 /** `isApplied`: a batch has run the action. Running it again would fire the triggers of remaining children twice. */
 async function checkParent(check: ParentCheck, context: ReferenceContext, isApplied = false): Promise<void> {
-  const { table, child, reference, from, to } = check;
+  const { table, reference, from, to } = check;
   const action = actionOf(check);
-  const name = qualifiedName(child, context.catalog);
   const parentTypes = columnTypes(context, table, reference.parentColumns);
   const types = oidsOf(parentTypes);
   const where = whereChild(check, parentTypes, context);
-  const names = assignedNames(check);
-  switch (action) {
-    case "cascade":
-      if (isApplied) break;
-      if (to === undefined) await context.session.run(`DELETE FROM ${name} WHERE ${where}`, from, types);
-      else {
-        const sets = names.map((column, i) => `${column} = $${from.length + 1 + i}`).join(", ");
-        await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, [...from, ...to], [...types, ...types]);
-      }
-      break;
-    case "set-null":
-    case "set-default": {
-      const value = action === "set-null" ? "NULL" : "DEFAULT";
-      const sets = names.map((column) => `${column} = ${value}`).join(", ");
-      if (!isApplied) await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, from, types);
-      break;
-    }
-    case "no-action":
-    case "restrict":
-      return await checkNoChildren(check, context, where, types, true);
+  if (action === "no-action" || action === "restrict") return await checkNoChildren(check, context, where, types, true);
+  if (!isApplied) {
+    const statement = actionStatementOf(check, context);
+    await context.session.run(statement.sql, action === "cascade" ? [...from, ...(to ?? [])] : from, statement.types);
   }
   if (mayKeepKey(check)) await checkNoChildren(check, context, where, types);
   await checkNoNewerChild(check, context, where, types);

@@ -71,6 +71,11 @@ export class TriggerEvents {
     return this.#statements.values();
   }
 
+  /** The row-level events since the last `spill` or `merge`. */
+  get recentRows(): readonly TriggerEvent[] {
+    return this.#rows;
+  }
+
   statement(of: Omit<Firing, "triggers">): StatementEvent | undefined {
     return this.#statements.get(keyOf(of));
   }

@@ -35,6 +35,11 @@ export function triggerFunction(
   const builtin = builtinTriggerFunctions.get(trigger.routine);
   if (builtin === "suppress_redundant_updates_trigger") return suppressRedundantUpdates(trigger);
   if (builtin !== undefined) return updateTsvector(context, relation, trigger, builtin.endsWith("_column"), updated);
+  return routineTrigger(relation, trigger);
+}
+
+/** For a trigger whose function is not built in. */
+export function routineTrigger(relation: Table | View, trigger: Trigger): TriggerFunction {
   const { name, timing: when, level, routine } = trigger;
   return (event, execution, transitionTables = NO_TABLES) => {
     assert(execution.routines !== undefined, "a session runs the statements that fire triggers");

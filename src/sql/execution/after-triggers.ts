@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, section 39.1 of its documentation, and the page on CREATE TRIGGER.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Trigger, TriggerConstraint } from "../catalog/trigger.ts";
+import { builtinTriggerFunctions, type Trigger, type TriggerConstraint } from "../catalog/trigger.ts";
 import {
   bytesOfEvent,
   type DeferredEvents,
@@ -12,10 +12,11 @@ import {
   type TriggerEvent,
   type TriggerEvents,
 } from "../dml/trigger-events.ts";
-import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.ts";
+import { routineTrigger, type TriggerFunction, triggerFunction } from "../dml/trigger-functions.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
+import { atOnce, stopProgram } from "../storage/point-reads.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { restricted, type SessionRoles } from "./session-roles.ts";
@@ -81,6 +82,18 @@ export async function fireEvents(events: readonly TriggerEvent[], context: Firin
     execution.check?.();
     const pause = execution.session.spend(0);
     if (pause !== undefined) await pause;
+  }
+}
+
+/** Like `fireEvents`, for a point program. It has no deferred and no stable triggers, and no transition tables. */
+export function fireAtOnce(events: TriggerEvents, execution: SessionExecution): void {
+  for (const event of events.recentRows) {
+    const { relation, triggers } = event.firing;
+    for (const trigger of triggers) {
+      const isPlain = trigger.constraint?.isDeferrable !== true && !builtinTriggerFunctions.has(trigger.routine);
+      if (!isPlain || isStable(execution.catalog, trigger)) stopProgram();
+      atOnce(routineTrigger(relation, trigger)(event, execution));
+    }
   }
 }
 

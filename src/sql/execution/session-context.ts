@@ -50,6 +50,7 @@ import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { HeldNotices } from "./held-notices.ts";
@@ -296,7 +297,7 @@ export interface StatementServices {
     transaction(level: IsolationLevel, at?: Timestamp): SqlTransaction;
   };
   readonly constraints: {
-    readonly actionDepth: number;
+    actionDepth: number;
     /** SET CONSTRAINTS. `names` undefined: ALL. */
     setMode(
       block: TransactionBlock,
@@ -319,4 +320,27 @@ export interface SessionExecution extends ChangeExecution {
   readonly isExpression?: boolean;
   /** The search path of `environment`. Its identity changes with the settings and the current user. */
   readonly path: readonly string[];
+  /** Set in a point program. */
+  readonly nested?: NestedPrograms;
+}
+
+export type NestedPlan = Exclude<PlannedStatement, { readonly type: "other" }>;
+
+/** The routine that runs a statement inside a point program. */
+export interface NestedCaller {
+  /** That of the statement's plan. */
+  readonly catalog: CatalogVersion;
+  /** STABLE or IMMUTABLE. */
+  readonly isReadOnly: boolean;
+  readonly isTrigger: boolean;
+  /** No statement has called it: it is an AFTER trigger, or in an expression of a volatile routine. */
+  readonly isInExpression: boolean;
+}
+
+/** What the routines of a point program use. Each method may stop the program. */
+export interface NestedPrograms {
+  /** Runs a statement with its checks and triggers. As a `PointProgram`, it adds its result to `rows`. */
+  run(planned: NestedPlan, parameters: readonly SqlValue[], caller: NestedCaller, rows: SqlRow[]): number;
+  /** An execution with `isExpression`. */
+  forExpressions(catalog: CatalogVersion): SessionExecution;
 }

@@ -8,6 +8,7 @@ import type { SelectStmt } from "@pgsql/types";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
+import { stopProgram } from "../storage/point-reads.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
@@ -23,7 +24,7 @@ import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
 import { pushDown } from "./plan/push-down.ts";
 import { drivingScan, withRange } from "./plan/split-query.ts";
-import type { PlanContext, QueryPlan } from "./query-plan.ts";
+import type { PlanContext, PointProgram, QueryPlan } from "./query-plan.ts";
 import { collectRows, type Operator, start } from "./run/operator.ts";
 import type { RowLayout } from "./run/row-layout.ts";
 import { runtimeOf } from "./run/runtime.ts";
@@ -83,7 +84,7 @@ export function checkTargetCount(count: number): void {
 function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" | "columns">): OperatorPlan {
   checkTargetCount(columns.length);
   const operator = planNode(binding, node, columns);
-  const { point } = operator;
+  const program = programOf(operator, binding);
   const usesCatalog = binding.reads.size > 0 || binding.resolvesNames || binding.usesCatalogType;
   return {
     operator,
@@ -101,11 +102,19 @@ function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" 
     isDirect: operator.isDirect === true && !binding.isWriting,
     locksByKey: operator.locksByKey === true,
     run: (execution) => start(operator, execution),
-    // A query without tables needs no transaction, and often calls a function for its effect.
-    point:
-      point === undefined || binding.reads.size === 0 || binding.resolvesNames || binding.hasSideEffects
-        ? undefined
-        : (execution, rows) => collectRows(point, runtimeOf(execution), rows).length,
+    // A query without tables needs no transaction, unless a routine runs statements.
+    point: binding.reads.size > 0 || (binding.callsRoutine && binding.callsVolatile) ? program : undefined,
+    nestedPoint: program,
+  };
+}
+
+function programOf({ point }: Operator, binding: Binding): PointProgram | undefined {
+  const { reads, resolvesNames, hasSideEffects, callsRoutine, callsVolatile } = binding;
+  if (point === undefined || (resolvesNames && !callsRoutine) || (hasSideEffects && reads.size > 0)) return undefined;
+  return (execution, rows) => {
+    const { length } = collectRows(point, runtimeOf(execution), rows);
+    // operator/effects-row-by-row: its consumer may take only the first row.
+    return (hasSideEffects || callsVolatile) && length > 1 ? stopProgram() : length;
   };
 }
 

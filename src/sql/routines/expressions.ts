@@ -100,6 +100,7 @@ function withSubqueries(binding: Binding, bound: Expression): Evaluate {
   const { evaluate } = rowExpression(binding, bound, []);
   function* run(frame: Frame): Coroutine<SqlValue> {
     const { isReadOnly, caller } = frame.options;
+    frame.leaveProgram();
     if (!isReadOnly) yield* frame.prepareCallers();
     const { setup } = frame.stack.session.runner;
     const execution = setup.execution(

@@ -11,6 +11,7 @@ import { bytesOf, Runtime } from "../query/run/runtime.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import { stopProgram } from "../storage/point-reads.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { Subtransactions } from "./subtransactions.ts";
 
@@ -175,9 +176,19 @@ export class Frame {
     const isCurrent = known?.block === block && known.catalog === scope.catalog;
     if (isCurrent && known.path === roles.path) return known;
     const { caller, isReadOnly } = this.options;
-    if (!isReadOnly || caller === undefined) return stack.spare(block, scope.catalog);
+    if (!isReadOnly || caller === undefined) return this.#spare();
     const { environment, path } = runner.setup.execution(block, scope.catalog, [], caller.statement);
     return { ...caller, environment, path };
+  }
+
+  #spare(): SessionExecution {
+    const { catalog } = this.scope;
+    return this.options.caller?.nested?.forExpressions(catalog) ?? this.stack.spare(this.block, catalog);
+  }
+
+  /** point/no-effects. Call it before a step that only the general executor can run. */
+  leaveProgram(): void {
+    if (this.options.caller?.nested !== undefined) stopProgram();
   }
 
   /** Call after anything that may have changed the catalog, the settings or the transaction. */
@@ -190,7 +201,7 @@ export class Frame {
   /** The runtime for an expression that calls functions. In a volatile routine they read at a new snapshot. */
   callingRuntime(): Runtime {
     if (this.options.isReadOnly) return this.runtime;
-    const execution = this.stack.spare(this.block, this.scope.catalog);
+    const execution = this.#spare();
     if (execution !== this.execution) [this.execution, this.#runtime] = [execution, undefined];
     return this.runtime;
   }
@@ -230,6 +241,7 @@ export class Frame {
     const { budget } = session;
     budget.spend(work);
     if (!budget.isDue) return undefined;
+    this.leaveProgram();
     session.check();
     return budget.pause();
   }

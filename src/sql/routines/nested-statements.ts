@@ -9,8 +9,8 @@
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isDdl, nameOfDdl } from "../ddl/run-ddl.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
-import { isPlannable, type PlannedStatement, planStatement } from "../execution/planned-statement.ts";
-import type { SessionExecution } from "../execution/session-context.ts";
+import { isPlannable, planStatement } from "../execution/planned-statement.ts";
+import type { NestedPlan, NestedPrograms, SessionExecution } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { checkStatement } from "../execution/statement-permissions.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
@@ -21,6 +21,7 @@ import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
+import { afterPending, stopProgram } from "../storage/point-reads.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { inQuery } from "../syntax/plpgsql/sql-text.ts";
@@ -58,7 +59,7 @@ export interface NestedResult {
 const STATEMENT_WORK = 10_000;
 
 interface SitePlan {
-  readonly planned: Exclude<PlannedStatement, { readonly type: "other" }>;
+  readonly planned: NestedPlan;
   readonly scope: PlanScope;
   readonly statistics: object;
   readonly guards: readonly Guard[];
@@ -130,6 +131,8 @@ export class StatementSite {
   *open(frame: Frame, parameters: SqlRow, isLazy: boolean): Coroutine<NestedResult> {
     const pause = frame.spend(STATEMENT_WORK);
     if (pause !== undefined) yield pause;
+    const nested = frame.options.caller?.nested;
+    if (nested !== undefined) return yield* this.#asProgram(frame, parameters, nested);
     if (!frame.options.isReadOnly) yield* frame.prepareCallers();
     frame.statementContext = this.source.context;
     try {
@@ -143,6 +146,28 @@ export class StatementSite {
     } finally {
       frame.statementContext = undefined;
     }
+  }
+
+  /** Inside a point program. The general executor reports every error, so none needs its context here. */
+  *#asProgram(frame: Frame, parameters: SqlRow, nested: NestedPrograms): Coroutine<NestedResult> {
+    const { node } = this.source.statement;
+    if (!isPlannable(node)) stopProgram();
+    checkStatement(frame.stack.session, node);
+    const { scope, isTrigger, options } = frame;
+    const planned = this.#planned(frame, scope);
+    const isInExpression = options.caller?.isExpression === true;
+    const caller = { catalog: scope.catalog, isReadOnly: options.isReadOnly, isTrigger, isInExpression };
+    const rows: SqlRow[] = [];
+    frame.statementContext = this.source.context; // for notices
+    let count: number;
+    try {
+      count = nested.run(planned, parameters, caller, rows);
+    } catch (error) {
+      return yield* awaited(afterPending(error));
+    }
+    frame.statementContext = undefined;
+    const { columns } = planned.plan;
+    return columns === undefined ? { columns, rows: NO_ROWS, count } : { columns, rows: inMemoryRows(rows), count: 0 };
   }
 
   /** The result columns, without running the statement. */

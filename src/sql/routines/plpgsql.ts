@@ -105,6 +105,15 @@ export class PlpgsqlProgram implements Program {
   }
 
   #statement(statement: Statement): Step {
+    const step = this.#step(statement);
+    if (!needsSession(statement)) return step;
+    return (frame) => {
+      frame.leaveProgram();
+      return step(frame);
+    };
+  }
+
+  #step(statement: Statement): Step {
     const typed = this.#typed;
     this.#size++;
     switch (statement.type) {
@@ -232,6 +241,13 @@ export class PlpgsqlProgram implements Program {
       return value instanceof Promise ? value.then((it) => asResult(frame, it)) : asResult(frame, value);
     };
   }
+}
+
+/** point/no-effects: savepoints, cursors and transactions outlast a run that stops. */
+function needsSession(statement: Statement): boolean {
+  if (statement.type === "block") return statement.exceptions !== undefined;
+  if (statement.type === "loop") return statement.kind.type === "cursor";
+  return ["call", "open", "fetch", "close", "commit", "rollback"].includes(statement.type);
 }
 
 const stepOf =

@@ -29,6 +29,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { restrictedKeys } from "../state/setting-definitions.ts";
 import type { SessionSettings } from "../state/settings.ts";
+import { stopProgram } from "../storage/point-reads.ts";
 import { as, nameOf, namesOf, optionNamed } from "../syntax/node-tag.ts";
 import { checkDistinctOptions } from "../syntax/option-value.ts";
 import type { ParsedStatement, ParseText } from "../syntax/parse-statement.ts";
@@ -237,6 +238,7 @@ function invoke(
   const run = (): MaybePromise<Frame> => runFrame(stack, routine, options, args, prepare);
   const enter = isPlain ? run : (): MaybePromise<Frame> => asRoutine(session, routine, run);
   if (!isDeep && !session.budget.isDue) return enter();
+  if (options.caller?.nested !== undefined) stopProgram();
   session.check();
   return ((session.budget.isDue ? session.budget.pause() : undefined) ?? Promise.resolve()).then(enter);
 }

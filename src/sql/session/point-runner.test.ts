@@ -3,9 +3,9 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
-import { PointRunner } from "./point-runner.ts";
 import type { ExecutionPath } from "./testing/execution-paths.ts";
-import { eagerLeases, MemoryServer, type TestSession } from "./testing/memory-server.ts";
+import { eagerLeases } from "./testing/memory-server.ts";
+import { countPrograms, openSessions } from "./testing/point-sessions.ts";
 
 const SCHEMA = `
   CREATE TABLE users (id serial PRIMARY KEY, email text NOT NULL UNIQUE, n int NOT NULL DEFAULT 0 CHECK (n >= 0),
@@ -23,40 +23,10 @@ const CONTENTS = `TABLE users ORDER BY id; TABLE posts ORDER BY id; TABLE log OR
   SELECT id FROM users WHERE email > '' ORDER BY email; SELECT id FROM posts WHERE rank > 2 ORDER BY rank, id;
   SELECT id FROM posts WHERE author > 0 ORDER BY author, rank, id`;
 
-/** No CPU time passes, because a program stops at the end of a time slice. */
-const steps: NonNullable<SqlServerOptions["steps"]> = {
-  watchdog: { cpuMs: () => 0, run: (compute) => ({ value: compute() }), isHeapLow: () => false },
-  stepMsMax: () => 1_000,
-};
-
 afterEach(() => void vi.restoreAllMocks());
 
-async function open(path: ExecutionPath | undefined, options: Partial<SqlServerOptions> = {}, schema = SCHEMA) {
-  const memory = new MemoryServer();
-  const server = memory.newServer(2, { steps, ...options }, path);
-  const [a, b] = [await memory.connect(server), await memory.connect(server)];
-  expect((await a.run(schema)).filter((result) => /^\d\w{4} /.test(result))).toEqual([]);
-  await a.lease();
-  /** Starts a statement, checks that it waits, and returns a function for its result. */
-  const waiting = async (session: TestSession, text: string): Promise<() => Promise<string>> => {
-    let isDone = false;
-    const results = session.start(text).finally(() => (isDone = true));
-    await memory.cluster.pass(50);
-    expect(isDone, `${text} waits`).toBe(false);
-    return async () => (await memory.until(results)).join();
-  };
-  return { memory, server, a, b, waiting };
-}
-
-/** Returns a function that counts the statements that a point program has completed since its last call. */
-function countPrograms(): () => number {
-  const spy = vi.spyOn(PointRunner.prototype, "run");
-  return () => {
-    const { length } = spy.mock.settledResults.filter(({ type, value }) => type === "fulfilled" && value !== undefined);
-    spy.mockClear();
-    return length;
-  };
-}
+const open = (path: ExecutionPath | undefined, options: Partial<SqlServerOptions> = {}, schema = SCHEMA) =>
+  openSessions(path, options, schema);
 
 const TYPICAL = [
   "INSERT INTO users (email) VALUES ('東') RETURNING *",

@@ -55,3 +55,13 @@ export function atOnce<T>(value: MaybePromise<T>): T {
   if (value instanceof Promise) throw new ProgramStopped(value);
   return value;
 }
+
+/**
+ * For a step that restores state when it ends, such as the current user: it must not end before the work that its
+ * inner steps have left pending. The result stops the program after that work. Other errors are thrown.
+ */
+export function afterPending(error: unknown): Promise<never> {
+  if (error instanceof ProgramStopped && error.pending !== undefined)
+    return error.pending.then(stopProgram, stopProgram);
+  throw error;
+}

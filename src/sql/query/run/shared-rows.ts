@@ -1,4 +1,5 @@
 /** Executes materialized and recursive CTEs. */
+import { stopProgram } from "../../storage/point-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
 import { measureChange } from "./change-operator.ts";
@@ -8,18 +9,22 @@ import {
   type Batch,
   batchesOf,
   batchRows,
+  collectRows,
   emptyCursor,
   fromGenerator,
   fromRows,
+  havePointForms,
   type Operator,
   type OperatorInfo,
   open,
+  type PointRows,
+  spendAtOnce,
 } from "./operator.ts";
 import { RowFormat, rowFormat } from "./row-file.ts";
 import { keyEncoder } from "./row-map.ts";
 import { pick } from "./row-sets.ts";
 import { RowStore } from "./row-store.ts";
-import type { Runtime } from "./runtime.ts";
+import { type Runtime, runtimeOf } from "./runtime.ts";
 
 /** The rows of one CTE in one execution. They are computed lazily, only as far as they are read. */
 class SharedRows {
@@ -138,6 +143,7 @@ export function withShared(
   return {
     variables: input.variables,
     info,
+    point: pointWithShared(input, queries, changes),
     open: (runtime) => {
       if (!isSimple) return fromGenerator(run(runtime));
       const end = begin(runtime);
@@ -150,6 +156,38 @@ export function withShared(
         },
       };
     },
+  };
+}
+
+/** The CTEs of one runtime in a point program. Each is computed whole, when it is first read. */
+type PointCtes = Map<Cte, () => readonly SqlRow[]>;
+
+const pointCtes = {};
+const pointCtesOf = (runtime: Runtime): PointCtes => runtime.stateOf<PointCtes>(pointCtes, () => new Map());
+
+function pointWithShared(
+  { point }: Operator,
+  queries: readonly SharedQuery[],
+  changes: readonly SharedChange[],
+): PointRows | undefined {
+  const hasPrograms = changes.every(({ plan }) => plan.point !== undefined);
+  if (point === undefined || !hasPrograms || !havePointForms(queries.map(({ operator }) => operator))) return undefined;
+  return (runtime, take) => {
+    const ctes = pointCtesOf(runtime);
+    for (const { cte, operator, isKept } of queries) {
+      if (ctes.has(cte) && isKept?.() === true) continue;
+      let rows: readonly SqlRow[] | undefined;
+      runtime.invalidate(cte);
+      ctes.set(cte, () => (rows ??= collectRows(operator.point ?? stopProgram, runtime)));
+    }
+    for (const { cte, plan } of changes) {
+      // Its plan has its own slots, so it needs its own runtime.
+      const [execution, rows]: [Execution, SqlRow[]] = [{ ...runtime.execution }, []];
+      runtimeOf(execution).stateOf(pointCtes, () => ctes);
+      (plan.point ?? stopProgram)(execution, rows);
+      ctes.set(cte, () => rows);
+    }
+    point(runtime, take);
   };
 }
 
@@ -169,7 +207,12 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], info: Opera
       yield batch;
     }
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const point: PointRows = (runtime, take) => {
+    const rows = (pointCtesOf(runtime).get(cte) ?? stopProgram)();
+    spendAtOnce(runtime, rows.length);
+    for (const row of rows) if (!take(row)) return;
+  };
+  return { variables, info, point, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 /** Scans the rows of the previous iteration. */
