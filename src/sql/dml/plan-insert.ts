@@ -72,7 +72,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     table,
     description: { title: `Insert on ${table.name}`, source: source?.operator },
     run: withStatementTriggers(writer.triggers, isUpsert ? ["INSERT", "UPDATE"] : ["INSERT"], run),
-    point: seesOrder || writer.mayRunSql ? undefined : pointInsert(plan),
+    point: seesOrder ? undefined : pointInsert(plan),
   };
 }
 
@@ -93,7 +93,7 @@ interface InsertPlan {
 function pointInsert(plan: InsertPlan): PointProgram | undefined {
   const { writer, source, allDefaults, complete, conflict, returning } = plan;
   const input = source === undefined ? () => [allDefaults] : source.point;
-  if (input === undefined || !writer.isPointTarget) return undefined;
+  if (input === undefined || !writer.isPointTarget || (conflict && writer.partitions) !== undefined) return undefined;
   return (given, results) => {
     const execution = changing(given);
     const batch = input(execution);

@@ -44,8 +44,6 @@ export class RelationTriggers {
   readonly mayRunSql: boolean;
   /** There are statement-level triggers or transition tables. */
   readonly hasStatementWork: boolean;
-  /** All triggers are BEFORE ROW triggers that run no SQL. */
-  readonly onlyChangeRows: boolean;
   readonly #relation: Table | View;
   readonly #beforeRow: Lists;
   readonly #afterRow: Lists;
@@ -110,8 +108,6 @@ export class RelationTriggers {
     this.mayRunSql = planned.some(
       ({ trigger }) => trigger.timing === "BEFORE" && trigger.level === "ROW" && mayRunSql(context, trigger),
     );
-    this.onlyChangeRows =
-      !this.mayRunSql && !this.hasStatementWork && planned.every(({ trigger }) => trigger.timing === "BEFORE");
   }
 
   /** Whether the statement has to pass each row of this operation to `afterRow`. */
@@ -254,9 +250,9 @@ export class RelationTriggers {
     if (!isMoved) this.capture(operation, old, row, execution);
     return andThen(runCoroutine(this.#firing(this.#afterRow[operation], old, row, execution)), (firing) => {
       if (firing.triggers.length === 0) return undefined;
-      const { large } = execution.statement;
       const bytes = events.addRow({ firing, old, new: row });
-      return bytes < large.batchSizes.sortBytes ? undefined : events.spill(large.files.shared);
+      if (bytes < execution.session.batchSizes.sortBytes) return undefined;
+      return events.spill(execution.statement.large.files.shared);
     });
   }
 }

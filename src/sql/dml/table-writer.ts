@@ -91,9 +91,9 @@ export class TableWriter {
     this.#rules = new RowRules(context, table, this.columnTypes);
   }
 
-  /** Whether a point program can write the table: no step reads, runs SQL, or leaves work for the statement's end. */
+  /** Whether a point program can write the table: no index reads other entries, and no trigger is for the statement. */
   get isPointTarget(): boolean {
-    return this.partitions === undefined && this.#indexes.areIndependent && this.triggers?.onlyChangeRows !== false;
+    return this.#indexes.areIndependent && this.triggers?.hasStatementWork !== true;
   }
 
   /** Returns a reader for rows that are not large. */

@@ -46,9 +46,13 @@ export interface OuterStatement {
   readonly hasRunDdl: boolean;
 }
 
-export interface PointSequences {
+export interface PointSession {
   /** Stops the program if the value is not available at once. */
   draw(sequence: Sequence, caller: { readonly rowsLeft: number }): bigint;
+  /** Locks a table that is no target of the program's own statement. Stops the program instead of waiting. */
+  lockTable(table: Table): void;
+  /** `count` takes effect only if the run succeeds. */
+  readonly changes: { count(storage: number, changed: number, grown: number): void };
 }
 
 export interface StatementScope {
@@ -57,7 +61,7 @@ export interface StatementScope {
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
   /** Set for a point program. */
-  readonly point?: PointSequences;
+  readonly point?: PointSession;
 }
 
 export class StatementChanges implements ChangeSession {
@@ -170,7 +174,8 @@ export class StatementChanges implements ChangeSession {
 
   lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void> {
     if (keys !== undefined && table.partitioning !== undefined) return this.#lockPartitions(table, keys);
-    const { checked } = this.#scope;
+    const { checked, point } = this.#scope;
+    if (point !== undefined) return point.lockTable(table);
     if (this.#needsLock(table)) return andThen(checked.lockForWrites(table), () => this.#locked(table));
     return andThen(checked.guard(table), () => undefined); // avoids taking a snapshot for the catalog check
   }
@@ -215,6 +220,7 @@ export class StatementChanges implements ChangeSession {
   }
 
   countChanges({ rows }: Table, changed: number, grown: number): void {
+    if (this.#scope.point !== undefined) return this.#scope.point.changes.count(rows.storage, changed, grown);
     this.#scope.block.changeCount += changed;
     this.#changeCount += changed;
     this.#scope.block.countChanges(rows.storage, changed, grown);

@@ -37,8 +37,8 @@ import { SessionNames } from "./catalog-names.ts";
 import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { relationCounters } from "./cluster-activity.ts";
 import { referencesTo } from "./child-references.ts";
-import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
-import { type InnerStatements, type PointSequences, StatementChanges } from "./statement-changes.ts";
+import type { NestedPrograms, SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
+import { type InnerStatements, type PointSession, StatementChanges } from "./statement-changes.ts";
 import { formatSetting, knownSetting, pastIsReadOnly } from "./transaction-settings.ts";
 import { microsOfTimestamp } from "./wall-micros.ts";
 
@@ -50,10 +50,11 @@ interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "nam
 }
 
 /** The parts of an execution that the runs of a session's point programs share. */
-export interface PointFrame extends PointSequences {
+export interface PointFrame extends PointSession {
   readonly reads: PointReads;
   readonly statement: SqlStatement;
   readonly admit: NonNullable<SessionExecution["admit"]>;
+  readonly changes: PointSession["changes"] & NestedPrograms;
 }
 
 /** The maximum number of attempts of a statement, not counting those that `Attempts` exempts. */
@@ -428,6 +429,7 @@ export class StatementSetup {
       checked,
       point: frame.reads,
       admit: frame.admit,
+      nested: frame.changes,
     };
   }
 

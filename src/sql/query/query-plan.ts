@@ -254,6 +254,8 @@ export interface QueryPlan {
   readonly locksByKey: boolean;
   /** Adds the result to `rows`, and returns their number. */
   readonly point?: PointProgram | undefined;
+  /** The same for a query inside another program, where one without tables has a program too. */
+  readonly nestedPoint?: PointProgram | undefined;
   run(execution: Execution): QueryRows;
 }
 
@@ -285,6 +287,7 @@ export interface ChangePlan {
   readonly columns: readonly ResultColumn[] | undefined;
   /** Executes the change and returns the number of affected rows. Streams the RETURNING rows to `emit`. */
   readonly run: (execution: Execution, emit: (rows: readonly SqlRow[]) => unknown) => MaybePromise<number>;
+  readonly point?: PointProgram | undefined;
 }
 
 /** An expression over rows of a given layout. Asynchronous only for subqueries and functions such as nextval. */

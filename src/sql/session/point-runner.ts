@@ -21,9 +21,8 @@ import type { LocalCalls, Resumption } from "../../txn/transaction-service.ts";
 import { StepTooLong } from "../budget/budget.ts";
 import type { CatalogLease } from "../catalog/catalog-lease.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Sequence } from "../catalog/relation.ts";
+import type { Sequence, Table } from "../catalog/relation.ts";
 import type { Routine } from "../catalog/routine.ts";
-import type { ConstraintCheck } from "../dml/constraint-check.ts";
 import { checkResult } from "../execution/result-check.ts";
 import type { RunOptions, SessionContext, SessionExecution } from "../execution/session-context.ts";
 import type { PointFrame, StatementSetup } from "../execution/statement-setup.ts";
@@ -37,11 +36,11 @@ import { atOnce, POINT_ROWS_MAX, type PointReads, ProgramStopped, stopProgram } 
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { outcomeError, storageError } from "../storage/storage-errors.ts";
-import type { Change } from "../storage/write-set.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { isPointFunction, isPointRoutine } from "./point-functions.ts";
+import { PointChanges } from "./point-changes.ts";
+import { isPointFunction } from "./point-functions.ts";
 import { checkAtOnce } from "./point-references.ts";
 import { type PointStatement, recordMiss } from "./point-statement.ts";
 import { RemoteRows } from "./remote-rows.ts";
@@ -70,12 +69,15 @@ export class PointRunner implements PointFrame {
   reads: PointReads;
   /** It collects the writes of a run, and stops the run at any other call. */
   readonly statement: SqlStatement;
+  readonly changes: PointChanges;
   readonly #session: SessionContext;
   readonly #setup: StatementSetup;
   readonly #rows: LocalStatement;
   #call: PointCall | undefined;
   #local: LocalCalls | undefined;
   #lease: CatalogLease | undefined;
+  /** The run follows a wait, so its snapshot may be older than its locks. */
+  #hasWaited = false;
   #noticeMark: number | undefined;
   /** sequence/runs: the same for all runs of a statement. */
   #caller: { rowsLeft: number } | undefined;
@@ -91,6 +93,7 @@ export class PointRunner implements PointFrame {
     const rowsMax = Math.min(POINT_ROWS_MAX, batchSizes?.keys ?? Infinity, plainRows);
     this.reads = this.#rows = new LocalStatement(transactions.limits.keyBytesMax, rowsMax);
     this.statement = setup.transaction("read-committed").pointStatement();
+    this.changes = new PointChanges(session, setup, this, this.#rows);
   }
 
   /** Fails only if the transaction has ended or the statement was interrupted. */
@@ -128,6 +131,7 @@ export class PointRunner implements PointFrame {
 
   #begin(call: PointCall): PointResult {
     const local = call.staleAt === undefined ? call.block.transaction.beginLocal() : undefined;
+    this.#hasWaited = false;
     if (local !== undefined) return this.#runLocal(call, local);
     if (!call.statement.isDirect || !call.isSingle || call.block.level !== "read-committed") return undefined;
     const { transactions } = this.#session.services;
@@ -137,28 +141,24 @@ export class PointRunner implements PointFrame {
   #runLocal(call: PointCall, local: LocalCalls): PointResult {
     const { statement, block, isSingle, delivery } = call;
     const { transaction } = block;
+    const { changes } = this;
     const reads = this.#rows;
     reads.reset(local);
     const execution = this.#enter(call, reads, local);
     let run: StatementRun;
     let count: number;
-    let deferred: readonly ConstraintCheck[] = NONE;
-    let bytes = 0;
+    let bytes: number;
     let showsValues: boolean;
     try {
       this.#lockCatalog(call, local);
       const rows: SqlRow[] = [];
       count = statement.program(execution, rows);
       run = runOf(statement, count, rows);
-      if (run.type === "rows" && statement.isWriting && delivery !== undefined)
+      if (run.type === "rows" && (statement.isWriting || changes.hasNestedWrites) && delivery !== undefined)
         atOnce(runCoroutine(checkResult(this.#session, run, delivery)));
-      if (statement.table !== undefined) {
-        bytes = this.statement.writes.drain(this.#write);
-        const checks = execution.work.takeChecks();
-        if (checks.length > 0) deferred = checkAtOnce(checks, execution, !isSingle);
-        if (deferred.length + block.state.deferredChecks.length > POINT_ROWS_MAX) stopProgram();
-        transaction.holdWrites(bytes);
-      }
+      if (statement.isWriting) changes.finish(execution);
+      bytes = changes.bytes;
+      if (bytes > 0) transaction.holdWrites(bytes);
       showsValues = !(isSingle && bytes > 0) && (run.type === "rows" || count === 0 || reads.showsValues);
       if (showsValues || block.level !== "read-committed") this.#verifySnapshot(local);
     } catch (error) {
@@ -167,10 +167,8 @@ export class PointRunner implements PointFrame {
     this.#leave(call);
     // The commit of a single statement proves what `finish` would.
     const commitsNext = isSingle && bytes > 0 && delivery !== undefined && block.level === "read-committed";
-    if (commitsNext || local.finish(showsValues, this.#resumed)) return this.#ended(call, run, count, bytes, deferred);
-    return this.#suspended().then((isReady) =>
-      isReady ? this.#ended(call, run, count, bytes, deferred) : this.#discard(),
-    );
+    if (commitsNext || local.finish(showsValues, this.#resumed)) return this.#ended(call, run, count);
+    return this.#suspended().then((isReady) => (isReady ? this.#ended(call, run, count) : this.#discard()));
   }
 
   #runRemote(call: PointCall, reads: RemoteRows): PointResult {
@@ -187,7 +185,7 @@ export class PointRunner implements PointFrame {
       });
     }
     this.#leave(call);
-    return this.#ended(call, runOf(call.statement, rows.length, rows), rows.length, 0, NONE);
+    return this.#ended(call, runOf(call.statement, rows.length, rows), rows.length);
   }
 
   #enter(call: PointCall, reads: PointReads, local: LocalCalls | undefined): SessionExecution {
@@ -195,6 +193,7 @@ export class PointRunner implements PointFrame {
     this.#local = local;
     this.reads = reads;
     call.block.transaction.isInProgram = true;
+    this.changes.begin(call, call.statement.kind);
     return this.#setup.pointExecution(call, this);
   }
 
@@ -203,6 +202,7 @@ export class PointRunner implements PointFrame {
     this.#call = this.#local = undefined;
     this.reads = this.#rows;
     this.#rows.reset(undefined);
+    this.changes.leave();
   }
 
   /** table-lock/before-read. Without a lease, this also verifies the catalog. */
@@ -232,15 +232,25 @@ export class PointRunner implements PointFrame {
     if (at === "general" || !this.#lease.covers(at)) this.#rows.stopWith("general");
   }
 
-  readonly #write = (changes: Iterable<Change>): void => this.#rows.write(changes);
+  /** point/verified-catalog. Without a lease, `#lockCatalog` has read the version in the same synchronous step. */
+  lockTable({ rows: { storage } }: Table): void {
+    const { block } = this.#call ?? stopProgram();
+    const local = this.#local ?? stopProgram();
+    const key = storagePrefix(storage);
+    const lease = this.#lease && block.transaction.holdOf(this.#lease);
+    const isLocked =
+      lease === undefined
+        ? this.#lease === undefined && !this.#hasWaited && typeof local.lockKey(key, "key-share") !== "string"
+        : local.useLease({ lease, lock: key });
+    if (!isLocked) this.#rows.stopWith("general");
+    this.changes.locked(storage);
+  }
 
   /** point/no-effects */
   readonly admit = (callee: string | Routine): void => {
-    const { catalog } = this.#call ?? stopProgram();
-    const { services, runner } = this.#session;
+    if (this.#call === undefined) stopProgram();
     if (typeof callee === "string") return isPointFunction(callee) ? undefined : stopProgram();
-    if (!isPointRoutine(callee, catalog, services.system)) stopProgram();
-    this.#noticeMark ??= runner.notices.holdFromNow();
+    this.#noticeMark ??= this.#session.runner.notices.holdFromNow();
   };
 
   /** point/values-once */
@@ -297,6 +307,7 @@ export class PointRunner implements PointFrame {
     this.#discard();
     if (fatal !== undefined) throw fatal.error;
     if (waiter !== undefined) {
+      this.#hasWaited = true;
       waiter.wait(call.block.transaction.lockMs, this.#resumed);
       return this.#suspended().then((isReady) => (isReady ? this.#runLocal(call, waiter) : undefined));
     }
@@ -347,23 +358,16 @@ export class PointRunner implements PointFrame {
     });
   }
 
-  #ended(
-    { statement, block, isSingle }: PointCall,
-    run: StatementRun,
-    count: number,
-    bytes: number,
-    deferred: readonly ConstraintCheck[],
-  ): StatementRun {
+  #ended({ statement, block, isSingle }: PointCall, run: StatementRun, count: number): StatementRun {
     const { table, targets, verb } = statement;
     statement.misses = 0;
     block.isUsed = true;
     if (this.#noticeMark !== undefined) this.#releaseNotices();
-    if (!statement.isWriting) return run;
     this.#session.drawnValues.clear();
-    block.transaction.hasLockedLocally(bytes > 0);
+    if (!statement.isWriting && !this.changes.hasNestedWrites) return run;
+    block.transaction.hasLockedLocally(this.changes.bytes > 0);
     if (!isSingle) for (const { storage } of targets) block.addLockedTable(storage);
-    if (deferred.length > 0)
-      block.state = { ...block.state, deferredChecks: [...block.state.deferredChecks, ...deferred] };
+    this.changes.applyTo(block, isSingle);
     if (table === undefined) return run;
     block.changeCount += count;
     block.countChanges(table.rows.storage, count, verb === "UPDATE" ? 0 : verb === "DELETE" ? -count : count);
@@ -373,7 +377,7 @@ export class PointRunner implements PointFrame {
 
 const CHECKS: Omit<PointStatement, "program"> = {
   ...{ verb: "CHECK", columns: undefined, table: undefined, targets: NONE },
-  ...{ isWriting: true, isDirect: false, misses: 0, skips: 0 },
+  ...{ isWriting: true, kind: "changing" as const, isDirect: false, misses: 0, skips: 0 },
 };
 
 /** False if the transaction sees a catalog or roles of its own. */

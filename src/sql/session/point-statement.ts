@@ -16,6 +16,8 @@ export interface PointStatement {
   readonly targets: readonly { readonly storage: number; readonly key: Uint8Array }[];
   /** It changes or locks rows. */
   readonly isWriting: boolean;
+  /** point/own-writes */
+  readonly kind: "calling" | "reading" | "changing";
   /** It reads once, by key. */
   readonly isDirect: boolean;
   /** The consecutive runs that were left to the general executor, and the executions that now skip the program. */
@@ -36,13 +38,15 @@ export function pointStatementOf(planned: PlannedStatement): PointStatement | un
   const { point: program, columns, targets } = planned.plan;
   const tables = targets.filter((target) => target.kind === "table");
   if (tables.length < targets.length) return undefined;
+  const isWriting = planned.type === "change" || planned.plan.isWriting;
   statement = {
     program,
     verb: planned.type === "query" ? "SELECT" : planned.plan.verb,
     columns,
     table: planned.type === "query" ? undefined : planned.plan.table,
     targets: tables.map(({ rows: { storage } }) => ({ storage, key: storagePrefix(storage) })),
-    isWriting: planned.type === "change" || planned.plan.isWriting,
+    isWriting,
+    kind: isWriting ? "changing" : planned.plan.reads.length > 0 ? "reading" : "calling",
     isDirect: planned.type === "query" && planned.plan.isDirect,
     misses: 0,
     skips: 0,
