@@ -25,6 +25,7 @@ import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
 import { largeValueMutants } from "./large-values.ts";
 import { livenessMutants } from "./liveness.ts";
+import { localCoordinatorMutants } from "./local-coordinator.ts";
 import { localTransactionMutants } from "./local-transactions.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
@@ -79,6 +80,7 @@ export const mutants: readonly Mutant[] = [
   ...txnMutants,
   ...largeTransactionMutants,
   ...localTransactionMutants,
+  ...localCoordinatorMutants,
   ...rowLockMutants,
   ...pointProgramMutants,
   ...preparedTransactionMutants,

@@ -4,13 +4,12 @@
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
-import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
 import { drawNetwork } from "../../src/sim/faults/swarm.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
-import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
-import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { changeTablets } from "./lib/planned-changes.ts";
 import {
   type ReadCommittedTally,
   readCommittedLoad,
@@ -18,7 +17,6 @@ import {
   workloadNames,
 } from "./lib/read-committed-load.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
-import { transferLeaders } from "./lib/tablet-stories.ts";
 
 const TRANSACTIONS_MIN = 20;
 
@@ -29,23 +27,6 @@ type Faults = "none" | "planned" | "messages" | "resets" | "all";
 
 const reliableNetwork = { link: defaultLink, resetChance: 0, corruptChance: 0, datagram: undefined };
 const withoutSplits = { splitBytes: 2 ** 30, splitRequestsPerSecond: 2 ** 30 };
-
-/** Splits, merges and transfers tablets in turn, whatever locks they have. */
-async function changeTablets(client: SimClient<KeyspaceNode>): Promise<void> {
-  const { random } = client;
-  await client.sleep(1_000);
-  for (let round = 0; round < 4; round++) {
-    await client.call(1, async ({ keyspace: { admin } }) => {
-      const { tablet } = random.pick(await admin.tablets());
-      await admin.split(tablet, undefined).catch(ignoreOperatingError); // it may have a single key
-    });
-    for (let node = 1; node <= client.nodes; node++) await transferLeaders(client, node);
-    await client.call(1, async ({ keyspace: { admin } }) => {
-      const lefts = (await admin.tablets()).slice(0, -1);
-      if (lefts.length > 0) await admin.merge(random.pick(lefts).tablet).catch(ignoreOperatingError);
-    });
-  }
-}
 
 async function run(seed: number, faults: Faults, workload: WorkloadName): Promise<ReadCommittedTally> {
   const hasFaults = faults === "all";

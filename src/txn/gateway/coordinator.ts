@@ -121,6 +121,16 @@ export interface SentCommit {
   readonly mayRetry: boolean;
 }
 
+/** The first attempt of the staged form, which `../local/local-coordinator.ts` has made and cannot end. */
+export interface StagedCommit {
+  readonly at: Timestamp;
+  /** One of each written tablet. */
+  readonly votes: readonly TabletResponse[];
+  /** False: only this attempt confirms what the transaction has taken on trust. */
+  readonly mayRetry: boolean;
+  readonly isReported: boolean;
+}
+
 export type CoordinatorEvent =
   | { readonly type: "start"; readonly nowMs: number; readonly sent?: SentCommit }
   /** Result of a `timestamp` effect, taken from the oracle after the effect was emitted. */
@@ -244,6 +254,20 @@ export class Coordinator {
     if (writes.length === 0 && !reliesOnLocks) return this.#end({ type: "committed", at: snapshot });
     assert(writes.length === 0 || anchor !== undefined, "a transaction with writes has an anchor");
     return this.#requestTimestamp();
+  }
+
+  /** In place of the event `start`. No prepare is sent again (local-coordinator/one-term). */
+  takeOver({ at, votes, mayRetry, isReported }: StagedCommit, nowMs: number): readonly CoordinatorEffect[] {
+    this.#deadlineMs = nowMs + this.#options.commitMs;
+    this.#attempt = 1;
+    this.#mayCommit = true;
+    this.#isReported = isReported;
+    const tally = tallyOf([]);
+    for (const vote of votes) countResponse(tally, vote);
+    const heartbeat = this.#sendHeartbeat(nowMs);
+    if (isYes(tally)) return [...heartbeat, ...this.#allPrepared({ at })];
+    if (mayRetry || tally.isUnknown) return [...heartbeat, ...this.#afterRejection(tally, nowMs)];
+    return this.#abort(tally.isDiskFull ? { type: "retry", why: "disk-full" } : UNAVAILABLE, nowMs);
   }
 
   #requestTimestamp(): readonly CoordinatorEffect[] {
@@ -384,7 +408,7 @@ export class Coordinator {
     return isYes(tally) ? this.#allPrepared(round) : this.#afterRejection(tally, nowMs);
   }
 
-  #allPrepared({ at }: Round): readonly CoordinatorEffect[] {
+  #allPrepared({ at }: Pick<Round, "at">): readonly CoordinatorEffect[] {
     const decision: Decision = { type: "committed", attempt: this.#attempt, at };
     const report = this.#options.form === "staged" ? this.#report({ type: "committed", at }) : NOTHING;
     this.#mayCommit = true;

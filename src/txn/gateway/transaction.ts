@@ -60,6 +60,7 @@ import { defaultTxnLimits } from "../txn-limits.ts";
 import {
   Coordinator,
   type CoordinatorEffect,
+  type CoordinatorEvent,
   type CoordinatorOptions,
   defaultCoordinatorOptions,
   type SentCommit,
@@ -127,6 +128,12 @@ interface Running {
   readonly next: Statement | Ingest | StatementRun | "commit" | undefined;
 }
 
+/** One of the coordinators. */
+export interface Committer {
+  readonly phase: string;
+  step(event: CoordinatorEvent): readonly CoordinatorEffect[];
+}
+
 type Phase =
   | { readonly type: "open" }
   | Running
@@ -134,7 +141,7 @@ type Phase =
   | { readonly type: "failed"; readonly outcome: TransactionOutcome }
   /** Its local commit is in the log of a tablet. */
   | { readonly type: "proposed" }
-  | { readonly type: "committing"; readonly coordinator: Coordinator | RunCoordinator }
+  | { readonly type: "committing"; readonly coordinator: Committer }
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
 
 const NOTHING: readonly TransactionEffect[] = [];
@@ -305,9 +312,9 @@ export class Transaction implements OwnLocks {
         return phase.type === "running" && phase.next !== "commit" ? this.#ran(phase, phase.run.cancel()) : NOTHING;
       case "abort":
         if (phase.type === "proposed") return this.#end({ type: "unknown" });
-        return phase.type === "committing" ? this.#coordinated(phase.coordinator.step(event)) : this.#rollback();
+        return phase.type === "committing" ? this.coordinated(phase.coordinator.step(event)) : this.#rollback();
       case "timestamp":
-        if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
+        if (phase.type === "committing") return this.coordinated(phase.coordinator.step(event));
         return phase.type === "running" ? this.#ran(phase, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
       case "response": {
         if (this.#unanswered?.ids.delete(event.id) === true && event.response.type === "done")
@@ -319,7 +326,7 @@ export class Transaction implements OwnLocks {
           this.#transfer?.onResponse(event.id, event.response, event.nowMs);
           return this.#afterTransfer(NOTHING);
         }
-        if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
+        if (phase.type === "committing") return this.coordinated(phase.coordinator.step(event));
         const { id, response, nowMs } = event;
         return phase.type === "running" ? this.#ran(phase, phase.run.onResponse(id, response, nowMs)) : NOTHING;
       }
@@ -333,8 +340,8 @@ export class Transaction implements OwnLocks {
         if (phase.type !== "committing") return this.#tick(event.nowMs);
         // A blocking commit may take longer than its tablets keep the locks of an unresponsive transaction.
         if (!this.isLarge && (this.#options.commit.isBlocking !== true || this.#outcome !== undefined))
-          return this.#coordinated(phase.coordinator.step(event));
-        return [...this.#tick(event.nowMs), ...this.#coordinated(phase.coordinator.step(event))];
+          return this.coordinated(phase.coordinator.step(event));
+        return [...this.#tick(event.nowMs), ...this.coordinated(phase.coordinator.step(event))];
     }
   }
 
@@ -516,7 +523,16 @@ export class Transaction implements OwnLocks {
     const state = this.#state;
     const coordinator = new Coordinator(state.commitWork(), state.routing, this.#options.commit, state.ids);
     this.#phase = { type: "committing", coordinator };
-    return this.#coordinated(coordinator.step({ type: "start", nowMs, sent }));
+    return this.coordinated(coordinator.step({ type: "start", nowMs, sent }));
+  }
+
+  get commitOptions(): CoordinatorOptions {
+    return this.#options.commit;
+  }
+
+  /** The coordinator has started. Its later effects go through `coordinated`. */
+  committing(coordinator: Committer): void {
+    this.#phase = { type: "committing", coordinator };
   }
 
   /** Ends a transaction that has nothing in any log. */
@@ -549,12 +565,12 @@ export class Transaction implements OwnLocks {
       ? new RunCoordinator(state.commitWork(), runs, { routing, ids, options }, preparation)
       : new Coordinator(state.commitWork(), routing, options, ids);
     this.#phase = { type: "committing", coordinator };
-    let started = this.#coordinated(coordinator.step({ type: "start", nowMs }));
+    let started = this.coordinated(coordinator.step({ type: "start", nowMs }));
     if (this.#transfer !== undefined) started = [...this.#stopTransfer(), ...started];
     return this.#state.hasSpareLocks ? [...this.#state.releaseSpareLocks(), ...started] : started;
   }
 
-  #coordinated(effects: readonly CoordinatorEffect[]): readonly TransactionEffect[] {
+  coordinated(effects: readonly CoordinatorEffect[]): readonly TransactionEffect[] {
     for (const effect of effects) if (effect.type === "outcome") this.#outcome = effect.outcome;
     if (effects.at(-1)?.type === "ended") {
       const outcome = this.#outcome;

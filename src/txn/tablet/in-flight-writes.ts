@@ -5,7 +5,8 @@
  *         here in a log.
  *
  * in-flight/one-writer. At most one entry in flight writes a key, unless all of them are local commits, which are then
- *     in the order of their timestamps. A transaction has at most one entry in flight.
+ *     in the order of their timestamps, or a local prepare follows a voted commit (voted/locks-pass-on). A transaction
+ *     has at most one entry in flight.
  * in-flight/until-applied. An entry stays in flight while it may still be applied. If its outcome is unknown, that ends
  *     when an entry that was proposed later is applied, because the entries of one leader are applied in the order of
  *     their proposals.
@@ -99,7 +100,8 @@ export class InFlightWrites {
     this.#byTransaction.set(flight.transaction, entry);
     for (const write of writes) {
       const earlier = this.#byName.get(write.name);
-      const follows = local !== undefined && earlier?.entry.local !== undefined && earlier.entry.at < at;
+      const before = earlier?.entry.local;
+      const follows = before !== undefined && before.at < at && (local ?? before.voted) !== undefined;
       assert(earlier === undefined || follows, "in-flight/one-writer: one entry in flight writes each key");
       this.#byName.set(write.name, { entry, write, earlier });
     }

@@ -25,6 +25,7 @@
 import type { Suspicion } from "../recovery/recovery.ts";
 import type { TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type { TabletCommand, TabletResult } from "./tablet-command.ts";
+import type { VoteEvent } from "./voted-commits.ts";
 import type { Blocker } from "./write-conflicts.ts";
 
 export type LeaderEvent =
@@ -34,13 +35,8 @@ export type LeaderEvent =
   | { readonly type: "applied"; readonly command: TabletCommand; readonly result: TabletResult }
   /** How a proposal of this leader ended. `committed` comes after `applied`. */
   | { readonly type: "proposed"; readonly id: number; readonly outcome: ProposalOutcome; readonly nowMs: number }
-  /** How the proposal of a local commit ended. There is no `applied` for it. */
-  | {
-      readonly type: "committed-locally";
-      readonly transaction: TransactionId;
-      readonly sequence: number;
-      readonly outcome: ProposalOutcome;
-    }
+  | LocalOutcome
+  | VoteEvent
   /** local-commit/early-release */
   | { readonly type: "release"; readonly transaction: TransactionId }
   /** Drives lock timeouts and watch expiry. */
@@ -51,6 +47,14 @@ export type LeaderEvent =
   | { readonly type: "suspend" }
   /** This replica no longer leads. */
   | { readonly type: "stop" };
+
+/** How the proposal of a local transaction ended. There is an `applied` for a prepare, and none for a commit. */
+export interface LocalOutcome {
+  readonly type: "committed-locally" | "prepared-locally";
+  readonly transaction: TransactionId;
+  readonly sequence: number;
+  readonly outcome: ProposalOutcome;
+}
 
 export type ProposalOutcome =
   | { readonly type: "committed"; readonly result: TabletResult }

@@ -7,10 +7,10 @@
 
 import { compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
-import { compareEnds, containsKeys, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
+import { compareEnds, containsKeys, containsRange, type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { type OwnRun, ownRunOf } from "../runs/own-run.ts";
-import { runOf } from "../runs/run-records.ts";
+import { runOf, sealedWriter } from "../runs/run-records.ts";
 import type { RequestOf, TabletResponse, TabletWork, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { DeletedRanges } from "./deleted-ranges.ts";
@@ -20,6 +20,7 @@ import type { RowLocks } from "./row-locks.ts";
 import { type ScanPage, scanPage } from "./scan-page.ts";
 import { valueOf } from "./stored-value.ts";
 import type { TimestampCache } from "./timestamp-cache.ts";
+import { intentOn } from "./transaction-records.ts";
 import { isWithin, validate, wrongTablet } from "./validation.ts";
 import type { Blocker, WriteConflicts } from "./write-conflicts.ts";
 
@@ -66,6 +67,11 @@ export function recordReads(timestampCache: TimestampCache, { locks, absent, rea
   for (const key of absent) timestampCache.raise(key, at);
   for (const range of reads) timestampCache.raiseRange(range, at);
 }
+
+/** Whether the key has an intent, or a row in a sealed run. Their transaction may have been acknowledged already. */
+export const isBeingCommitted = (state: TabletState, key: Uint8Array): boolean =>
+  intentOn(state, key) !== undefined ||
+  sealedWriter(state, singleKeyRange(key), TIMESTAMP_MAX, undefined) !== undefined;
 
 /** For the watch of a range: whether a key got its value after `after`, or is about to. True if in doubt. */
 export function mayHaveNewKeys(memory: LeaderMemory, range: KeyRange, after: Timestamp): boolean {

@@ -4,6 +4,7 @@
  */
 import { AssertionError } from "../../base/assert.ts";
 import type { TabletResponse } from "../tablet-protocol.ts";
+import { STILL_READABLE } from "../txn-limits.ts";
 import type { TabletResult } from "./tablet-command.ts";
 
 export const YES: TabletResponse = { type: "yes" };
@@ -13,6 +14,13 @@ export const FORBIDDEN: TabletResponse = { type: "no", rejection: { type: "forbi
 export const STOPPED: TabletResponse = { type: "unavailable", why: "this node does not lead the tablet any more" };
 export const BEING_WRITTEN: TabletResponse = { type: "unavailable", why: "a transaction is committing the key" };
 export const SEALED: TabletResponse = { type: "unavailable", why: "the tablet is being merged into its neighbour" };
+export const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
+export const SUSPENDED: TabletResponse = { type: "unavailable", why: "the tablet is being split, merged or moved" };
+export const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
+export const YIELDING: TabletResponse = {
+  type: "unavailable",
+  why: "a commit that was overtaken by reads has priority",
+};
 const STALE_TERM: TabletResponse = { type: "unavailable", why: "the tablet's leader has changed" };
 
 export function responseFor(result: TabletResult): TabletResponse {

@@ -12,8 +12,8 @@ export interface LocalProofs {
    */
   readTimestamp(): Timestamp | undefined;
   /**
-   * A timestamp for one entry of this tablet that commits a transaction in one phase, and only in the current term. If
-   * that entry is applied, the timestamp was valid. Undefined: the caller has to request a timestamp, and wait.
+   * A timestamp for a transaction that commits only if one entry of this tablet is applied in the current term. Then
+   * the timestamp was valid. Undefined: the caller has to request a timestamp, and wait.
    */
   commitTimestamp(): Timestamp | undefined;
   /** Names the present. Call it after the reads, without yielding since `readTimestamp`. */
@@ -21,7 +21,7 @@ export interface LocalProofs {
   /** True if this node still led the tablet after `moment`, and also the oracle if it led that then. */
   isConfirmed(moment: number): boolean;
   /**
-   * Confirms `moment`, together with all others of this event-loop iteration. `done` is called once, never
+   * Confirms `moment`, together with all others that wait. `done` is called once, never
    * synchronously. False: a leadership has ended, or no quorum has responded in time.
    */
   whenConfirmed(moment: number, done: (isConfirmed: boolean) => void): void;

@@ -32,7 +32,7 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timest
 import { containsKey, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
-import { rankOf } from "../lock-strength.ts";
+import { rankOf, ranksConflict } from "../lock-strength.ts";
 import { sealedWriter } from "../runs/run-records.ts";
 import type { Span } from "../runs/run-rows.ts";
 import type {
@@ -128,7 +128,8 @@ export class RowLocks {
   #otherHolders(name: string, except: TransactionId | undefined): readonly RunHolder[] {
     const { runHolders, inFlight } = this.#port;
     const runs = runHolders(name, except);
-    const flight = inFlight.on(name);
+    const newest = inFlight.newest(name);
+    const flight = (newest?.entry.local === undefined ? newest?.earlier : newest)?.entry;
     if (flight?.local === undefined || except === undefined || flight.transaction === except) return runs;
     if (!flight.local.isAbandoned && (except === this.#calling || this.#following.has(except))) return runs;
     return [...runs, { transaction: flight.transaction, rank: rankOf(inFlight.strengthOn(name) ?? "update") }];
@@ -383,6 +384,13 @@ export class RowLocks {
     return this.#table.isAwaited(transaction);
   }
 
+  /** Whether a request waits that does not follow local commits. */
+  get hasGeneralWaiters(): boolean {
+    if (this.#waiting.size === 0) return false;
+    for (const { transaction } of this.#waiting.values()) if (!this.#following.has(transaction)) return true;
+    return false;
+  }
+
   /** A local commit that wrote the key has ended. */
   writerEnded(name: string): void {
     this.#granted(this.#table.serve(name));
@@ -467,7 +475,11 @@ export class RowLocks {
     return this.#table.hints();
   }
 
+  /** voted/until-resolved: the follower of a commit that the last leader could not resolve loses its lock. */
   adopt(name: string, lock: HeldLock, nowMs: number): void {
+    const intent = intentOn(this.#port.state, keyOfName(name));
+    const isOthers = intent !== undefined && intent.transaction !== lock.transaction;
+    if (isOthers && ranksConflict(lock.rank, rankOf(intentStrength(intent)))) return;
     this.#table.adopt(name, lock);
     this.#heartbeats.heartbeat(lock.transaction, nowMs);
   }
@@ -501,11 +513,13 @@ export class RowLocks {
   /** row-lock/intent-holds-key */
   #pinWriter(key: Uint8Array, name: string): void {
     const { inFlight, state } = this.#port;
-    const flight = inFlight.on(name);
-    const strength = flight === undefined || flight.local !== undefined ? undefined : inFlight.strengthOn(name);
-    if (flight !== undefined && strength !== undefined) this.#table.pin(flight.transaction, name, strength);
+    const slot = inFlight.newest(name);
+    if (slot !== undefined && slot.entry.local === undefined)
+      this.#table.pin(slot.entry.transaction, name, slot.write.strength);
     const intent = intentOn(state, key);
-    if (intent !== undefined) this.#table.pin(intent.transaction, name, intentStrength(intent));
+    // voted/locks-pass-on
+    if (intent !== undefined && inFlight.ofTransaction(intent.transaction)?.local === undefined)
+      this.#table.pin(intent.transaction, name, intentStrength(intent));
   }
 
   #lockedResponse(

@@ -3,10 +3,9 @@
  * log entries, and queues blocked requests. One evaluation is one synchronous step, so nothing can change in the middle
  * of it.
  * Owns    the timestamp cache, entries in flight, waiting requests. All of it is lost with the leader.
- * Leaves  reads to `leader-reads.ts`, row locks to `row-locks.ts`, key watches to `key-watches.ts`, finding conflicting
+ * Leaves  reads to `leader-reads.ts`, row locks to `row-locks.ts`, watches to `leader-watches.ts`, finding conflicting
  *         writes to `write-conflicts.ts`, validation against the replicated state to `validation.ts`. Its driver
- *         `tablet-server.ts` proves leadership, and proposes the entries that this class returns (its duties:
- *         `leader-events.ts`).
+ *         `tablet-server.ts` proves leadership, and proposes the entries that this class returns (`leader-events.ts`).
  * Source  the leader's half of basic timestamp ordering (Bernstein & Goodman 1981, section 4) over replicated versions.
  *         "Trap 5" is a section of docs/internals/two-phase-commit.md: a mistake that is easy to make here.
  *
@@ -42,14 +41,12 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Term } from "../../base/ids.ts";
-import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import { containsKey, containsKeys, containsRange, singleKeyRange } from "../../keyspace/key-range.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { containsKey, containsKeys, containsRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
-import { keyOfName } from "../key-name.ts";
 import type { LocalCommit } from "../local/local-commit.ts";
 import { LeaderRuns } from "../runs/leader-runs.ts";
 import { findPrepared } from "../runs/prepared-runs.ts";
-import { sealedWriter } from "../runs/run-records.ts";
 import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type {
   CommitRequest,
@@ -62,26 +59,31 @@ import type {
   TabletRequest,
   TabletResponse,
   TransactionId,
-  WatchedKey,
   Write,
 } from "../tablet-protocol.ts";
-import { isRead } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
-import { MALFORMED, STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
+import { MALFORMED, type TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightEntry, type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { KeyWatches } from "./key-watches.ts";
-import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
+import type { LeaderEffect, LeaderEvent, LocalOutcome, ProposalOutcome } from "./leader-events.ts";
+import { evaluateRead, isBeingCommitted, isBlocked, type LeaderMemory, recordReads } from "./leader-reads.ts";
+import { changesLocks, commandOf, isCommit, isEnd, ReadDeadlines, type WaitingRequest } from "./leader-requests.ts";
 import {
-  evaluateRead,
-  isBlocked,
-  type LeaderMemory,
-  mayHaveNewKeys,
-  type ReadOnlyRequest,
-  recordReads,
-} from "./leader-reads.ts";
-import { BEING_WRITTEN, DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
+  BEING_WRITTEN,
+  BUSY,
+  DONE,
+  FORBIDDEN,
+  responseFor,
+  SEALED,
+  STOPPED,
+  SUSPENDED,
+  TOO_EARLY,
+  UNKNOWN,
+  YES,
+  YIELDING,
+} from "./leader-responses.ts";
+import { LeaderWatches } from "./leader-watches.ts";
 import type { HeldLock, KeyFilter, WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { requestError } from "./request-check.ts";
@@ -94,6 +96,7 @@ import { TimestampCache } from "./timestamp-cache.ts";
 import { intentOn, metadataOf, recordOf } from "./transaction-records.ts";
 import { TransactionWaitQueue } from "./transaction-wait-queue.ts";
 import { isWithin, lacksRecord, validate, wrongTablet } from "./validation.ts";
+import { VotedCommits } from "./voted-commits.ts";
 import { type Blocker, WriteConflicts } from "./write-conflicts.ts";
 
 export interface TabletLeaderOptions {
@@ -111,9 +114,6 @@ export interface TabletLeaderOptions {
   readonly handover?: { readonly isSuspended: boolean };
 }
 
-/** Requests that may wait for writes of other transactions. */
-type WaitingRequest = CommitRequest | ReadOnlyRequest;
-
 interface Pending {
   readonly transaction: TransactionId;
   readonly request: TabletRequest;
@@ -123,11 +123,6 @@ interface Pending {
 /** The owner of an entry that belongs to no transaction. Counters of real ids start at 1. */
 const NO_TRANSACTION = transactionId({ start: TIMESTAMP_ZERO, process: 0, counter: 0 });
 const NOTHING: readonly LeaderEffect[] = [];
-const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
-const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
-const SUSPENDED: TabletResponse = { type: "unavailable", why: "the tablet is being split, merged or moved" };
-const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
-const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
 export class TabletLeader {
   /** Shared with `../local/local-tablet.ts`. */
@@ -145,9 +140,9 @@ export class TabletLeader {
   readonly #conflicts: WriteConflicts;
   readonly #deleted: DeletedRanges;
   readonly #waiting = new TransactionWaitQueue<WaitingRequest>();
-  /** The waiting reads that have a `wait`. The first tick sets `untilMs`. */
-  readonly #limited = new Map<number, { waitMs: number; at: readonly Timestamp[]; untilMs?: number }>();
-  readonly #watches = new KeyWatches();
+  readonly #deadlines = new ReadDeadlines();
+  readonly #watches: LeaderWatches;
+  readonly #voted: VotedCommits;
   /** Proposals whose outcome is not known yet. */
   readonly #pending = new Map<number, Pending>();
   /** tablet-leader/short-waits: how many entries in flight decide or resolve each transaction. */
@@ -187,13 +182,18 @@ export class TabletLeader {
       latin1,
       runHolders: (name, except) => this.#runs.holders(name, except),
       respond: (id, response) => this.#respond(id, response),
-      blocked: (id, transaction, by) => void this.#effects.push({ type: "blocked", id, transaction, by }),
+      blocked: (id, transaction, by) => this.#blocked(id, transaction, by),
     });
     this.#phase = rightMergeOf(state).type;
     const timestampCache = new TimestampCache(served, { slotsMax: limits.readSlotsMax, spansMax: limits.readSpansMax });
     this.#timestampCache = timestampCache;
     const [locks, conflicts, deleted] = [this.#locks, this.#conflicts, this.#deleted];
     this.memory = { state, limits, locks, timestampCache, conflicts, deleted, inFlight: this.#inFlight, latin1 };
+    this.#watches = new LeaderWatches(this.memory, (id, response) => this.#respond(id, response));
+    this.#voted = new VotedCommits(this.memory, {
+      isAwaited: (transaction) => this.#waiting.hasBlocker(transaction),
+      wake: (transaction) => this.#wake(transaction),
+    });
   }
 
   get term(): Term {
@@ -212,7 +212,7 @@ export class TabletLeader {
   }
 
   get isProposing(): boolean {
-    return this.#pending.size + this.#localProposals > 0;
+    return this.#pending.size + this.#localProposals + this.#voted.size > 0;
   }
 
   heldLocks(): ReturnType<RowLocks["held"]> {
@@ -245,21 +245,27 @@ export class TabletLeader {
         this.#proposalEnded(event.id, event.outcome, event.nowMs);
         break;
       case "committed-locally":
+      case "prepared-locally":
         this.#localProposalEnded(event);
+        break;
+      case "voted":
+      case "ending":
+      case "ended":
+        this.#voted.step(event);
         break;
       case "release":
         this.#locks.free(event.transaction);
         break;
       case "tick":
         this.#locks.tick(event.nowMs);
-        this.#endLimitedWaits(event.nowMs);
+        for (const [id, response] of this.#deadlines.expire(this.#waiting, event.nowMs)) this.#respond(id, response);
         for (const suspicion of this.#runs.tick(event.nowMs)) this.#effects.push({ type: "suspect", suspicion });
-        for (const id of this.#watches.expired(event.nowMs)) this.#respond(id, NO_CHANGE);
+        this.#watches.tick(event.nowMs);
         break;
       case "cancel":
         this.#waiting.take(event.id);
         this.#locks.cancel(event.id);
-        this.#watches.remove(event.id);
+        this.#watches.cancel(event.id);
         break;
       case "suspend":
         this.#locks.stop(SUSPENDED);
@@ -337,7 +343,7 @@ export class TabletLeader {
         this.#runs.heartbeat(request.transaction, nowMs);
         return this.#respond(id, DONE);
       case "watch":
-        return this.#watch(id, request, nowMs);
+        return this.#watches.watch(id, request, nowMs);
       case "draw":
         return this.#respond(id, this.#draw(request));
     }
@@ -374,8 +380,7 @@ export class TabletLeader {
   #draw(request: DrawRequest): TabletResponse {
     const { key } = request;
     if (!containsKey(this.#state.range, key)) return this.#wrongTablet();
-    // The transaction of an intent may have been acknowledged already.
-    if (intentOn(this.#state, key) !== undefined || this.#isSealed(key)) return BEING_WRITTEN;
+    if (isBeingCommitted(this.#state, key)) return BEING_WRITTEN;
     return this.#tickets.draw(this.#latin1(key), this.#state.latest(key), request);
   }
 
@@ -387,45 +392,6 @@ export class TabletLeader {
     if (this.#phase !== "open" || requestError(request, this.#limits) !== undefined) return undefined;
     const found = evaluateRead(this.memory, request);
     return isBlocked(found) ? undefined : found;
-  }
-
-  /** tablet-watch/no-missed-commit */
-  #watch(id: number, { watcher, keys }: RequestOf<"watch">, nowMs: number): void {
-    const state = this.#state;
-    const isHere = ({ key, to }: WatchedKey): boolean =>
-      containsKey(state.range, key) && (to === undefined || containsRange(state.range, { from: key, to }));
-    if (!keys.every(isHere)) return this.#respond(id, this.#wrongTablet());
-    const hasChanged = ({ key, to, after }: WatchedKey): boolean => {
-      if (to !== undefined) return mayHaveNewKeys(this.memory, { from: key, to }, after);
-      const newest = state.latest(key);
-      if (newest !== undefined && newest.timestamp > after) return true;
-      if (newest === undefined && after < state.horizon) return true; // its deletion may be garbage collected
-      return intentOn(state, key) !== undefined || this.#isSealed(key);
-    };
-    const changed = keys.filter(hasChanged).map(({ key }) => key);
-    if (changed.length > 0) return this.#respond(id, { type: "changed", keys: changed });
-    if (this.#watches.size + keys.length > this.#limits.watchesMax) return this.#respond(id, BUSY);
-    const names = keys.map(({ key }) => this.#latin1(key));
-    const ranges = keys.flatMap(({ key, to }) =>
-      to === undefined ? [] : { from: this.#latin1(key), to: this.#latin1(to) },
-    );
-    const last = this.#watches.add(id, watcher, names, nowMs, ranges);
-    if (last !== undefined) this.#respond(last, NO_CHANGE);
-  }
-
-  #notifyWatchers(writes: readonly { readonly key: Uint8Array }[]): void {
-    const names = writes.map(({ key }) => this.#latin1(key));
-    for (const [id, changed] of this.#watches.changed(names))
-      this.#respond(id, { type: "changed", keys: changed.map(keyOfName) });
-  }
-
-  #isSealed(key: Uint8Array): boolean {
-    return sealedWriter(this.#state, singleKeyRange(key), TIMESTAMP_MAX, undefined) !== undefined;
-  }
-
-  /** The keys may be in another tablet now, or at another leader. */
-  #endWatches(response: TabletResponse): void {
-    for (const id of this.#watches.takeAll()) this.#respond(id, response);
   }
 
   // Committing
@@ -499,20 +465,30 @@ export class TabletLeader {
     return sequence;
   }
 
-  #localProposalEnded({ transaction, sequence, outcome }: Extract<LeaderEvent, { type: "committed-locally" }>): void {
+  /** As `acceptLocal`. The caller reports `prepared-locally`. */
+  acceptPrepare(transaction: TransactionId, writes: readonly InFlightWrite[], at: Timestamp): number {
+    const sequence = ++this.#proposals;
+    this.#localProposals++;
+    this.#accept({ sequence, transaction, type: "prepare", at, writes });
+    this.#locks.wrote(transaction, writes);
+    return sequence;
+  }
+
+  #localProposalEnded({ type, transaction, sequence, outcome }: LocalOutcome): void {
     this.#localProposals--;
     this.#sequenceEnded(sequence, outcome);
     if (outcome.type === "unknown") return this.#inFlight.abandon(transaction, sequence);
+    if (type === "prepared-locally") return outcome.type === "rejected" ? this.#leftFlight(transaction) : undefined;
     this.#removeInFlight(transaction);
     if (outcome.type === "committed" && outcome.result.type === "yes") this.#locks.free(transaction);
     this.#wake(transaction);
   }
 
-  /** tablet-leader/short-waits: waits only for a transaction whose decision is in the log already. */
+  /** tablet-leader/short-waits: waits only for a transaction whose decision is in the log, or is about to be. */
   #rejectOrWait(id: number, request: CommitRequest, rejection: Rejection): void {
-    if (rejection.type !== "intent" || !this.#endsInFlight.has(rejection.holder)) {
+    const isEnding = (holder: TransactionId): boolean => this.#endsInFlight.has(holder) || this.#voted.has(holder);
+    if (rejection.type !== "intent" || !isEnding(rejection.holder))
       return this.#reject(id, request, { type: "no", rejection });
-    }
     const { holder: transaction, key } = rejection;
     this.#wait(id, request, request.transaction, [{ transaction, key, anchor: undefined }]);
   }
@@ -580,30 +556,25 @@ export class TabletLeader {
       case "one-phase-commit":
       case "prepare":
         this.#removeInFlight(command.transaction);
-        if (this.#watches.size > 0 && result.type === "yes") this.#notifyWatchers(command.work.writes);
+        if (result.type === "yes") this.#watches.written(command.work.writes);
         if (command.type === "one-phase-commit" && result.type === "yes") this.#locks.free(command.transaction);
         break;
       case "decide":
         if (result.type !== "decided") break;
+        this.#voted.resolved(command.transaction);
         this.#locks.decided(command.transaction); // participant/local-resolve
         if (result.decision.type === "committed") this.#locks.free(command.transaction);
         break;
       case "resolve":
         if (result.type !== "done") break;
+        this.#voted.resolved(command.transaction);
         for (const key of command.keys) this.#unpin(command.transaction, key, this.#latin1(key));
         this.#locks.free(command.transaction);
         break;
       case "discard":
         return this.#locks.runsReleased();
-      case "seal-run": {
-        // tablet-watch/no-missed-commit
-        const keys = [...this.#watches.names()].map(keyOfName).filter((key) => this.#isSealed(key));
-        for (const { from, to } of this.#watches.ranges()) {
-          const range = { from: keyOfName(from), to: keyOfName(to) };
-          if (sealedWriter(this.#state, range, TIMESTAMP_MAX, undefined) !== undefined) keys.push(range.from);
-        }
-        return this.#notifyWatchers(keys.map((key) => ({ key })));
-      }
+      case "seal-run":
+        return this.#watches.runSealed();
       case "resolve-run":
         if (result.type === "done") this.#afterRun(command);
         break;
@@ -645,11 +616,10 @@ export class TabletLeader {
     }
     for (const { name } of flight.writes) this.#locks.writerEnded(name);
     // tablet-watch/no-missed-commit. The entry may have been applied even if its outcome is unknown.
-    if (this.#watches.size > 0) this.#notifyWatchers(flight.writes);
+    this.#watches.written(flight.writes);
   }
 
-  /** The entry will never be applied. */
-  #neverApplied(transaction: TransactionId): void {
+  #leftFlight(transaction: TransactionId): void {
     this.#removeInFlight(transaction);
     this.#wake(transaction);
   }
@@ -679,7 +649,7 @@ export class TabletLeader {
     // tablet-leader/sealed: locks are dropped, and were parked before. Entries in flight are rejected when applied.
     const closed = this.#closedResponse();
     this.#locks.forget(() => true, closed);
-    this.#endWatches(closed);
+    this.#watches.endAll(closed);
     for (const [id, request] of this.#waiting.takeAll()) this.#reject(id, request, closed);
   }
 
@@ -694,7 +664,8 @@ export class TabletLeader {
     const from = this.#latin1(end);
     this.#deleted.forget();
     this.#locks.forget((name) => name >= from, this.#wrongTablet());
-    this.#endWatches(this.#wrongTablet());
+    this.#voted.afterSplit();
+    this.#watches.endAll(this.#wrongTablet());
     for (const [id, request] of this.#waiting.takeAll()) this.#evaluate(id, request);
   }
 
@@ -718,7 +689,7 @@ export class TabletLeader {
         return this.#reject(id, request, responseFor(outcome.result));
       case "rejected":
         this.#reject(id, request, { type: "unavailable", why: outcome.why });
-        if (this.#inFlight.ofTransaction(transaction)?.sequence === sequence) this.#neverApplied(transaction);
+        if (this.#inFlight.ofTransaction(transaction)?.sequence === sequence) this.#leftFlight(transaction);
         return;
       case "unknown":
         this.#inFlight.abandon(transaction, sequence);
@@ -731,7 +702,7 @@ export class TabletLeader {
     if (this.#runs.proposalEnded(sequence, type)) this.#locks.runsReleased();
     if (type !== "committed") return;
     this.#lastApplied = sequence;
-    for (const lost of this.#inFlight.overtaken(sequence)) this.#neverApplied(lost.transaction);
+    for (const lost of this.#inFlight.overtaken(sequence)) this.#leftFlight(lost.transaction);
   }
 
   /** tablet-leader/short-waits: waiting requests are evaluated again, however the entry has ended. */
@@ -750,25 +721,19 @@ export class TabletLeader {
       this.#respond(id, isDuplicate ? UNKNOWN : STOPPED);
     }
     this.#locks.stop(STOPPED);
-    this.#endWatches(STOPPED);
+    this.#watches.endAll(STOPPED);
   }
 
   #wait(id: number, request: WaitingRequest, transaction: TransactionId | undefined, by: readonly Blocker[]): void {
     if (this.#waiting.size >= this.#limits.waitingMax) return this.#reject(id, request, BUSY);
     this.#waiting.add(id, request, new Set(by.map((blocker) => blocker.transaction)));
-    this.#effects.push({ type: "blocked", id, transaction, by });
-    if (!isRead(request) || request.wait === undefined) return;
-    const at = [...new Set(by.flatMap((blocker) => blocker.at ?? []))];
-    this.#limited.set(id, { ...this.#limited.get(id), waitMs: request.wait.waitMs, at });
+    this.#deadlines.waits(id, request, by);
+    this.#blocked(id, transaction, by);
   }
 
-  /** undecided/deadline */
-  #endLimitedWaits(nowMs: number): void {
-    for (const [id, limited] of this.#limited) {
-      if (nowMs < (limited.untilMs ??= nowMs + limited.waitMs) && this.#waiting.has(id)) continue;
-      this.#limited.delete(id);
-      if (this.#waiting.take(id) !== undefined) this.#respond(id, { type: "undecided", at: limited.at });
-    }
+  #blocked(id: number, transaction: TransactionId | undefined, by: readonly Blocker[]): void {
+    this.#effects.push({ type: "blocked", id, transaction, by });
+    this.#voted.hurry(by);
   }
 
   #wrongTablet(): TabletResponse {
@@ -784,38 +749,4 @@ export class TabletLeader {
   #respond(id: number, response: TabletResponse): void {
     this.#effects.push({ type: "response", id, response });
   }
-}
-
-const isCommit = (request: WaitingRequest): request is CommitRequest =>
-  request.type === "one-phase-commit" || request.type === "prepare" || request.type === "stage";
-
-/** lock-handover/suspended. A release waits too, or the next leader would adopt the lock. `#commit` checks itself. */
-function changesLocks(request: TabletRequest): boolean {
-  switch (request.type) {
-    case "lock":
-    case "try-locks":
-    case "locked-read":
-    case "unlock":
-    case "overtake":
-    case "draw":
-    case "flush":
-    case "prepare-run":
-    case "decide":
-    case "resolve-run":
-      return true;
-    case "resolve":
-      return request.keys.length > 0;
-    default:
-      return false;
-  }
-}
-
-const isEnd = ({ type }: TabletRequest): boolean => type === "decide" || type === "resolve" || type === "resolve-run";
-
-function commandOf(request: CommitRequest, term: Term): TabletCommand<Write> {
-  const { transaction, at, work } = request;
-  if (request.type === "one-phase-commit") return { type: "one-phase-commit", term, transaction, at, work };
-  const { attempt, anchor } = request;
-  const staged = request.type === "stage" ? request.keys : undefined;
-  return { type: "prepare", term, transaction, attempt, at, anchor, staged, work };
 }

@@ -40,13 +40,14 @@ import { ROW_UNITS } from "../../base/slices.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { CallOptions, GroupHandle, TermConfirmation } from "../../group/handle.ts";
-import type { Outcome, RejectReason } from "../../group/outcome.ts";
+import type { Outcome } from "../../group/outcome.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { BLOCKED_MS } from "../deadlock.ts";
 import { keyName, keyOfName } from "../key-name.ts";
-import { type LocalDriver, LocalTablet } from "../local/local-tablet.ts";
+import type { LocalDriver } from "../local/local-driver.ts";
+import { LocalTablet } from "../local/local-tablet.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
@@ -62,8 +63,8 @@ import type {
 } from "../tablet-protocol.ts";
 import { isLocking, isRead } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
-import { defaultTxnLimits, LEADER_DISK_FULL, MALFORMED, type TxnLimits } from "../txn-limits.ts";
-import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
+import { defaultTxnLimits, type TxnLimits } from "../txn-limits.ts";
+import type { LeaderEffect, LeaderEvent } from "./leader-events.ts";
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { STOPPED, UNKNOWN } from "./leader-responses.ts";
 import type { LocalProofs } from "./local-proofs.ts";
@@ -76,6 +77,7 @@ import { addsData, type TabletCommand, type TabletResult } from "./tablet-comman
 import { encodeAhead, encodeCommand } from "./tablet-command-codec.ts";
 import { TabletLeader } from "./tablet-leader.ts";
 import type { TabletMachine, TabletQuery, TabletReport } from "./tablet-machine.ts";
+import { LOCAL_COMMIT, TabletProposals, URGENT_COMMIT } from "./tablet-proposals.ts";
 import { TicketCounters } from "./ticket-counters.ts";
 import { listTransactions, type TabletTransactions, type TransactionSummary } from "./transaction-list.ts";
 import { ABORTED } from "./transaction-records.ts";
@@ -129,10 +131,6 @@ const REPORT_MS = 100;
 /** The timeout of a proof for grants. That of their request includes the wait for the lock. */
 const PROOF_MS = 1_000;
 
-/** After this time the outcome of a local commit is unknown, as that of a gateway's request would be. */
-const LOCAL_COMMIT: CallOptions = { urgent: false, timeoutMs: 2_000 };
-const URGENT_COMMIT: CallOptions = { ...LOCAL_COMMIT, urgent: true };
-
 const NOT_LEADING: TabletResponse = { type: "unavailable", why: "this node does not lead the tablet" };
 const CLOSED: TabletResponse = { type: "unavailable", why: "the tablet is closed on this node" };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait for the tablet's new leader" };
@@ -158,7 +156,7 @@ export class TabletServer {
   readonly #queue = new Set<PendingRequest>();
   /** Calls queued behind a large call that is not checked yet. undefined: there is no such call. */
   #behindLarge: PendingRequest[] | undefined;
-  #proposalsInFlight = 0;
+  readonly #proposals: TabletProposals;
   /** The fence that this node has sent: see `#proposeFence`. */
   #fence: number | undefined;
   /** The term in which this replica leads and is ready. */
@@ -182,6 +180,8 @@ export class TabletServer {
     this.#limits = limits;
     this.#recoveries = recoveries ?? new RecoveryDriver(options);
     this.#stuck = new StuckTransactions({ machine, suspect: (suspicion) => this.#recoveries.suspect(suspicion) });
+    const onUnknown = (): void => this.#tickWithin(BUSY_TICK_MS, clock.monotonicMs());
+    this.#proposals = new TabletProposals({ group, clock, onUnknown });
     const convert = (bytes: Uint8Array): string => kernels.latin1(bytes);
     const latin1 = (key: Uint8Array): string => cachedLatin1(key, convert);
     const handover = new LockHandover({
@@ -192,6 +192,7 @@ export class TabletServer {
       leader: () => this.#lifecycle.leader,
       tickets: (term) => this.#ticketsOf(term),
       suspend: () => {
+        this.#proposals.flush();
         const { leader } = this.#lifecycle;
         if (leader !== undefined) this.#step(leader, { type: "suspend" });
       },
@@ -245,7 +246,9 @@ export class TabletServer {
       },
       admits: (transaction) => this.lockGate.isOpen || this.lockGate.admits(transaction, clock.monotonicMs()),
       step: (event) => this.#step(leader, event),
-      submit: (command, isUrgent, done) => this.#submit(command, isUrgent ? URGENT_COMMIT : LOCAL_COMMIT, done),
+      submit: (command, isUrgent, done) =>
+        this.#proposals.submit(command, isUrgent ? URGENT_COMMIT : LOCAL_COMMIT, done),
+      deferred: this.#proposals,
       contain: (error) => this.#contain(error),
     };
   }
@@ -439,6 +442,7 @@ export class TabletServer {
     this.#tick?.timer.cancel();
     this.#lifecycle.close();
     this.#handover.close();
+    this.#proposals.close();
     this.#rejectQueue(CLOSED);
     this.#options.machine.listener = undefined;
     if (this.#options.recoveries === undefined) this.#recoveries.close();
@@ -626,23 +630,12 @@ export class TabletServer {
   #propose(leader: TabletLeader, { id, command, isUrgent }: Extract<LeaderEffect, { readonly type: "propose" }>): void {
     const call = this.#calls.get(id);
     const options = { urgent: isUrgent, ...(call === undefined ? {} : { timeoutMs: call.timeoutMs }) };
-    this.#submit(command, options, (outcome) => {
+    this.#proposals.submit(command, options, (outcome) => {
       // The log has a copy. Left to V8, the segments of a bulk load would cause full collections.
       if (outcome.type === "committed") freeIfLarge(command);
       if (id === this.#fence) this.#fence = undefined;
       this.#step(leader, { type: "proposed", id, outcome, nowMs: this.#options.clock.monotonicMs() });
     });
-  }
-
-  #submit(command: Uint8Array, options: CallOptions, done: (outcome: ProposalOutcome) => void): void {
-    const { group, clock } = this.#options;
-    const ended = (outcome: Outcome<TabletResult>): void => {
-      this.#proposalsInFlight--;
-      if (outcome.type === "unknown") this.#tickWithin(BUSY_TICK_MS, clock.monotonicMs());
-      done(endOf(outcome));
-    };
-    this.#proposalsInFlight++;
-    group.submit(command, ended, options);
   }
 
   #applied(command: TabletCommand, result: TabletResult): void {
@@ -707,7 +700,7 @@ export class TabletServer {
     this.#wasUsedLocally = false;
     const idleMs = nowMs - this.#lastRequestMs;
     if (waiting + abandoned > 0) this.#tickWithin(BUSY_TICK_MS, nowMs);
-    else if (locks + this.#proposalsInFlight + this.#calls.size > 0 || this.#hasRuns)
+    else if (locks + this.#proposals.pending + this.#calls.size > 0 || this.#hasRuns)
       this.#tickWithin(LOCK_TICK_MS, nowMs);
     else if (idleMs < IDLE_MS) this.#tickWithin(IDLE_MS - idleMs, nowMs);
     else this.#lifecycle.stopIdle(); // tablet-server/quiescent
@@ -743,16 +736,3 @@ export class TabletServer {
     return listTransactions(this.#options.machine, edges);
   }
 }
-
-/** Converts the group's outcome, keeping committed, rejected and unknown distinct. */
-function endOf(outcome: Outcome<TabletResult>): ProposalOutcome {
-  return outcome.type === "rejected" ? { type: "rejected", why: rejections[outcome.reason] } : outcome;
-}
-
-const rejections: Readonly<Record<RejectReason, string>> = {
-  "no-leader": "the tablet has no leader",
-  overloaded: "too many writes wait in the tablet",
-  "too-large": `${MALFORMED}the command is over the limit of the tablet's log`,
-  "disk-full": LEADER_DISK_FULL,
-  closed: "the tablet is closed on this node",
-};

@@ -13,6 +13,7 @@
  */
 
 import { ByteReader, BytesError, ByteWriter, equalBytes } from "../../base/bytes.ts";
+import { messageWriter } from "../../base/slab.ts";
 import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletSplit } from "../../keyspace/tablet-split.ts";
@@ -52,7 +53,7 @@ const PUT = 1;
 const HEAD_ROW = new Uint8Array([0]);
 
 export function encodeIntent({ transaction, attempt, at, anchor, stored }: Intent): Uint8Array {
-  const out = new ByteWriter(48 + anchor.length + (stored?.length ?? 0));
+  const out = messageWriter(48 + anchor.length + (stored?.length ?? 0));
   encodeTransactionId(out, transaction);
   out.u53(at).varint(attempt).bytes(anchor);
   if (stored === undefined) out.u8(DELETED);
@@ -95,7 +96,9 @@ const STAGING = 2;
 const PREPARED = 3;
 
 function encodeRecord({ anchor, state }: TransactionRecord): Uint8Array {
-  const out = new ByteWriter(32 + anchor.length).bytes(anchor);
+  const out = messageWriter(
+    32 + anchor.length + (state.type === "staging" ? 2 * anchor.length * state.keys.length : 0),
+  ).bytes(anchor);
   if (state.type === "prepared") putPrepared(out.u8(PREPARED), state);
   else if (state.type !== "staging") encodeDecision(out, state);
   else putKeys(out.u8(STAGING).varint(state.attempt).u53(state.at), state.keys);

@@ -16,6 +16,10 @@ export class TransactionWaitQueue<Request> {
     return this.#requests.has(id);
   }
 
+  hasBlocker(transaction: TransactionId): boolean {
+    return this.#byBlocker.has(transaction);
+  }
+
   add(id: number, request: Request, blockers: ReadonlySet<TransactionId>): void {
     this.#requests.set(id, { request, blockers });
     for (const blocker of blockers) {

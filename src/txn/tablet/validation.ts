@@ -61,7 +61,8 @@ const FORGOTTEN: TabletResult = { type: "forgotten" };
 export function validate(state: TabletState, input: ValidationInput): TabletResult | undefined {
   const { transaction, attempt, at, work } = input;
   const first = work.writes[0];
-  const newest = first === undefined ? undefined : state.latest(first.key);
+  // With the bound, a look-up skips the segments of older versions.
+  const newest = first && state.latest(first.key, work.writes.length < BULK_WRITES ? at : undefined);
   const early = checkAge(state, input, newest);
   if (early !== undefined) return early;
   // Scanning a range is expensive if it has rows, and the first key already shows that.

@@ -9,6 +9,7 @@ import type { AlthingError } from "../../base/errors.ts";
 import { term } from "../../base/ids.ts";
 import { runToEnd, unlimited } from "../../base/slices.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
+import type { Outcome } from "../../group/outcome.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { EMPTY_MANIFEST } from "../../keyspace/runs/manifest.ts";
 import { scanBatches } from "../../keyspace/runs/row-batch.ts";
@@ -23,8 +24,10 @@ import { defaultRecoveryQueueOptions, RecoveryQueue, type RecoveryQueueEvent } f
 import type { LeaderEffect } from "../tablet/leader-events.ts";
 import { Participant } from "../tablet/participant.ts";
 import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
+import type { TabletCommand, TabletResult } from "../tablet/tablet-command.ts";
 import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
+import { TabletProposals } from "../tablet/tablet-proposals.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
   DrawRequest,
@@ -79,8 +82,8 @@ export class MemoryLink implements TabletLink {
   provesLockedReads = true;
   /** False: a local transaction waits for a proof of leadership, which comes in a microtask. */
   provesAtOnce = true;
-  /** Called for each local commit. It may delay the entry, or make the group report another outcome. */
-  onLocalCommit: () => LocalFault | Promise<LocalFault> = () => undefined;
+  /** Called for each entry of a local commit. It may delay the entry, or make the group report another outcome. */
+  onLocalCommit: (command: TabletCommand) => LocalFault | Promise<LocalFault> = () => undefined;
   localCommits = 0;
   /** False: every commit is a request, as on a cluster whose oracle is on another node. */
   commitsLocally = true;
@@ -294,6 +297,7 @@ class MemoryTablet {
   /** The entries behind a delayed one. */
   #delayed: Promise<void> | undefined;
   readonly #replies = new Map<number, (response: TabletResponse) => void>();
+  #proposals: TabletProposals | undefined;
   #ids = 0;
 
   constructor(range: KeyRange, low: Timestamp, link: MemoryLink) {
@@ -310,6 +314,23 @@ class MemoryTablet {
   #localOf(leader: TabletLeader): LocalTablet {
     const link = this.#link;
     const isCurrent = (): boolean => leader === this.leader;
+    const submit = (bytes: Uint8Array, done: (outcome: Outcome<TabletResult>) => void): void => {
+      const command = decodeCommand(bytes);
+      const end = (fault: LocalFault): void => {
+        if (fault === "rejected" || !isCurrent())
+          return done({ type: "rejected", reason: "overloaded", leader: undefined });
+        if (fault === "lost") return done({ type: "unknown" });
+        const result = this.#participant.apply(command, TERM);
+        if (command.type !== "commit") this.#runEffects(leader.step({ type: "applied", command, result }));
+        done(fault === undefined ? { type: "committed", result } : { type: "unknown" });
+      };
+      link.localCommits++;
+      const fault = link.onLocalCommit(command);
+      if (!(fault instanceof Promise)) return this.#append(() => end(fault));
+      this.#delayed = (this.#delayed ?? Promise.resolve()).then(() => fault).then(end);
+    };
+    const proposals = new TabletProposals({ group: { submit }, clock: this.#clock, onUnknown: () => undefined });
+    this.#proposals = proposals;
     return new LocalTablet(leader, {
       proofs: {
         readTimestamp: () => link.takeNow(1),
@@ -323,18 +344,8 @@ class MemoryTablet {
       noteUse: () => undefined,
       admits: () => true,
       step: (event) => this.#runEffects(leader.step(event)),
-      submit: (command, _, done) => {
-        const end = (fault: LocalFault): void => {
-          if (fault === "rejected" || !isCurrent()) return done({ type: "rejected", why: "the test has rejected it" });
-          if (fault === "lost") return done({ type: "unknown" });
-          const result = this.#participant.apply(decodeCommand(command), TERM);
-          done(fault === undefined ? { type: "committed", result } : { type: "unknown" });
-        };
-        link.localCommits++;
-        const fault = link.onLocalCommit();
-        if (!(fault instanceof Promise)) return this.#append(() => end(fault));
-        this.#delayed = (this.#delayed ?? Promise.resolve()).then(() => fault).then(end);
-      },
+      submit: (command, _, done) => proposals.submit(command, {}, done),
+      deferred: proposals,
       contain: (error) => {
         throw error;
       },
@@ -382,6 +393,7 @@ class MemoryTablet {
         this.#replies.delete(effect.id);
       } else if (effect.type === "propose") {
         const { id, command } = effect;
+        this.#proposals?.flush(); // proposals/deferred-first
         this.#append(() => this.#apply(id, command));
       } else if (effect.type === "blocked") {
         for (const { transaction, key, anchor } of effect.by)

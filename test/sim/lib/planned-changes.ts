@@ -1,0 +1,22 @@
+/** An operator for runs in which no transaction may fail. */
+import { ignoreOperatingError } from "../../../src/group/ignore-operating-error.ts";
+import type { SimClient } from "../../../src/sim/sim-client.ts";
+import type { KeyspaceNode } from "./keyspace-scenario.ts";
+import { transferLeaders } from "./tablet-stories.ts";
+
+/** Splits, merges and transfers tablets in turn, whatever locks they have. */
+export async function changeTablets(client: SimClient<KeyspaceNode>): Promise<void> {
+  const { random } = client;
+  await client.sleep(1_000);
+  for (let round = 0; round < 4; round++) {
+    await client.call(1, async ({ keyspace: { admin } }) => {
+      const { tablet } = random.pick(await admin.tablets());
+      await admin.split(tablet, undefined).catch(ignoreOperatingError); // it may have a single key
+    });
+    for (let node = 1; node <= client.nodes; node++) await transferLeaders(client, node);
+    await client.call(1, async ({ keyspace: { admin } }) => {
+      const lefts = (await admin.tablets()).slice(0, -1);
+      if (lefts.length > 0) await admin.merge(random.pick(lefts).tablet).catch(ignoreOperatingError);
+    });
+  }
+}
