@@ -4,7 +4,7 @@
  * Source  Lamport 1978: equal times are ordered by the process, so any two ids are ordered.
  */
 import { assert } from "../base/assert.ts";
-import { type ByteReader, BytesError, type ByteWriter } from "../base/bytes.ts";
+import { type ByteReader, BytesError, type ByteWriter, equalBytes } from "../base/bytes.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { TransactionId } from "./tablet-protocol.ts";
 
@@ -64,9 +64,7 @@ export function compareAges(a: TransactionId, b: TransactionId): number {
 }
 
 export function encodeTransactionId(out: ByteWriter, id: TransactionId): void {
-  for (let at = 0; at < 2 * TRANSACTION_ID_BYTES; at += 2) {
-    out.u8((digit(id.charCodeAt(at)) << 4) | digit(id.charCodeAt(at + 1)));
-  }
+  out.raw(transactionRow(id));
 }
 
 /** Throws `BytesError`. */
@@ -76,12 +74,17 @@ export function decodeTransactionId(input: ByteReader): TransactionId {
   return textOf(bytes);
 }
 
-/** The key under which a tablet stores rows about the transaction. */
+/** The last conversion in either direction. One log entry converts the same id for each of its keys. */
+let last: { readonly id: TransactionId; readonly bytes: Uint8Array } | undefined;
+
+/** The key under which a tablet stores rows about the transaction. It is shared, and must not be modified. */
 export function transactionRow(id: TransactionId): Uint8Array {
+  if (last?.id === id) return last.bytes;
   const bytes = new Uint8Array(TRANSACTION_ID_BYTES);
   for (let i = 0; i < TRANSACTION_ID_BYTES; i++) {
     bytes[i] = (digit(id.charCodeAt(2 * i)) << 4) | digit(id.charCodeAt(2 * i + 1));
   }
+  last = { id, bytes };
   return bytes;
 }
 
@@ -90,13 +93,12 @@ export function transactionOfRow(name: Uint8Array): TransactionId | undefined {
   return name.length === TRANSACTION_ID_BYTES ? textOf(name) : undefined;
 }
 
-const hexBytes: readonly string[] = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
-
 function textOf(bytes: Uint8Array): TransactionId {
-  let text = "";
-  // A byte is always a valid index.
-  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) text += hexBytes[bytes[i] as number] as string;
-  return text as TransactionId; // the brand's constructor from bytes
+  if (last !== undefined && equalBytes(last.bytes, bytes)) return last.id;
+  const copy = new Uint8Array(TRANSACTION_ID_BYTES);
+  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) putDigits((copy[i] = bytes[i] as number), 2 * i, 2 * i + 2); // in bounds
+  last = { id: String.fromCharCode(...digits) as TransactionId, bytes: copy }; // the brand's constructor from bytes
+  return last.id;
 }
 
 /** The value of one hexadecimal digit, by its character code. */

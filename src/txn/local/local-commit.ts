@@ -15,11 +15,14 @@
  * T1's entry, and its client is told to retry. If T2's entry were applied, the retry would withdraw the money twice.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { Hurried } from "../tablet/voted-commits.ts";
 
 export class LocalCommit {
   readonly at: Timestamp;
   /** A key that it writes. */
   readonly key: Uint8Array;
+  /** Set if it is a part of a commit over several tablets, which have all voted yes (voted/locks-pass-on). */
+  readonly voted: { readonly coordinator: Hurried; readonly keys: readonly Uint8Array[] } | undefined;
   /** local-commit/early-release */
   isReleased = false;
   /** The group has not reported the entry's outcome, so no further transaction follows it. */
@@ -28,14 +31,16 @@ export class LocalCommit {
   isApplied: boolean | undefined;
   #listeners: (() => void)[] | undefined;
 
-  constructor(at: Timestamp, key: Uint8Array) {
+  constructor(at: Timestamp, key: Uint8Array, voted?: LocalCommit["voted"]) {
     this.at = at;
     this.key = key;
+    this.voted = voted;
   }
 
   /** While `isApplied` is undefined. */
   whenEnded(listener: () => void): void {
     (this.#listeners ??= []).push(listener);
+    this.voted?.coordinator.hurry();
   }
 
   /** Only the first call counts. */

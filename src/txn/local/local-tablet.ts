@@ -19,7 +19,7 @@ import { containsKey, containsRange, type KeyRange } from "../../keyspace/key-ra
 import type { CommitWork } from "../gateway/commit-work.ts";
 import { strengthsConflict } from "../lock-strength.ts";
 import type { InFlightWrite } from "../tablet/in-flight-writes.ts";
-import type { LeaderEvent, ProposalOutcome } from "../tablet/leader-events.ts";
+import type { ProposalOutcome } from "../tablet/leader-events.ts";
 import { evaluateRead, isBlocked, type LeaderMemory, recordReads } from "../tablet/leader-reads.ts";
 import type { LocalProofs } from "../tablet/local-proofs.ts";
 import { workError } from "../tablet/request-check.ts";
@@ -35,36 +35,20 @@ import type {
   LockStrength,
   RequestOf,
   TabletResponse,
+  TabletWork,
   Tickets,
   TransactionId,
   Write,
 } from "../tablet-protocol.ts";
 import { LocalCommit } from "./local-commit.ts";
+import type { LocalDriver } from "./local-driver.ts";
+import { LocalParticipant } from "./local-participant.ts";
 import { type LocalScan, scanLocally } from "./local-scan.ts";
 
 /** An addition to a `TabletLink`. */
 export interface LocalLink {
   /** The leader of the key's tablet, if it is in this process. Absent: there are no local transactions. */
   localTablet?(key: Uint8Array): LocalTablet | undefined;
-}
-
-/** The duties of the leader's driver (`leader-events.ts`) for local transactions. */
-export interface LocalDriver {
-  readonly proofs: LocalProofs;
-  /** False: the replica has stopped leading, or has another leader object. */
-  isCurrent(): boolean;
-  /** False: requests have to queue. */
-  isFree(): boolean;
-  /** Counts a call, which keeps the leader alive. */
-  noteUse(key: Uint8Array): void;
-  /** Whether the transaction may take a lock now. */
-  admits(transaction: TransactionId): boolean;
-  /** Passes the event to the leader, and executes its effects. */
-  step(event: LeaderEvent): void;
-  /** Proposes immediately. `done` is called once, never synchronously. */
-  submit(command: Uint8Array, isUrgent: boolean, done: (outcome: ProposalOutcome) => void): void;
-  /** Rethrows the error, unless the replica is damaged and will be rebuilt. */
-  contain(error: unknown): void;
 }
 
 /** What is done with a key without a value (`row`: it is not locked), and with one that has a value (`reserve`). */
@@ -226,7 +210,7 @@ export class LocalTablet {
    */
   commit(
     work: CommitWork,
-    predecessors: readonly LocalCommit[],
+    predecessors: CheckedCommit<Write>["predecessors"],
     done: (commit: LocalCommit, outcome: ProposalOutcome) => void,
   ): LocalCommit | undefined {
     const { transaction, lease } = work;
@@ -235,12 +219,7 @@ export class LocalTablet {
     // commit/within-lease, local-tablet/newest-timestamp
     if (at === undefined || (lease !== undefined && lease.check(at) !== "valid") || !leader.mayCommitLocally(at))
       return undefined;
-    let writes: readonly InFlightWrite[] | undefined;
-    try {
-      writes = this.#checked(work, at);
-    } catch (error) {
-      driver.contain(error);
-    }
+    const writes = this.checked(transaction, work, at);
     const first = writes?.[0];
     if (writes === undefined || first === undefined) return undefined;
     const commit = new LocalCommit(at, first.key);
@@ -260,10 +239,24 @@ export class LocalTablet {
     return commit;
   }
 
-  /** local-tablet/validated-once */
-  #checked(work: CommitWork, at: Timestamp): readonly InFlightWrite[] | undefined {
+  /** Its part of a commit over several tablets. `key`: the first that it writes. */
+  participant(transaction: TransactionId, key: Uint8Array, work: TabletWork): LocalParticipant {
+    return new LocalParticipant(this, this.#leader, this.#driver, { transaction, key, work });
+  }
+
+  /** local-tablet/validated-once. undefined: the work cannot be proposed now. */
+  checked(transaction: TransactionId, work: TabletWork, at: Timestamp): readonly InFlightWrite[] | undefined {
+    try {
+      return this.#checked(transaction, work, at);
+    } catch (error) {
+      this.#driver.contain(error);
+      return undefined;
+    }
+  }
+
+  #checked(transaction: TransactionId, work: TabletWork, at: Timestamp): readonly InFlightWrite[] | undefined {
     const { state, limits, locks, inFlight, conflicts, timestampCache, latin1 } = this.#memory;
-    const { transaction, absent, reads, snapshot } = work;
+    const { absent, reads, snapshot } = work;
     if (!isWithin(state.range, work) || workError(work, limits) !== undefined) return undefined;
     // local-tablet/held-locks. A prepared run takes its locks without the lock table.
     const trustsLocks = state.runs.length === 0;

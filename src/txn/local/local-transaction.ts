@@ -35,6 +35,7 @@ import type {
 } from "../transaction-service.ts";
 import { LEADER_DISK_FULL } from "../txn-limits.ts";
 import type { LocalCommit } from "./local-commit.ts";
+import { commitInTablets } from "./local-coordinator.ts";
 import { coveredRange } from "./local-scan.ts";
 import type { LocalTablet, LockRule } from "./local-tablet.ts";
 import { UnconfirmedWork } from "./unconfirmed-work.ts";
@@ -402,14 +403,18 @@ export class LocalTransaction implements LocalCalls {
     return false;
   }
 
-  /** Proposes the commit, if the transaction is small and has used only one tablet, whose leader is here. */
+  /** Proposes the commit, if the transaction is small and has used only tablets that it writes, and that are led here. */
   propose(machine: Transaction): boolean {
     const { state } = machine;
     const key = this.#commit === undefined && machine.mayPropose && isSmall(state) ? state.buffer.first : undefined;
     const tablet = key && this.#tabletOf(key);
-    const predecessors = tablet && this.#unconfirmed.namedIn(tablet);
-    if (tablet === undefined || predecessors === undefined) return false;
-    this.#commit = tablet.commit(state.commitWork(), predecessors, (commit, outcome) =>
+    if (tablet === undefined) return false;
+    const [work, unconfirmed] = [state.commitWork(), this.#unconfirmed];
+    if (work.writes.length > 1 && !work.writes.every((write) => tablet.has(write.key)))
+      return commitInTablets({ machine, owner: this.#owner, gateway: this.#gateway, unconfirmed }, work);
+    const predecessors = unconfirmed.namedIn(tablet);
+    if (predecessors === undefined) return false;
+    this.#commit = tablet.commit(work, predecessors, (commit, outcome) =>
       this.#proposalEnded(machine, commit, outcome),
     );
     if (this.#commit !== undefined) machine.proposed();

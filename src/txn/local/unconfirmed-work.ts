@@ -98,12 +98,20 @@ export class UnconfirmedWork {
   }
 
   /** The predecessors that a local commit in this tablet names. undefined: its entry would not confirm everything. */
-  namedIn(tablet: LocalTablet): readonly LocalCommit[] | undefined {
+  namedIn(tablet: LocalTablet): readonly Pick<LocalCommit, "key" | "at">[] | undefined {
     if (this.hasTickets && this.#tablets.some((other) => other !== tablet) && !this.proveNow()) return undefined;
     if (this.#predecessors === undefined) return NO_COMMITS;
     const open = this.#predecessors.filter(({ commit }) => commit.isApplied !== true);
     const isNamable = open.every((each) => each.tablet === tablet && each.commit.isApplied === undefined);
-    return isNamable ? open.map(({ commit }) => commit) : undefined;
+    if (!isNamable) return undefined;
+    // Recovery may resolve the intents of a voted commit one by one.
+    return open.flatMap(({ commit }) => commit.voted?.keys.map((key) => ({ key, at: commit.at })) ?? commit);
+  }
+
+  /** Whether prepares in these tablets confirm everything (local-coordinator/follows-voted). */
+  isConfirmedByPrepares(tablets: readonly LocalTablet[]): boolean {
+    if (this.hasTickets && this.#tablets.some((other) => !tablets.includes(other)) && !this.proveNow()) return false;
+    return this.#predecessors?.every(({ commit }) => commit.isApplied ?? commit.voted !== undefined) !== false;
   }
 
   /** local-txn/witnesses. There are no tickets. */
