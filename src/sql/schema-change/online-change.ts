@@ -156,6 +156,7 @@ async function onlineRows(
     pause,
   });
   const rows = new StoredRows({
+    onCopy: (...copy) => session.services.analyzer.inherit(session.database.oid, ...copy),
     context,
     execution,
     newStatement: () => transaction.statement(),

@@ -34,6 +34,8 @@ export interface StoredRowsOptions {
   readonly newStatement: () => SqlStatement;
   /** Called for each index that is built on existing rows. */
   readonly onFill?: (table: Table, index: Index) => void;
+  /** Called after a rewrite has copied the rows, with the numbers of the columns that have new values. */
+  readonly onCopy: (from: Table, to: Table, changedColumns: ReadonlySet<number>) => Promise<void>;
   /** Set for an online change. Rows are then read at one snapshot, and catch-up targets apply concurrent changes. */
   readonly hooks?: CatchUpHooks;
 }
@@ -303,6 +305,7 @@ export class StoredRows implements RowChanges {
     for await (const page of this.#pages(from, { reads: first, sink, addPacked: isVerbatim ? addRow : undefined }))
       await sink.add(await entriesOf(sink, page, first));
     await sink.finish();
+    await this.#options.onCopy(from, to, new Set(values.keys()));
     for (const index of to.indexes) execution.work.recordDeferrable(to, index, { values: undefined, isNew: true });
     this.#follow(copy.writer, async (keys, rows, reads, target) => {
       const copies = await copy.copiesOf(keys, reads);

@@ -179,14 +179,26 @@ test("auto-analyze/failed-last: tables in an unavailable tablet block neither th
   expect(await pass(400_000)).toBe("t 20");
 });
 
-test("statistics/own-storage: a rewritten table is analyzed again, although no statement has changed its rows", async () => {
+test("statistics/own-storage: a rewrite keeps the statistics of unchanged columns, and the others are analyzed", async () => {
   const { session, pass } = await cluster();
-  await session.run(`${TABLE}; ${fill(1, 30)}; ANALYZE`);
-  await session.run("ALTER TABLE t ALTER n TYPE text USING 'é' || n");
+  await session.run(`CREATE TABLE t (id int, n int); ${fill(1, 300)}; ANALYZE`);
+  await session.run("ALTER TABLE t ADD PRIMARY KEY (id)");
+  expect(await estimate(session, "SELECT * FROM t WHERE n = 3")).toBe(30);
   expect(await pass(11_000)).toBe("");
-  expect(await estimate(session)).toBe(10_000);
-  expect(await pass(100)).toBe("t 30");
-  expect(await estimate(session, "SELECT * FROM t WHERE n = 'é3'")).toBe(3);
+  expect(await estimate(session)).toBe(300);
+  expect(await pass(100)).toBe("");
+  await session.run("ALTER TABLE t ALTER n TYPE text USING 'é' || n");
+  expect(await session.run("SELECT attname FROM pg_stats WHERE tablename = 't'")).toEqual(["id"]);
+  expect(await pass(11_000)).toBe("");
+  expect(await estimate(session)).toBe(300);
+  expect(await pass(100)).toBe("t 300");
+  expect(await estimate(session, "SELECT * FROM t WHERE n = 'é3'")).toBe(30);
+});
+
+test("a rewritten table without statistics is analyzed, although no statement has changed its rows", async () => {
+  const { session, pass } = await cluster();
+  await session.run(`${TABLE}; ${fill(1, 30)}; ALTER TABLE t ALTER n TYPE text USING 'é' || n`);
+  expect(await pass(4_000)).toBe("t 30");
 });
 
 test("it can be switched off for a node or a table, and a table can have its own threshold", async () => {

@@ -186,6 +186,26 @@ export class Analyzer {
     observer.observe({ type: "table-analyzed", table: table.name, kind, rows: rowCount, durationMs });
   }
 
+  /**
+   * Gives the storage of a rewritten table the statistics of its old one, except those of the columns that have new
+   * values. Never fails: statistics/only-hints.
+   */
+  async inherit(database: Oid, from: Table, to: Table, changedColumns: ReadonlySet<number>): Promise<void> {
+    const known = this.#store.statistics(database).tables.get(from.rows.storage);
+    const activity = (await this.activity(database, false)).get(from.rows.storage);
+    if (known === undefined || activity === undefined) return;
+    const typeOf = ({ columns }: Table, number: number): Oid | undefined =>
+      columns.find((it) => it.number === number)?.type;
+    const columns = known.columns.filter(
+      ({ number }) =>
+        !changedColumns.has(number) && typeOf(to, number) !== undefined && typeOf(to, number) === typeOf(from, number),
+    );
+    // The other columns need an analysis, as if each row had changed.
+    const changed = columns.length < to.columns.length ? Math.ceil(thresholdOf(to, activity)) + 1 : 0;
+    const inherited = { ...this.#added(activity, { changed, grown: 0 }), claimedAtMs: undefined };
+    await this.#store.update(database, to.rows.storage, () => inherited, { ...known, columns }).catch(ignoreSqlError);
+  }
+
   async #step(): Promise<StepResult> {
     for (const [database, use] of this.#databases) {
       if (!use.isPending) continue;

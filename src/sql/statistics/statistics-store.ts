@@ -6,8 +6,8 @@
  *
  * statistics/only-hints. No result depends on statistics. So they are outside the catalog version, are written in their
  *     own transactions, and may be stale on any node.
- * statistics/own-storage. Statistics belong to the storage of a table's rows. TRUNCATE and a change of a column's type
- *     replace it, so no plan sees values of another type.
+ * statistics/own-storage. Statistics belong to the storage of a table's rows. TRUNCATE and a rewrite replace it. A
+ *     rewrite passes on the statistics of the columns that it keeps, so no plan sees values of another type.
  * statistics/no-reads-in-statements. A statement uses the cache as it is, and at most requests a refresh.
  */
 import { concatBytes } from "../../base/bytes.ts";
