@@ -32,7 +32,7 @@ import { tpchPart } from "./lib/tpch/compare.ts";
 type Part = (context: PartContext) => Promise<void> | void;
 
 /** The parts that run without `--only`. */
-const DEFAULT_PARTS = "init,bulk,scan,tpch,pgbench,order-entry,sysbench,application,helpdesk,memory,disk";
+const DEFAULT_PARTS = "init,bulk,upsert,scan,tpch,pgbench,order-entry,sysbench,application,helpdesk,memory,disk";
 const TIMEOUT_SECONDS = 480;
 const LONG_TIMEOUT_SECONDS = 3_600;
 

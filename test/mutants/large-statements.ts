@@ -258,8 +258,42 @@ export const largeStatementMutants: readonly Mutant[] = [
     invariant: "conflict-batch/same-locks",
     test: conflictBatch,
     edits: [
-      { file: "src/sql/dml/on-conflict.ts", find: "if (others.length > 0 || (owner", replace: "if (false && (owner" },
+      { file: "src/sql/dml/on-conflict.ts", find: "names.some((name) => owners.get(name) !== owner) || ", replace: "" },
     ],
     why: "DO NOTHING blocks the inserters of a key that it has not inserted",
+  },
+  {
+    name: "large-upsert-uses-changed-row",
+    engine: "unit",
+    invariant: "conflict-batch/unchanged",
+    test: conflictBatch,
+    edits: [
+      { file: "src/sql/dml/conflict-batch.ts", find: "{ strength, isUnchanged: true }", replace: "{ strength }" },
+    ],
+    why: "a large upsert overwrites an update that has committed between its read and its locks",
+  },
+  {
+    name: "sample-counts-hidden-versions",
+    engine: "unit",
+    invariant: "sample/uniform",
+    test: "src/txn/tablet/core-programs.test.ts",
+    edits: [
+      {
+        file: "src/txn/tablet/sample-program.ts",
+        find: "if (!isPlain && !isVisible(",
+        replace: "if (false && !isVisible(",
+      },
+    ],
+    why: "statistics include rows that were deleted or replaced",
+  },
+  {
+    name: "declined-ingest-keeps-locks",
+    engine: "unit",
+    invariant: "flush/if-free",
+    test: conflictBatch,
+    edits: [
+      { file: "src/txn/runs/flush-run.ts", find: "locks: Number.POSITIVE_INFINITY }", replace: "locks: undefined }" },
+    ],
+    why: "a large upsert waits for a key while it holds those of later rows",
   },
 ];

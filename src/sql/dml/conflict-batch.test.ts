@@ -10,11 +10,20 @@ const SEEDS = process.env["ALTHING_LONG"] === "1" ? 400 : 6;
 const COLUMNS = "(id int primary key, u text unique, n int)";
 const UPDATE = "do update set n = t.n + 1";
 
-/** Ids 2, 4, … 40 exist. */
-async function evenRows(): Promise<{ readonly server: MemoryServer; readonly sessions: readonly TestSession[] }> {
+/** Two rows are enough for a large batch, and it has up to 48 keys. */
+const LARGE = { batchSizes: { ...defaultBatchSizes, largeKeys: 8 } };
+const KINDS = [
+  ["small", {}],
+  ["large", LARGE],
+] as const;
+
+/** Ids 2, 4, … 40 exist. The first session has the options. */
+async function evenRows(
+  options: Parameters<MemoryServer["newServer"]>[1] = {},
+): Promise<{ readonly server: MemoryServer; readonly sessions: readonly TestSession[] }> {
   const server = new MemoryServer();
-  const sessions = [await server.connect(), await server.connect(), await server.connect()];
-  await sessions[0]?.run(
+  const sessions = [await server.connect(server.newServer(2, options)), await server.connect(), await server.connect()];
+  await sessions[1]?.run(
     `create table t ${COLUMNS}; insert into t select i, 'é' || i, 0 from generate_series(2, 40, 2) i`,
   );
   server.cluster.link.readsNow = false;
@@ -47,11 +56,47 @@ describe.each(["do nothing", "(u) do nothing", `(id) ${UPDATE}`, `(u) ${UPDATE}`
     expect(await requestsFor(100)).toBe(await requestsFor(10));
   });
 
-  test.each([
-    ["an existing row", "delete from t where id = 20; insert into t values (20, 'é20', 7)"],
-    ["a new row", "insert into t values (21, 'é21', 7)"],
-  ])("conflict-batch/all-or-none: no later row is locked while it waits for %s", async (_, held) => {
+  test("thousands of rows need no lock requests", async () => {
     const { server, sessions } = await evenRows();
+    const { sent } = server.cluster.link;
+    const before = sent.length;
+    expect(await sessions[0]?.run(upsert(clause, 1, 1_000))).toEqual([
+      `INSERT 0 ${clause.includes(UPDATE) ? 1_000 : 980}`,
+    ]);
+    expect(sent.length - before).toBeLessThan(25);
+    expect(await sessions[1]?.run("select count(*), sum(n) from t")).toEqual([
+      `1000|${clause.includes(UPDATE) ? 20 : 0}`,
+    ]);
+  });
+
+  test.each([
+    ["updates a row", "update t set n = 5 where id = 2", 5, 2],
+    ["inserts an absent key", "insert into t values (3, 'é3', 5)", 5, 3],
+    ["deletes a row", "delete from t where id = 2", 0, 1],
+  ])(
+    "conflict-batch/unchanged: another transaction %s between the read and the locks",
+    async (_, change, sum, found) => {
+      const { sessions } = await evenRows(LARGE);
+      const [session, other] = sessions as [TestSession, TestSession];
+      const spy = vi.spyOn(SqlStatement.prototype, "lockUnchanged");
+      onTestFinished(() => spy.mockRestore());
+      spy.mockImplementationOnce(async function (this: SqlStatement, ...args) {
+        await other.start(change);
+        return await this.lockUnchanged(...args);
+      });
+      expect((await session.run(upsert(clause, 1, 4))).join()).toMatch(/^INSERT/);
+      const updated = clause.includes(UPDATE) ? found : 0;
+      expect(await other.run("select count(*), sum(n) from t where id <= 4")).toEqual([`4|${sum + updated}`]);
+    },
+  );
+
+  test.each(
+    KINDS.flatMap(([kind, options]) => [
+      [kind, "an existing row", "delete from t where id = 20; insert into t values (20, 'é20', 7)", options] as const,
+      [kind, "a new row", "insert into t values (21, 'é21', 7)", options] as const,
+    ]),
+  )("conflict-batch/all-or-none: a %s batch locks no later row while it waits for %s", async (_, __, held, options) => {
+    const { server, sessions } = await evenRows(options);
     const [session, holder, other] = sessions as [TestSession, TestSession, TestSession];
     await holder.run(`begin; ${held}`);
     const waiting = session.start(upsert(clause));
@@ -79,8 +124,8 @@ describe.each(["do nothing", "(u) do nothing", `(id) ${UPDATE}`, `(u) ${UPDATE}`
     expect(flush, "after every fourth row but the last").toHaveBeenCalledTimes(5);
   });
 
-  test("the keys of new rows stay locked", async () => {
-    const { sessions } = await evenRows();
+  test.each(KINDS)("the keys of new rows stay locked after a %s batch", async (_, options) => {
+    const { sessions } = await evenRows(options);
     const [session, other] = sessions as [TestSession, TestSession];
     await session.run(`begin; ${upsert(clause)}`);
     await other.run("set lock_timeout = '1s'");
@@ -88,8 +133,8 @@ describe.each(["do nothing", "(u) do nothing", `(id) ${UPDATE}`, `(u) ${UPDATE}`
   });
 });
 
-test("conflict-batch/same-locks: DO NOTHING keeps no lock for a row that it skips", async () => {
-  const { sessions } = await evenRows();
+test.each(KINDS)("conflict-batch/same-locks: DO NOTHING keeps no lock for a skipped row, %s", async (_, options) => {
+  const { sessions } = await evenRows(options);
   const [session, other] = sessions as [TestSession, TestSession];
   const rows = "(1, 'a'), (2, 'b'), (3, 'c'), (3, 'd'), (5, 'e'), (9, 'e'), (7, 'é4')";
   expect(await session.run(`begin; insert into t values ${rows} on conflict do nothing`)).toContain("INSERT 0 3");
@@ -204,8 +249,8 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
       batchSizes: { ...defaultBatchSizes, keys, largeKeys },
     });
     const { keys, largeKeys } = defaultBatchSizes;
-    const [batch, flush] = [random.pick([4, keys]), seed % 2 === 0 ? largeKeys : 5];
-    expect(await resultsWith(sizes(batch, flush))).toEqual(await resultsWith(sizes(1, flush)));
+    const [batch, flush] = [random.pick([4, keys]), seed % 3 === 0 ? largeKeys : random.pick([2, 5, 12])];
+    expect(await resultsWith(sizes(batch, flush))).toEqual(await resultsWith(sizes(1, largeKeys)));
   },
 );
 

@@ -29,6 +29,12 @@ export function flushWrites(execution: ChangeExecution): Promise<void> | undefin
 /** Sends the writes so far, for a nested statement. Fails with 23505. */
 export const sendWrites = (execution: ChangeExecution): Promise<void> => bound(execution, "flush");
 
+/** The same as segments, for many writes whose keys are locked in a run. */
+export async function ingestWrites(execution: ChangeExecution): Promise<void> {
+  await rejectDuplicate(execution.statement.writes.spill(), execution);
+  await sendWrites(execution);
+}
+
 const hasManyChecks = ({ work, session }: ChangeExecution): boolean => work.newChecks >= session.batchSizes.checks;
 
 async function bound(execution: ChangeExecution, method: "spill" | "flush" | undefined): Promise<void> {

@@ -10,24 +10,27 @@ import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { BATCH_BYTES } from "../budget/budget.ts";
 import { inheritedIndex } from "../catalog/partitions.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { withPolicyCheck } from "../query/policy-checks.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import type { PlanContext, QueryRows } from "../query/query-plan.ts";
+import { bytesOf } from "../query/run/runtime.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { newestChunks, type RowLoader } from "../storage/large-values.ts";
 import { atOnce, stopProgram } from "../storage/point-reads.ts";
 import { isLargeRow } from "../values/large-row.ts";
+import type { RowReader } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
-import { ConflictBatch, type ConflictKeys } from "./conflict-batch.ts";
+import { ConflictBatch, type ConflictKeys, LARGE_FACTOR } from "./conflict-batch.ts";
 import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
-import { flushWrites, sendWrites } from "./large-writes.ts";
+import { flushWrites, ingestWrites, sendWrites } from "./large-writes.ts";
 import { checkNotNested, isWrittenByNested } from "./nested-changes.ts";
 import { assignedKeys, assignments, assignmentsRunSql, defaultsOf } from "./plan-update.ts";
 import { isKey, type TableEntry } from "./table-indexes.ts";
@@ -36,7 +39,9 @@ import type { TableWriter } from "./table-writer.ts";
 export interface PlannedConflict {
   /** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
   readonly run: (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
-  /** The same for one row of a point program, whose table has neither partitions nor deferrable keys. */
+  /** `run` is faster if it gets thousands of rows at once. */
+  readonly isBatched: boolean;
+  /** The same as `run` for one row of a point program, whose table has neither partitions nor deferrable keys. */
   readonly point: (row: SqlRow, execution: ChangeExecution) => SqlRow | undefined;
 }
 
@@ -55,15 +60,20 @@ export function planConflict(
       table,
       arbiters.flatMap(({ key }) => key.flatMap(({ column }) => column ?? [])),
     );
+  const insertRow = (row: SqlRow, written: SqlRow[], execution: ChangeExecution): MaybePromise<void> =>
+    andThen(writer.insert(row, execution), (key) => void written.push([...row, 0, key]));
   if (clause.action !== "ONCONFLICT_UPDATE") {
     const run: PlannedConflict["run"] = async (rows, execution) => {
       const written: SqlRow[] = [];
-      for await (const proposed of proposedRows(rows, { siteOf, strength: undefined, isRowByRow: false }, execution)) {
+      await eachProposed(rows, { siteOf, strength: undefined, isRowByRow: false }, execution, (proposed) => {
         const { row, site } = proposed;
-        if (isOwn(proposed, execution) || (await findConflict(proposed, execution)) !== undefined) continue;
-        if (site.arbiters.some(isExclusion) && (await isExcluded(row, site, execution))) continue;
-        written.push([...row, 0, await writer.insert(row, execution)]);
-      }
+        if (isOwn(proposed, execution)) return undefined;
+        const isSkipped = andThen(
+          findConflict(proposed, execution),
+          (found) => found !== undefined || (site.arbiters.some(isExclusion) && isExcluded(row, site, execution)),
+        );
+        return andThen(isSkipped, (skips) => (skips ? undefined : insertRow(row, written, execution)));
+      });
       return written;
     };
     const point: PlannedConflict["point"] = (row, execution) => {
@@ -71,7 +81,7 @@ export function planConflict(
       if (isOwn(proposed, execution) || conflictAtOnce(proposed, execution) !== undefined) return undefined;
       return [...row, 0, atOnce(writer.insert(row, execution))];
     };
-    return { run, point };
+    return { run, point, isBatched: true };
   }
   if (arbiters.some(isExclusion))
     throw new SqlError("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints");
@@ -114,27 +124,33 @@ export function planConflict(
   const run: PlannedConflict["run"] = async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
-    for await (const proposed of proposedRows(rows, batches, execution)) {
-      const { row, site } = proposed;
-      const found = await lockExisting(proposed, strength, execution);
-      if (found === undefined) {
-        written.push([...row, 0, await writer.insert(row, execution)]);
-        continue;
-      }
-      const { key, stored } = found;
-      const before = site.fromLeaf(found.before);
+    const updateFound = ({ row, site }: ProposedRow, { key, stored, before }: ExistingRow): MaybePromise<void> => {
       affected.found(key);
-      if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
-      if (execution.session.hasNestedChanges && (await isWrittenByNested(key, execution))) throw affectedTwice();
-      const updated = await updateRow({ key, stored, before }, row, execution);
-      if (updated === undefined) continue;
-      affected.written(execution.work.lastKey ?? key);
-      written.push(updated);
-    }
+      return andThen(isAffected(key, execution), (isTwice) => {
+        if (isTwice) throw affectedTwice();
+        return andThen(updateRow({ key, stored, before: site.fromLeaf(before) }, row, execution), (updated) => {
+          if (updated === undefined) return;
+          affected.written(execution.work.lastKey ?? key);
+          written.push(updated);
+        });
+      });
+    };
+    await eachProposed(rows, batches, execution, (proposed) =>
+      andThen(lockExisting(proposed, strength, execution), (found) =>
+        found === undefined ? insertRow(proposed.row, written, execution) : updateFound(proposed, found),
+      ),
+    );
     return written;
   };
-  return { run, point };
+  return { run, point, isBatched: !isRowByRow };
 }
+
+/** Whether another part of the statement, or a nested one, has changed the row. */
+const isAffected = (key: Uint8Array, execution: ChangeExecution): MaybePromise<boolean> =>
+  andThen(
+    execution.work.changedRows?.has(key),
+    (isChanged) => isChanged === true || (execution.session.hasNestedChanges && isWrittenByNested(key, execution)),
+  );
 
 interface ExistingRow {
   readonly key: Uint8Array;
@@ -144,7 +160,7 @@ interface ExistingRow {
 
 function proposedAtOnce(row: SqlRow, siteOf: SiteOf, execution: ChangeExecution): ProposedRow {
   const site = atOnce(siteOf(row, execution));
-  return { row, site, entries: atOnce(arbiterEntries(row, site, execution)) };
+  return { row, site, entries: atOnce(arbiterEntries(row, site, execution)), batch: undefined };
 }
 
 /** As `findConflict`, for a point program. Returns the key of the row. */
@@ -167,6 +183,7 @@ interface ConflictSite extends Readonly<Record<"toLeaf" | "fromLeaf", (row: SqlR
   readonly writer: TableWriter;
   readonly arbiters: readonly Index[];
   loader?: RowLoader;
+  reader?: RowReader;
 }
 
 type SiteOf = (row: SqlRow, execution: ChangeExecution) => MaybePromise<ConflictSite>;
@@ -200,7 +217,8 @@ interface ProposedRow {
   readonly site: ConflictSite;
   /** Its entries in the arbiter indexes. */
   readonly entries: readonly TableEntry[];
-  readonly batch?: ConflictBatch | undefined;
+  /** The batch that has locked its keys. */
+  batch: ConflictBatch | undefined;
 }
 
 interface BatchPlan {
@@ -211,63 +229,134 @@ interface BatchPlan {
   readonly isRowByRow: boolean;
 }
 
-/** Yields the rows, each with the batch that has locked its keys, if any. */
-async function* proposedRows(
+/** Visits the rows in order, after it has tried to lock the keys of each with those of its neighbours. */
+async function eachProposed(
   rows: readonly SqlRow[],
   { siteOf, strength, isRowByRow }: BatchPlan,
   execution: ChangeExecution,
-): AsyncGenerator<ProposedRow> {
+  visit: (proposed: ProposedRow) => MaybePromise<void>,
+): Promise<void> {
   const { statement, session } = execution;
+  const { keys: keysMax, largeKeys } = session.batchSizes;
   const known: ProposedRow[] = [];
-  const proposedAt = async (at: number): Promise<ProposedRow> => {
+  const proposedAt = (at: number): MaybePromise<ProposedRow> => {
     const row = rows[at] as SqlRow; // in bounds
-    const site = known[at]?.site ?? (await siteOf(row, execution));
-    return (known[at] ??= { row, site, entries: await arbiterEntries(row, site, execution) });
+    return (
+      known[at] ??
+      andThen(siteOf(row, execution), (site) =>
+        andThen(
+          arbiterEntries(row, site, execution),
+          (entries) => (known[at] = { row, site, entries, batch: undefined }),
+        ),
+      )
+    );
+  };
+  const pause = async (): Promise<void> => {
+    execution.check?.();
+    await execution.pause?.();
   };
   /** The rows from `from` on that can be locked together. They end before `end`, which is after `from`. */
-  const membersOf = async (from: number, to: number): Promise<{ members: ConflictKeys[]; end: number }> => {
+  const membersOf = async (
+    from: number,
+    to: number,
+    most: number,
+  ): Promise<{ members: ConflictKeys[]; end: number }> => {
     const members: ConflictKeys[] = [];
     const owners = new Map<string, ConflictKeys>();
     let end = from;
-    for (; end < to && owners.size < session.batchSizes.keys; end++) {
-      const proposed = await proposedAt(end);
+    for (; end < to && owners.size < most; end++) {
+      if (end > from && (end - from) % keysMax === 0) await pause();
+      const next = proposedAt(end);
+      const proposed = next instanceof Promise ? await next : next;
       if (proposed.site.arbiters.some(isExclusion)) break;
       const member = conflictKeys(proposed, strength !== undefined, execution);
-      if (member.keys.length === 0 || isOwn(proposed, execution)) continue;
-      const names = member.keys.map(keyName);
-      const [owner, ...others] = new Set(names.map((name) => owners.get(name)));
+      const { names } = member;
+      if (names.length === 0 || isOwn(proposed, execution)) continue;
+      const owner = owners.get(names[0] ?? "");
       // conflict-batch/same-locks: the keys that this row needs depend on the outcome of an earlier one.
-      if (others.length > 0 || (owner !== undefined && owner.keys.length > names.length)) break;
+      if (names.some((name) => owners.get(name) !== owner) || (owner?.names.length ?? 0) > names.length) break;
       if (owner !== undefined) continue;
       for (const name of names) owners.set(name, member);
       members.push(member);
     }
     return { members, end: Math.max(end, from + 1) };
   };
-  for (let at = 0, size = session.batchSizes.keys; at < rows.length; ) {
+  /** The rows before it are not in large batches, because one has failed or has ended early. */
+  let smallEnd = 0;
+  for (let at = 0, size = keysMax; at < rows.length; ) {
     await flushWrites(execution);
     const from = at;
-    const to = isRowByRow || statement.hasNestedStatements ? at + 1 : Math.min(rows.length, at + size);
-    const { members, end } = to > at + 1 ? await membersOf(at, to) : { members: [], end: to };
-    const batch = members.length > 1 ? await ConflictBatch.lock(statement, members, strength) : undefined;
+    const isAlone = isRowByRow || statement.hasNestedStatements;
+    let batch: ConflictBatch | undefined;
+    let end = at + 1;
+    if (!isAlone && at >= smallEnd && rows.length - at >= largeRowsMin(execution)) {
+      const large = await membersOf(at, rows.length, LARGE_FACTOR * largeKeys);
+      smallEnd = end = large.end;
+      if (large.members.length >= largeRowsMin(execution))
+        batch = await ConflictBatch.lockLarge(statement, large.members, strength);
+    }
+    if (batch === undefined) {
+      const to = isAlone ? at + 1 : Math.min(rows.length, at + size);
+      const small = to > at + 1 ? await membersOf(at, to, keysMax) : { members: [], end: to };
+      end = small.end;
+      if (small.members.length > 1) batch = await ConflictBatch.lock(statement, small.members, strength);
+    }
+    const isLarge = batch?.isLarge === true;
     do {
-      yield { ...(await proposedAt(at++)), batch };
+      const next = proposedAt(at++);
+      const proposed = next instanceof Promise ? await next : next;
+      proposed.batch = batch;
+      const visited = visit(proposed);
+      if (visited instanceof Promise) await visited;
+      if (isLarge && (at - from) % keysMax === 0) await pause();
       // A flush may wait, with the locks of later rows. But the rows of one batch may be too large to buffer.
-      if (at < end) await flushWrites(execution);
-    } while (at < end && batch?.isCurrent !== false);
+      const flushed = isLarge || at === end ? undefined : flushWrites(execution);
+      if (flushed !== undefined) await flushed;
+    } while (at < end && batch?.isCurrent !== false && !(isLarge && statement.writes.exceeds(LARGE_FACTOR)));
+    if (isLarge) await ingestWrites(execution);
+    // Rows with many index entries fill the buffer early. If that was after enough of them, the rest are locked again.
+    if (isLarge && 4 * (at - from) >= end - from) smallEnd = at;
     // Large rows are sent often, and each time the rest of the batch has been read in vain.
-    size = Math.min(2 * (at < end ? at - from : size), session.batchSizes.keys);
+    size = Math.min(2 * (at < end ? at - from : size), keysMax);
   }
+}
+
+/** With fewer rows, lock requests are cheaper than the log entries of a large batch. */
+const largeRowsMin = ({ session }: ChangeExecution): number => Math.max(2, session.batchSizes.largeKeys / 4);
+
+/** Joins the batches of `source` for `PlannedConflict.run`. */
+export function joinedBatches(
+  source: QueryRows,
+  execution: ChangeExecution,
+): () => Promise<readonly SqlRow[] | undefined> {
+  const { statement, session } = execution;
+  let isDone = false;
+  return async () => {
+    const rows: SqlRow[] = [];
+    for (let bytes = 0; !isDone && rows.length < 2 * session.batchSizes.largeKeys && bytes < BATCH_BYTES; ) {
+      const batch = await source.next();
+      isDone = batch === undefined;
+      for (const row of batch ?? []) {
+        rows.push(row);
+        bytes += bytesOf(row);
+      }
+      if (statement.hasNestedStatements) break;
+    }
+    return isDone && rows.length === 0 ? undefined : rows;
+  };
 }
 
 /** `locksRow`: an existing row will be locked. */
 function conflictKeys({ site, entries }: ProposedRow, locksRow: boolean, { writes }: ChangeExecution): ConflictKeys {
   const { rows } = site.writer.table;
-  const present = entries.filter(({ key }) => !writes.hasRemoved(key));
+  const isRemoved = ({ key }: TableEntry): boolean => writes.hasRemoved(key);
+  const present = entries.some(isRemoved) ? entries.filter((entry) => !isRemoved(entry)) : entries;
   const rowAt = (at: number): Uint8Array | undefined =>
     present[at]?.index.storage === rows.storage ? present[at].key : undefined;
+  const keys = present.map(({ key }) => key);
   return {
-    keys: present.map(({ key }) => key),
+    keys,
+    names: keys.map(keyName),
     // The entry of the primary key is the row, so one lock is enough whether it exists or not.
     isRow: locksRow && entries.length === 1 && rowAt(0) !== undefined,
     rowOf: (at, value) => rowAt(at) ?? rowOfEntry(rows, value),
@@ -297,6 +386,11 @@ function arbiterEntries(
     });
   }
   // Only their keys are used.
+  const [only] = arbiters;
+  if (arbiters.length === 1 && only?.storage === writer.table.rows.storage) {
+    const key = writer.keyOf(toLeaf(row), execution);
+    return [{ key, value: EMPTY_BYTES, isUnique: true, index: only, values: [] }];
+  }
   return andThen(writer.allEntries(toLeaf(row), execution, EMPTY_BYTES), (entries) =>
     entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid)),
   );
@@ -317,31 +411,46 @@ async function isExcluded(
 }
 
 /** Returns the first entry that exists, with its row's key. undefined: none exists, and all are locked. */
-async function findConflict(
+function findConflict(
   proposed: ProposedRow,
   execution: ChangeExecution,
-): Promise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
+): MaybePromise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
   const conflict = conflictKeys(proposed, false, execution);
-  const found = proposed.batch?.reserved(conflict.keys) ?? (await execution.writes.reserve(conflict.keys));
-  for (const [at, entry] of conflict.keys.entries()) {
-    const value = found[at];
-    if (value !== undefined) return { entry, key: conflict.rowOf(at, value) };
-  }
-  return undefined;
+  return andThen(proposed.batch?.reserved(conflict) ?? execution.writes.reserve(conflict.keys), (found) => {
+    const at = found.findIndex((value) => value !== undefined);
+    const [entry, value] = at < 0 ? [] : [conflict.keys[at], found[at]];
+    return entry && value && { entry, key: conflict.rowOf(at, value) };
+  });
 }
 
 /** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
-async function lockExisting(
+function lockExisting(
   proposed: ProposedRow,
   strength: LockStrength,
   execution: ChangeExecution,
-): Promise<ExistingRow | undefined> {
+): MaybePromise<ExistingRow | undefined> {
   if (isOwn(proposed, execution)) throw affectedTwice();
+  const { site, batch } = proposed;
+  const conflict = conflictKeys(proposed, true, execution);
+  const found = batch?.existing(conflict);
+  if (found === "none") return undefined;
+  if (found === undefined || isLargeRow(found.stored) || execution.writes.hasReplaced(found.key))
+    return lockAlone(proposed, conflict, strength, execution);
+  const { key, stored } = found;
+  return { key, stored, before: (site.reader ??= site.writer.reader()).open(stored).values() };
+}
+
+/** `lockExisting` for a row that may have to wait or to read. */
+async function lockAlone(
+  proposed: ProposedRow,
+  { keys, isRow }: ConflictKeys,
+  strength: LockStrength,
+  execution: ChangeExecution,
+): Promise<ExistingRow | undefined> {
   const { site, batch } = proposed;
   const { writer } = site;
   const loader = (site.loader ??= writer.loader("all"));
   const { writes, statement, environment, pause } = execution;
-  const { keys, isRow } = conflictKeys(proposed, true, execution);
   const row = isRow ? keys[0] : undefined;
   for (let last: Uint8Array | undefined; ; ) {
     const conflict = row === undefined ? await findConflict(proposed, execution) : { entry: row, key: row };

@@ -30,7 +30,7 @@ import { type ChangeExecution, changing } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { insertInstead } from "./instead-of.ts";
 import { spillWrites } from "./large-writes.ts";
-import { planConflict } from "./on-conflict.ts";
+import { joinedBatches, planConflict } from "./on-conflict.ts";
 import { assignedNames } from "./plan-update.ts";
 import type { ChangeRun, PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
@@ -133,13 +133,16 @@ function* insertRows(
   if (conflict !== undefined) yield* awaited(execution.session.lockForWrites(table));
   else if (isOnlyChange) execution.statement.writes.mode = "early";
   const input = source?.run(execution);
+  const isJoined = conflict?.isBatched === true && isOnlyChange && !isRowByRow;
+  const joined = isJoined && input !== undefined ? joinedBatches(input, execution) : undefined;
   const { budget } = execution.environment;
   let count = 0;
   /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
   let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
   try {
     for (;;) {
-      const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next(isRowByRow ? 1 : undefined);
+      const next: MaybePromise<readonly SqlRow[] | undefined> =
+        rest ?? joined?.() ?? input?.next(isRowByRow ? 1 : undefined);
       const batch: readonly SqlRow[] | undefined = next instanceof Promise ? yield* awaited(next) : next;
       if (conflict === undefined && count === 0) {
         const locked = execution.session.lockForWrites(table);

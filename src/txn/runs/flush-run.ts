@@ -13,6 +13,8 @@
  * flush/waits-in-queue. A flush waits for a busy key with an ordinary lock request, so lock timeouts, fairness and
  *     deadlock detection apply. An ingest of rows that were read holds no later key meanwhile
  *     (lock-order/no-later-locks).
+ * flush/if-free. An ingest with `ifFree` never waits. Unless it keeps all of its rows, it discards those that tablets
+ *     have accepted, with their locks, before the transaction's next call begins.
  *
  * Without flush/locks-handed-over: T1 locks a and reads 1. The leader changes, and T2 commits a=2. T1 flushes its lock
  * and its write of a+1, and both are accepted, because a is free. T2's update is lost.
@@ -52,6 +54,7 @@ type Stage =
 
 const NOTHING: readonly StatementEffect[] = [];
 const WRITTEN: StatementResult = { type: "written" };
+const DECLINED: StatementResult = { type: "declined" };
 const TIMED_OUT: TransactionOutcome = { type: "aborted", why: { type: "statement-timeout" } };
 /** row-sender/bounded */
 const IN_FLIGHT_MAX = 4;
@@ -69,6 +72,8 @@ export class FlushRun {
   /** Renewed by each sign of progress, because a flush has no bounded size. */
   #untilMs: number;
   #locks: readonly LockRecord[] = [];
+  /** The sequence number of the rows of an ingest. */
+  #firstSequence = 0;
   /** The busy key that the flush has waited for last. Its lock is not among those of the transaction. */
   #awaited: readonly Uint8Array[] = [];
 
@@ -124,7 +129,7 @@ export class FlushRun {
     assert(buffer.size === 0, "an ingest follows the flush of all earlier writes");
     const reportsChanged = options.level === "read-committed" || isLatest;
     const since = reportsChanged ? (at ?? TIMESTAMP_ZERO) : snapshot;
-    const firstSequence = this.#runs.sequenceOf(buffer.position);
+    const firstSequence = (this.#firstSequence = this.#runs.sequenceOf(buffer.position));
     this.#runs.willFlush(buffer.position + 1, 0);
     const rows = ingestedRows(batch, { firstSequence, since, reportsChanged }, options.kernels);
     return this.#send([rows].values(), at === undefined ? IN_FLIGHT_MAX : 1, nowMs); // flush/waits-in-queue
@@ -141,6 +146,7 @@ export class FlushRun {
     if (sender.isDone) return [...this.#releaseAwaited(), ...this.#sent(sender)];
     const { busy } = sender;
     if (busy === undefined) return sends;
+    if (this.#work.type === "ingest" && this.#work.ifFree !== undefined) return this.#discard(DECLINED);
     // flush/waits-in-queue, lock-order/spare-locks
     const state = this.#state;
     const unlocks = [...this.#releaseAwaited(), ...state.releaseSpareLocks()];
@@ -165,12 +171,22 @@ export class FlushRun {
   #sent({ changed }: RowSender): readonly StatementEffect[] {
     const state = this.#state;
     if (this.#work.type === "ingest") {
+      const { ifFree } = this.#work;
+      if (ifFree !== undefined && changed.length > 0) return this.#discard(DECLINED);
+      if (ifFree === "test") return this.#discard({ type: "ingested", changed });
       state.buffer.clear(1);
       return done({ type: "ingested", changed: changed.sort(compareBytes) });
     }
     // flush/locks-handed-over
     const flushed = new Set(this.#locks.map(({ key }) => keyName(key)));
     return this.#validate(state.locks.toCheck([], undefined, true).filter(({ key }) => flushed.has(keyName(key))));
+  }
+
+  /** flush/if-free */
+  #discard(result: StatementResult): readonly StatementEffect[] {
+    const { position: writes } = this.#state.buffer;
+    const position = { writes, sequence: this.#firstSequence, locks: Number.POSITIVE_INFINITY };
+    return [...this.#runs.rollBackTo(position), ...done(result)];
   }
 
   /** One part after the other, because a leader validates a request without yielding. */

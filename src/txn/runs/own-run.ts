@@ -6,6 +6,7 @@
  *     so a statement does not see the rows that it flushes itself.
  * own-run/not-lost. If recovery has deleted the run, the read fails. It never silently misses an own write.
  */
+import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
@@ -17,7 +18,10 @@ import { rejectedAttempt } from "../tablet/transaction-records.ts";
 import type { TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import { RUN_ATTEMPT, runOf } from "./run-records.ts";
-import { lastWrite } from "./run-rows.ts";
+import { advanceTo, lastWrite } from "./run-rows.ts";
+
+/** After this many keys in ascending order, one cursor finds the next ones. */
+const ASCENDING_KEYS_MIN = 4;
 
 interface Reader {
   readonly transaction: TransactionId | undefined;
@@ -36,11 +40,15 @@ export function ownRunOf(
   return run && new OwnRun(state, run, sequence, versions);
 }
 
+/** Valid for one request. */
 export class OwnRun implements ScanSource {
   readonly #state: TabletState;
   readonly #run: ProvisionalRun;
   readonly #sequence: number;
   readonly #versions: ScanSource;
+  #lastKey: Uint8Array = EMPTY_BYTES;
+  #ascendingKeys = 0;
+  #forward: KeyCursor | undefined;
 
   constructor(state: TabletState, run: ProvisionalRun, sequence: number, versions: ScanSource) {
     this.#state = state;
@@ -52,6 +60,12 @@ export class OwnRun implements ScanSource {
   /** The visible own write of the key, as a version without a timestamp. */
   get(key: Uint8Array): Version | undefined {
     if (!containsKey(this.#run.span, key)) return undefined;
+    if (compareBytes(this.#lastKey, key) > 0) [this.#ascendingKeys, this.#forward] = [0, undefined];
+    this.#lastKey = key;
+    if (++this.#ascendingKeys > ASCENDING_KEYS_MIN) {
+      this.#forward ??= this.#state.runCursor(this.#run.owner, { from: key, to: this.#run.span.to });
+      return advanceTo(this.#forward, key) ? this.#versionAt(this.#forward) : undefined;
+    }
     const cursor = this.#state.runCursor(this.#run.owner, singleKeyRange(key));
     return cursor.isValid ? this.#versionAt(cursor) : undefined;
   }
