@@ -310,6 +310,7 @@ export type TransactionStep =
  *
  * - `ingested`: every row is locked. All are written, except those in `changed`.
  * - `exists`: a row with `isAbsent` has a value, committed or of this transaction. Nothing of the batch is written.
+ * - `declined`: only with `ifFree`. Nothing of the batch is written or locked.
  * - `failed`: as for other statements. Above READ COMMITTED also if a row with `isUnchanged` has changed.
  *
  * Only in the process of the gateway.
@@ -324,6 +325,8 @@ export interface Ingest {
   readonly at?: Timestamp | undefined;
   /** The snapshot is the statement's own, so changed rows are reported at every level. */
   readonly isLatest?: boolean;
+  /** It declines if a row is busy or has changed, instead of waiting. `test` keeps no row in any case. */
+  readonly ifFree?: "keep" | "test";
   /** For each row that is locked by another transaction; default: the transaction's `lockMs`. */
   readonly waitMs?: number;
 }

@@ -8,6 +8,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type {
+  IngestBatch,
   LeaseUse,
   PlainRead,
   PlainTransaction,
@@ -470,6 +471,25 @@ export class SqlStatement implements StatementWrites {
   /** Reads the newest committed values and the transaction's own writes, whatever the snapshot is. */
   async getNewest(keys: readonly Uint8Array[]): Promise<StoredValues> {
     return valuesOf(await this.#context.run({ type: "read", keys, isLatest: !this.#context.isReadCommitted }));
+  }
+
+  /**
+   * Reads what `getLocked` would, without a lock: at `at`, which an earlier call has returned, or else at the newest
+   * timestamp that the isolation level allows.
+   */
+  async getUnlocked(keys: readonly Uint8Array[], at?: Timestamp): Promise<{ values: StoredValues; at: Timestamp }> {
+    await this.timestamp(); // sql-txn/statement-snapshot: it must precede the statement's writes
+    const { isLatest } = this.#context;
+    const step = { type: "read", keys, isLatest, ...(at && { at }), ...this.#undecidedLimit(keys) } as const;
+    const result = await this.#context.run(step);
+    assert(result.type === "values" && result.at !== undefined, "a read returns values and their timestamp");
+    return { values: result.values, at: result.at };
+  }
+
+  /** Locks the rows of `batch` in a run, unless one is busy or has changed since `at` (flush/if-free). */
+  async lockUnchanged(batch: IngestBatch, at: Timestamp, ifFree: "keep" | "test"): Promise<boolean> {
+    const { isLatest } = this.#context;
+    return (await this.#context.run({ type: "ingest", batch, at, isLatest, ifFree })).type === "ingested";
   }
 
   /** Reads at the statement's timestamp, and sees all writes that its transaction has sent since. */

@@ -94,9 +94,13 @@ export class WriteSet {
 
   /** True if the caller should call `spill` or `flush` before it writes more. */
   get isDue(): boolean {
-    if (this.#stream !== undefined) return this.#stream.isDue;
+    return this.#stream?.isDue ?? this.exceeds(1);
+  }
+
+  /** True if the writes in the map are this many times as large as those of a small statement may be. */
+  exceeds(factor: number): boolean {
     const { largeKeys, segmentBytes } = this.#context.batchSizes;
-    return this.#changes.size >= largeKeys || this.#bytes >= segmentBytes;
+    return this.#changes.size >= factor * largeKeys || this.#bytes >= factor * segmentBytes;
   }
 
   /** True if `flush` may have something to send. */
