@@ -44,18 +44,27 @@ const long: readonly string[] = [
 ];
 
 /**
- * In a tier only with ALTHING_LONG=1, which keeps CI within its time limit; `vitest run FILE` runs them without it. Most
- * inject one kind of fault into real processes. The simulator and `torture.test.ts` cover those faults in every run.
+ * In a tier only with ALTHING_LONG=1, which keeps CI within its time limit; `vitest run FILE` runs them without it. Each
+ * takes 15 s or more. Most inject one kind of fault, which the simulator and `torture.test.ts` cover in every run.
+ * `npm run check` runs those of `src/` when their module changes.
  */
 const extended: readonly string[] = [
-  "test/e2e/browser/lab.test.ts",
-  "test/e2e/cli/cli-{backup,demo,dev,keyspace,repair,sim}.test.ts",
-  "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member}.test.ts",
+  "src/cli/commands/{saga,tx-in-doubt}.test.ts",
+  "src/embedded/{node-thread,result-limits}.test.ts",
+  "src/jobs/{cluster-jobs,sql-jobs}.test.ts",
+  "src/protocols/{http2/floods,pg/random-schemas,tiny-chunks}.test.ts",
+  "src/server/events.test.ts",
+  "src/sql/{budget/budget,functions/random-calls,query/plan/row-spans,query/run/spilling}.test.ts",
+  "src/sql/session/{leased-scripts,waiting-writers}.test.ts",
+  "test/conformance/{core-fuzz,paxos-storm}.test.ts",
+  "test/e2e/browser/{console,lab}.test.ts",
+  "test/e2e/cli/cli-{backup,backup-jobs,cluster,demo,dev,keyspace,repair,sim}.test.ts",
+  "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member,tls-cluster}.test.ts",
   "test/e2e/etcd/etcdctl-{cluster,streams}.test.ts",
-  "test/e2e/faults/{faults-blob-disks,faults-damage,faults-disk-errors,faults-network,faults-segments,steady-leader}.test.ts",
-  "test/e2e/mount/mount-faults.test.ts",
+  "test/e2e/faults/{faults-blob-disks,faults-damage,faults-disk-errors,faults-files,faults-network,faults-segments,steady-leader}.test.ts",
+  "test/e2e/{mount/mount-faults,package/services,sagas/saga-hazards,two-phase-commit/sql-resources}.test.ts",
   "test/e2e/sql/sql-{large,rewrite}.test.ts",
-  "test/sim/{full-disk,group-snapshots,scale}.test.ts",
+  "test/sim/{backup,erasure,full-disk,group-members,group-snapshots,interrupted-snapshots,many-groups,repair,scale,scrub}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */

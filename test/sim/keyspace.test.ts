@@ -38,7 +38,7 @@ async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
 }
 
 describe("the keyspace under faults", () => {
-  testSeeds("keeps its guarantees and leaves nothing behind", { usual: 6, long: 100 }, async (seed) => {
+  testSeeds("keeps its guarantees and leaves nothing behind", { usual: 3, long: 100 }, async (seed) => {
     await run(seed, { ...shapeOf(seed), durationMs: 6_000 });
   });
 

@@ -49,7 +49,7 @@ it("saga-worker/idle-heartbeat: a run that begins after its processes have reste
 });
 
 describe.each(journalKinds)("on the %s journal", (journal) => {
-  const [queues, sagas] = journal === "memory" ? [40, 110] : [1, 6];
+  const [queues, sagas] = journal === "memory" ? [20, 50] : [1, 3];
   testSeeds("a queue survives deaths and pauses", { usual: queues, long: 1_000 }, (seed) =>
     runQueueSeed(seed, journal),
   );
