@@ -98,11 +98,14 @@ const SHORT_BYTES_MAX = 10_000;
 const UNTRUSTED_CHUNKS_MAX = 32;
 /** The text of a message this long is freed once it is decoded. The garbage collector would let ten accumulate. */
 const HUGE_BYTES = 1024 * 1024;
-/** Up to this length a loop is faster than a view of the bytes and a decoder. V8 keeps such strings flat. */
-const SHORT_TEXT_BYTES = 12;
+/** Up to this length a loop is faster than a view of the bytes and a decoder. */
+const SHORT_TEXT_BYTES = 40;
+/** For each of these lengths, the characters of the text that is being decoded. */
+const shortCodes = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) => new Array<number>(length).fill(0));
 const longTypeCodes = "QPBdF";
 const typeCodes = `${longTypeCodes}DCESHXcfp`;
 const NO_NUMBERS: readonly number[] = [];
+const ALL_TEXT: readonly number[] = [0];
 export const SYNC: ClientMessage = { type: "sync" };
 const DESCRIBE: ClientMessage = { type: "describe", kind: "portal", name: "" };
 const EXECUTE: ExecuteMessage = { type: "execute", portal: "", rowsMax: 0 };
@@ -133,6 +136,8 @@ export class MessageReader {
   isTrusted = false;
   /** The server sends ReadyForQuery after the last message, so a call may follow. */
   #isAfterReady = true;
+  /** The offset after the last call that was found. */
+  #callEnd = 0;
 
   /** May free the chunk. */
   push(chunk: Buffer): void {
@@ -186,8 +191,13 @@ export class MessageReader {
     const huge = this.#huge;
     const all = huge ?? this.#joined();
     const from = this.#from;
-    const call = this.#isAfterReady && this.isTrusted && huge === undefined ? this.#nextCall(all) : undefined;
-    if (call !== undefined) return call;
+    const mayBeCall = this.#isAfterReady && this.isTrusted && huge === undefined;
+    const call = mayBeCall ? this.#callAt(all, from, from + Math.min(this.#length, CALL_BYTES_MAX)) : undefined;
+    if (call !== undefined) {
+      this.skip(this.#callEnd - from);
+      this.#messageBytes = 5;
+      return call;
+    }
     const typeCode = String.fromCharCode(all[from] as number); // five bytes are available
     const length = all.readUInt32BE(from + 1) + 1;
     const headerError = this.#checkHeader(typeCode, length);
@@ -206,17 +216,23 @@ export class MessageReader {
     }
   }
 
+  /** In place of `push` and `next`, if nothing is buffered and the chunk is exactly one call. */
+  wholeCall(chunk: Buffer): ClientMessage | undefined {
+    const { length } = chunk;
+    if (this.#length > 0 || !this.#isAfterReady || length > CALL_BYTES_MAX) return undefined;
+    const call = this.#callAt(chunk, 0, length);
+    return this.#callEnd === length ? call : undefined;
+  }
+
   /** Finds the messages of a call by their headers, and then decodes them in place. */
-  #nextCall(bytes: Buffer): CallMessage | undefined {
-    const from = this.#from;
-    const end = from + Math.min(this.#length, CALL_BYTES_MAX);
+  #callAt(bytes: Buffer, from: number, end: number): CallMessage | undefined {
     const bindAt = bytes[from] === PARSE ? endOfUnnamed(bytes, from, end) : from;
     const bindEnd = bytes[bindAt] === BIND ? endOfUnnamed(bytes, bindAt, end) : end;
     const isDescribed = hasAt(bytes, bindEnd, end, DESCRIBE_BYTES);
     const executeAt = isDescribed ? bindEnd + DESCRIBE_BYTES.length : bindEnd;
     const syncAt = executeAt + EXECUTE_BYTES.length + 4;
     if (!hasAt(bytes, executeAt, end, EXECUTE_BYTES) || !hasAt(bytes, syncAt, end, SYNC_BYTES)) return undefined;
-    const rowsMax = bytes.readInt32BE(syncAt - 4);
+    const rowsMax = i32At(bytes, syncAt - 4);
     if (rowsMax !== 0 && rowsMax !== SAFE_INTEGER_ROWS) return undefined;
     let parse: ParseMessage | undefined;
     let bind: BindMessage;
@@ -230,8 +246,7 @@ export class MessageReader {
       throw error;
     }
     if (parse !== undefined && bind.statement !== "") return undefined;
-    this.skip(syncAt + SYNC_BYTES.length - from);
-    this.#messageBytes = 5;
+    this.#callEnd = syncAt + SYNC_BYTES.length;
     return { type: "call", parse, bind, isDescribed, execute: rowsMax === 0 ? EXECUTE : EXECUTE_SAFELY };
   }
 
@@ -274,10 +289,14 @@ export class MessageReader {
   }
 }
 
+/** Big-endian, without the argument checks of `readUInt16BE`. The caller has checked the length. */
+const u16At = (bytes: Buffer, at: number): number => ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
+const i32At = (bytes: Buffer, at: number): number => (u16At(bytes, at) << 16) | u16At(bytes, at + 2);
+
 /** The end of a message whose first field is the empty name. Returns `end` for any other, and for an incomplete one. */
 function endOfUnnamed(bytes: Buffer, at: number, end: number): number {
   if (at + 6 > end || bytes[at + 5] !== 0) return end;
-  const length = bytes.readUInt32BE(at + 1);
+  const length = i32At(bytes, at + 1) >>> 0;
   return length < 5 ? end : Math.min(end, at + 1 + length);
 }
 
@@ -323,14 +342,15 @@ class Fields {
   /** Returns undefined unless the bytes are few, and are ASCII characters other than NUL. */
   #shortText(from: number, end: number): string | undefined {
     if (end - from > SHORT_TEXT_BYTES) return undefined;
+    if (end === from) return "";
     const bytes = this.#bytes;
-    let text = "";
+    const codes = shortCodes[end - from] as number[]; // in bounds
     for (let at = from; at < end; at++) {
       const byte = bytes[at] as number; // the caller has checked the length
       if (byte === 0 || byte >= 0x80) return undefined;
-      text += String.fromCharCode(byte);
+      codes[at - from] = byte;
     }
-    return text;
+    return String.fromCharCode(...codes);
   }
 
   /** A parameter of Bind. Other text is validated when the statement is bound. */
@@ -349,12 +369,12 @@ class Fields {
 
   u16(): number {
     const at = this.#skip(2);
-    return this.#bytes.readUInt16BE(at);
+    return u16At(this.#bytes, at);
   }
 
   i32(): number {
     const at = this.#skip(4);
-    return this.#bytes.readInt32BE(at);
+    return i32At(this.#bytes, at);
   }
 
   #skip(length: number): number {
@@ -377,8 +397,10 @@ class Fields {
   numbers(): readonly number[] {
     const count = this.u16();
     if (count === 0) return NO_NUMBERS;
-    const numbers: number[] = [];
-    for (let i = 0; i < count; i++) numbers.push(this.u16());
+    const first = this.u16();
+    if (count === 1 && first === 0) return ALL_TEXT;
+    const numbers = [first];
+    for (let i = 1; i < count; i++) numbers.push(this.u16());
     return numbers;
   }
 
@@ -451,10 +473,10 @@ function decodeBind(fields: Fields): BindMessage {
   const statement = fields.text();
   const parameterFormats = fields.numbers();
   const count = fields.u16();
-  const parameters: (Uint8Array | string | null)[] = [];
+  const parameters = new Array<Uint8Array | string | null>(count);
   for (let i = 0; i < count; i++) {
     const length = fields.i32();
-    parameters.push(length === -1 ? null : fields.value(length, formatOf(parameterFormats, i) === 0));
+    parameters[i] = length === -1 ? null : fields.value(length, formatOf(parameterFormats, i) === 0);
   }
   return { type: "bind", portal, statement, parameterFormats, parameters, resultFormats: fields.numbers() };
 }

@@ -21,6 +21,7 @@ import type { SqlError } from "../../sql/sql-error.ts";
 import type { Piece } from "../../sql/values/long-output.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
+import type { Responder } from "./response-batch.ts";
 import { MessageWriter } from "./server-messages.ts";
 import type { UnreadOutput } from "./unread-output.ts";
 
@@ -58,7 +59,10 @@ export interface IdleTimeout {
   readonly error: SqlError;
 }
 
-export class ClientStream {
+/** `call`: all that has arrived. It is not in the stream. */
+export type ServeNow = (call?: ClientMessage) => boolean;
+
+export class ClientStream implements Responder {
   readonly reader: MessageReader = new MessageReader();
   readonly writer: MessageWriter = new MessageWriter();
   readonly #socket: Duplex;
@@ -68,7 +72,7 @@ export class ClientStream {
   #wake: (() => void) | undefined;
   #drained: (() => void) | undefined;
   /** As in `more`. Unset while it runs, because an in-process client may respond synchronously. */
-  #serveNow: (() => boolean) | undefined;
+  #serveNow: ServeNow | undefined;
   /** Messages that were read ahead. */
   #lookahead: ClientMessage[] = [];
   /** The unprocessed input, including the message in progress. */
@@ -85,6 +89,8 @@ export class ClientStream {
   #probeTimer: NodeJS.Timeout | undefined;
   /** Only a part of a message has been written, so no other message may follow yet. */
   #isWithinMessage = false;
+  /** The writer has a complete response, which waits in the node's batch. */
+  #isBatched = false;
 
   /** `onDisconnect` is called once, when the client disconnects or `end` is called. */
   constructor(socket: Duplex, load: PgLoad, onDisconnect: () => void) {
@@ -115,14 +121,21 @@ export class ClientStream {
     this.unread = unread;
   }
 
-  /** Runs `serve`, and charges its time to the client. Its statements charge their own long steps. */
-  timed<T>(serve: () => T): T {
+  /** Begins serving messages. `endTurn` charges that time to the client. Its statements charge their own long steps. */
+  beginTurn(nowMs: number): number {
+    this.sendBatched();
+    this.#load.responses.sendIfDue(nowMs);
+    return nowMs - (this.#load.time?.usedMs ?? 0);
+  }
+
+  endTurn(begun: number): void {
     const { time } = this.#load;
-    if (time === undefined) return serve();
-    const [beganMs, usedMs] = [performance.now(), time.usedMs];
-    const result = serve();
-    time.record(this.#charged.account, Math.max(0, performance.now() - beganMs - (time.usedMs - usedMs)));
-    return result;
+    time?.record(this.#charged.account, Math.max(0, performance.now() - time.usedMs - begun));
+  }
+
+  /** False: the client has to wait for the next time slice, or for `turn`. */
+  mayBeServed(nowMs: number): boolean {
+    return this.#load.hasTime(nowMs) && this.#load.time?.turn(this.#charged.account) === undefined;
   }
 
   /**
@@ -152,6 +165,7 @@ export class ClientStream {
     if (this.#isDisconnected) return;
     this.#isDisconnected = true;
     clearInterval(this.#probeTimer);
+    this.#load.responses.forget(this);
     this.#charged.close();
     this.unread?.resume();
     this.unread?.queue(0);
@@ -164,20 +178,29 @@ export class ClientStream {
 
   #onData(chunk: Buffer): void {
     if (this.#isDisconnected) return;
-    this.#charged.charge(chunk.length);
-    if (!this.reader.isTrusted && this.#isAboveShare) return this.destroy();
-    this.reader.push(chunk);
-    if (this.reader.pendingBytes > UNREAD_BYTES_MAX && this.#wake === undefined) {
-      this.#isPaused = true;
-      this.#socket.pause(); // pg-stream/bounded-input
-      if (this.acceptsProbes) this.#probeTimer ??= setInterval(() => this.#probe(), PROBE_MS);
-    }
     const serveNow = this.#serveNow;
+    const isAwaited = serveNow !== undefined && chunk.length <= FREE_BYTES && this.#lookahead.length === 0;
+    const call = isAwaited ? this.reader.wholeCall(chunk) : undefined;
+    if (call === undefined && !this.#buffer(chunk)) return this.destroy();
     this.#serveNow = undefined;
-    if (serveNow?.() === true && this.#wake !== undefined && this.reader.pendingBytes === 0) this.#serveNow = serveNow;
+    if (serveNow?.(call) === true && this.#wake !== undefined && this.reader.pendingBytes === 0)
+      this.#serveNow = serveNow;
     else this.#wakeUp();
     // Otherwise the stream does this in a `process.nextTick`, which would be the only one of most statements.
     if (!this.#isPaused && this.#socket instanceof Socket) this.#socket.read(0);
+  }
+
+  /** pg-stream/bounded-input. False: the client has sent too much before its login. */
+  #buffer(chunk: Buffer): boolean {
+    this.#charged.charge(chunk.length);
+    if (!this.reader.isTrusted && this.#isAboveShare) return false;
+    this.reader.push(chunk);
+    if (this.reader.pendingBytes > UNREAD_BYTES_MAX && this.#wake === undefined) {
+      this.#isPaused = true;
+      this.#socket.pause();
+      if (this.acceptsProbes) this.#probeTimer ??= setInterval(() => this.#probe(), PROBE_MS);
+    }
+    return true;
   }
 
   #wakeUp(): void {
@@ -220,7 +243,7 @@ export class ClientStream {
     if (
       message === undefined ||
       (message.type === "invalid" && message.isLast) ||
-      (checksTime && (!this.#load.hasTime() || this.#load.time?.turn(this.#charged.account) !== undefined))
+      (checksTime && !this.mayBeServed(performance.now()))
     )
       return undefined;
     this.#lookahead.shift();
@@ -229,7 +252,12 @@ export class ClientStream {
 
   /** The next message has not arrived yet, or not all of it. */
   get needsMore(): boolean {
-    return !this.#isDisconnected && this.peek() === undefined;
+    return !this.#isDisconnected && (this.isEmpty || this.peek() === undefined);
+  }
+
+  /** All input has been processed. */
+  get isEmpty(): boolean {
+    return this.#lookahead.length === 0 && this.reader.pendingBytes === 0;
   }
 
   /** Releases the budget of the messages that were processed. */
@@ -274,7 +302,7 @@ export class ClientStream {
    * Resolves when more bytes arrive or the client disconnects. Throws `Fatal`, or rejects with it. `serveNow` is called
    * first, from the socket's event, and must not throw. If it serves all input and returns true, the wait continues.
    */
-  more(timeout?: IdleTimeout, serveNow?: () => boolean): Promise<void> {
+  more(timeout?: IdleTimeout, serveNow?: ServeNow): Promise<void> {
     if (this.#isAboveShare) {
       const { resource, account } = this.#charged;
       resource.rejections++;
@@ -311,6 +339,20 @@ export class ClientStream {
     if (this.#isDisconnected || this.#socket.write(bytes)) return undefined;
     this.unread?.stall(this.#socket.writableLength);
     return this.#untilDrained();
+  }
+
+  /** As `flush`, for a response after which the client has sent nothing. It may be sent with those of others. */
+  respond(): Promise<void> | undefined {
+    const socket = this.#socket;
+    const mayWait = socket instanceof Socket && !socket.writableNeedDrain && !this.writer.isFull && this.isEmpty;
+    this.#isBatched = mayWait && this.#load.responses.add(this);
+    return this.#isBatched ? undefined : this.flush();
+  }
+
+  sendBatched(): void {
+    if (!this.#isBatched) return;
+    this.#isBatched = false;
+    void this.flush(); // the next response waits for the socket
   }
 
   async #untilDrained(): Promise<void> {

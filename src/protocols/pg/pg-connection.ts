@@ -51,7 +51,7 @@ import type { Traffic } from "../request-metrics.ts";
 import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
 import { connectionOf } from "./client-connection.ts";
 import { type ClientMessage, messagesOf, SYNC } from "./client-messages.ts";
-import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
+import { ClientStream, Fatal, type IdleTimeout, type ServeNow } from "./client-stream.ts";
 import { receiveCopy } from "./copy-in.ts";
 import { AUTH, exchangeScram, receiveStart, type Start } from "./handshake.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
@@ -247,7 +247,7 @@ export class PgConnection {
     this.#hasFailed = false;
     // In one write, so that a pool learns of the end before it reuses the connection.
     if (this.#load.endsSessions && transaction === "none") return this.shutDown();
-    const sent = this.#stream.flush();
+    const sent = this.#stream.respond();
     this.#isIdle = true;
     return sent;
   }
@@ -288,8 +288,8 @@ export class PgConnection {
     const session = this.#session as SqlSession; // the login has opened it
     let suspended: MaybePromise<void>;
     // Most messages are served synchronously as they arrive, without waking up this loop.
-    const serveNow = (): boolean => {
-      suspended = this.#serveArrived(session);
+    const serveNow: ServeNow = (call) => {
+      suspended = call === undefined ? this.#serveArrived(session) : this.#serveAlone(session, call);
       if (suspended instanceof Promise) return false;
       return !this.#hasTerminated && stream.needsMore && this.#idleTimeout() === undefined;
     };
@@ -308,16 +308,30 @@ export class PgConnection {
       }
       while (suspended instanceof Promise) {
         await suspended;
-        suspended = this.#serveArrived(session);
+        suspended = stream.isEmpty ? undefined : this.#serveArrived(session);
       }
     }
+  }
+
+  /** Serves the only message that has arrived, or leaves it in the stream. */
+  #serveAlone(session: SqlSession, message: ClientMessage): MaybePromise<void> {
+    const stream = this.#stream;
+    const nowMs = performance.now();
+    if (!stream.mayBeServed(nowMs)) return stream.unshift([message]);
+    const turn = stream.beginTurn(nowMs);
+    const done = this.#serveOrFail(message, session);
+    stream.endTurn(turn);
+    return done instanceof Promise ? done : this.#flushIfFull();
   }
 
   /** Serves messages until one has to wait, none is left, or the time slice is over. An error is a rejected promise. */
   #serveArrived(session: SqlSession, first?: ClientMessage): MaybePromise<void> {
     const message = first ?? this.#nextNow();
     if (message instanceof Promise || message === undefined) return message;
-    return this.#stream.timed(() => this.#serveFrom(session, message));
+    const turn = this.#stream.beginTurn(performance.now());
+    const done = this.#serveFrom(session, message);
+    this.#stream.endTurn(turn);
+    return done;
   }
 
   #nextNow(): ClientMessage | undefined | Promise<never> {
@@ -364,27 +378,30 @@ export class PgConnection {
     }
   }
 
-  async #finish(done: Promise<void>, message: ClientMessage, session: SqlSession): Promise<void> {
-    try {
-      await done;
-    } catch (error) {
-      // The session is over
-      if (error instanceof Fatal || (hasState(error, "57P01") && !isRaised(error))) throw error;
-      session.fail(); // pg-wire/error-fails-txn
-      const sqlError = this.#sqlErrorOf(error);
-      this.#hasFailed ||= isServerError(sqlError);
-      const isExecute = message.type === "execute" || (message.type === "call" && message.parse === undefined);
-      if (isExecute && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
-      this.#stream.writer.error(sqlError);
-      if (message.type === "call") this.#stream.unshift([SYNC]);
-      else if (endsWithReady(message)) await this.#ready(session);
-      else {
-        this.#skipsToSync = true;
-        // pg-wire/skip-until-sync: the client may wait for this response before it sends Sync
-        await this.#stream.flush();
-      }
+  #finish(done: Promise<void>, message: ClientMessage, session: SqlSession): Promise<void> {
+    return done.then(this.#flushIfFull, (error: unknown) => this.#report(error, message, session));
+  }
+
+  readonly #flushIfFull = (): Promise<void> | undefined =>
+    this.#stream.writer.isFull ? this.#stream.flushAndYield() : undefined;
+
+  async #report(error: unknown, message: ClientMessage, session: SqlSession): Promise<void> {
+    // The session is over
+    if (error instanceof Fatal || (hasState(error, "57P01") && !isRaised(error))) throw error;
+    session.fail(); // pg-wire/error-fails-txn
+    const sqlError = this.#sqlErrorOf(error);
+    this.#hasFailed ||= isServerError(sqlError);
+    const isExecute = message.type === "execute" || (message.type === "call" && message.parse === undefined);
+    if (isExecute && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
+    this.#stream.writer.error(sqlError);
+    if (message.type === "call") this.#stream.unshift([SYNC]);
+    else if (endsWithReady(message)) await this.#ready(session);
+    else {
+      this.#skipsToSync = true;
+      // pg-wire/skip-until-sync: the client may wait for this response before it sends Sync
+      await this.#stream.flush();
     }
-    if (this.#stream.writer.isFull) await this.#stream.flushAndYield();
+    await this.#flushIfFull();
   }
 
   /** Returns a promise only if it has to wait. */

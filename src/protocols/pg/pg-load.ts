@@ -5,6 +5,7 @@ import type { ThreadTime } from "../../base/thread-time.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import { memoryBudget } from "../../host/memory-budget.ts";
 import { MESSAGE_BYTES_MAX } from "./client-messages.ts";
+import { ResponseBatch } from "./response-batch.ts";
 
 /** The share of one user holds one message of the largest size, and those of its other clients. */
 const RECEIVED_BYTES_MAX = (9 / 8) * (MESSAGE_BYTES_MAX + 32 * 1024 * 1024);
@@ -26,6 +27,7 @@ export class PgLoad {
   readonly notifications: Resource;
   /** Undefined: the clients are the application that embeds the node, and are not delayed between messages. */
   readonly time: ThreadTime | undefined;
+  readonly responses: ResponseBatch = new ResponseBatch();
   /** After this time, messages wait unless the iteration in which the slice began has ended. */
   #untilMs = 0;
   /** Resolves when that iteration ends. undefined: it has. */
