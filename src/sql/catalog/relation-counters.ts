@@ -4,19 +4,12 @@
  *
  * As in PostgreSQL, the work of a transaction counts even if it rolls back. Counts are in memory only.
  */
+import type { RelationCounters } from "../storage/point-reads.ts";
 import type { Catalog } from "./catalog.ts";
 import { type Oid, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 
 /** Of one table or index. */
-export interface RelationCounters {
-  /** Of a table: sequential scans. Of an index: the keys and ranges that were searched. */
-  scans: number;
-  /** The rows that those have read, before any filter. */
-  rows: number;
-  inserted: number;
-  updated: number;
-  deleted: number;
-}
+export type { RelationCounters };
 
 export interface RelationCounts extends Readonly<RelationCounters> {
   readonly oid: Oid;

@@ -3,9 +3,11 @@
  * locked before its first row. The callers only see rows with the columns of the partitioned table.
  * Source  PostgreSQL 15, sections 5.11 and 39.1 of its documentation, for row movement and the order of triggers.
  */
+
 import { assert } from "../../base/assert.ts";
 import { descendantsOf, leavesOf } from "../catalog/partitions.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
+import type { RelationCounters } from "../catalog/relation-counters.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -23,7 +25,7 @@ type Written<T> = (values: SqlValue[], execution: ChangeExecution) => MaybePromi
 export interface RowWriter {
   readonly table: Table;
   readonly triggers: RelationTriggers | undefined;
-  readonly counters: object;
+  readonly counters: RelationCounters;
   readonly isPointTarget: boolean;
   complete: Written<SqlRow>;
   beforeInsert: Written<SqlRow | undefined>;

@@ -67,7 +67,8 @@ export class ReadyStatements {
     }
     const catalog = block === undefined ? this.#setup.newestCatalog() : this.#setup.knownCatalog(block);
     if (catalog === undefined) return undefined;
-    const [{ version }, statistics] = [services.roles, services.analyzer.statistics(database.oid)];
+    const { version } = services.roles;
+    const statistics = services.analyzer.statistics(database.oid);
     if (catalog !== this.#catalog) this.#ready = new WeakMap(); // the plans would keep their catalog in memory
     const { databaseOwner } = this.#session.roles;
     // ready-statement/same-epoch

@@ -92,11 +92,23 @@ interface NamedSavepoint {
 /** The approximate memory of a savepoint here and on the tablets, and of one channel in a set. */
 const SAVEPOINT_BYTES = 500;
 const CHANNEL_BYTES = 50;
+const REMEMBERED_TABLES_MAX = 8;
 
 /** txn-block/failed-state. Whether a failed transaction accepts the statement. */
 export function endsFailure({ node }: ParsedStatement): boolean {
   const kind = "TransactionStmt" in node ? node.TransactionStmt.kind : undefined;
   return /^TRANS_STMT_(COMMIT|ROLLBACK|ROLLBACK_TO|PREPARE)$/.test(kind ?? "");
+}
+
+/** The last result of `withLockedTable` for each state. A session's transactions often lock the same tables in turn. */
+const successors = new WeakMap<BlockState, BlockState>();
+
+function withLockedTable(state: BlockState, storage: number): BlockState {
+  const known = successors.get(state);
+  if (known?.lockedTables.has(storage) === true) return known;
+  const next = { ...state, lockedTables: new Set(state.lockedTables).add(storage) };
+  if (next.lockedTables.size <= REMEMBERED_TABLES_MAX) successors.set(state, next);
+  return next;
 }
 
 export class TransactionBlock {
@@ -204,13 +216,15 @@ export class TransactionBlock {
     if (changed === 0) return;
     const known = (this.changedRows ??= new Map<number, ChangedRows>()).get(storage);
     if (known === undefined) this.changedRows.set(storage, { changed, grown });
-    else [known.changed, known.grown] = [known.changed + changed, known.grown + grown];
+    else {
+      known.changed += changed;
+      known.grown += grown;
+    }
   }
 
   /** catalog/table-lock. Records a lock that the transaction has. */
   addLockedTable(storage: number): void {
-    const { lockedTables } = this.state;
-    if (!lockedTables.has(storage)) this.state = { ...this.state, lockedTables: new Set(lockedTables).add(storage) };
+    if (!this.state.lockedTables.has(storage)) this.state = withLockedTable(this.state, storage);
   }
 
   get hasSavepoints(): boolean {

@@ -5,9 +5,9 @@
  * point/bounded. A program reads at most `POINT_ROWS_MAX` rows and `BYTES_MAX` bytes, so it needs no pause.
  */
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { LocalCalls, LocalValue, Stop } from "../../txn/transaction-service.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import { type PointPage, type PointReads, stopProgram } from "./point-reads.ts";
+import type { LocalCalls, LocalValue, Stop } from "../../txn/transaction-service.ts";
+import { type PointPage, type PointReads, type RelationCounters, stopProgram } from "./point-reads.ts";
 import type { LockWait, StoredValues } from "./statement-reads.ts";
 import { type Change, INSERT_STRENGTH } from "./write-set.ts";
 
@@ -27,8 +27,9 @@ export class LocalStatement implements PointReads {
   /** The row that `get` has locked. */
   #lockedKey: Uint8Array | undefined;
   #lockedValue: Uint8Array | undefined;
-  /** Counters, each followed by a copy of its earlier state. */
-  #counted: object[] | undefined;
+  /** Counters with their earlier state. The first `#countedLength` belong to this run, and the others are spare. */
+  readonly #counted: (RelationCounters & { of: RelationCounters })[] = [];
+  #countedLength = 0;
 
   constructor(keyBytesMax: number, rowsMax: number) {
     this.#keyBytesMax = keyBytesMax;
@@ -38,7 +39,8 @@ export class LocalStatement implements PointReads {
   /** Begins a run. undefined ends it, and every call then stops the program. */
   reset(local: LocalCalls | undefined): void {
     this.#local = local;
-    this.lockOnRead = this.stop = this.#lockedKey = this.#lockedValue = this.#counted = undefined;
+    this.lockOnRead = this.stop = this.#lockedKey = this.#lockedValue = undefined;
+    this.#countedLength = 0;
     this.showsValues = false;
     this.#rowsLeft = this.#rowsMax;
     this.#bytesLeft = BYTES_MAX;
@@ -93,14 +95,17 @@ export class LocalStatement implements PointReads {
     return value;
   }
 
-  willCount(counters: object): void {
-    if (this.#counted?.includes(counters) !== true) (this.#counted ??= []).push(counters, { ...counters });
+  willCount(counters: RelationCounters): void {
+    const counted = this.#counted;
+    for (let i = 0; i < this.#countedLength; i++) if (counted[i]?.of === counters) return;
+    const saved = (counted[this.#countedLength++] ??= { ...counters, of: counters });
+    saved.of = counters;
+    copyCounters(counters, saved);
   }
 
   /** Called right after a run has stopped, because the next one counts the same rows. */
   uncount(): void {
-    const counted = this.#counted ?? [];
-    for (let i = 0; i < counted.length; i += 2) Object.assign(counted[i] as object, counted[i + 1]); // in bounds
+    for (const saved of this.#counted.slice(0, this.#countedLength)) copyCounters(saved, saved.of);
   }
 
   /** Locks a key that may have no value. */
@@ -133,4 +138,12 @@ export class LocalStatement implements PointReads {
     this.stop = stop;
     return stopProgram();
   }
+}
+
+function copyCounters(from: RelationCounters, to: RelationCounters): void {
+  to.scans = from.scans;
+  to.rows = from.rows;
+  to.inserted = from.inserted;
+  to.updated = from.updated;
+  to.deleted = from.deleted;
 }

@@ -23,7 +23,17 @@ export interface PointReads {
   /** Locks a key for an insert. If it has a value, returns that and takes no lock. */
   reserve(key: Uint8Array, mayWait: boolean): Uint8Array | undefined;
   /** Call it before adding to the counters of a relation. They are restored if the run stops. */
-  willCount(counters: object): void;
+  willCount(counters: RelationCounters): void;
+}
+
+export interface RelationCounters {
+  /** Of a table: sequential scans. Of an index: the keys and ranges that were searched. */
+  scans: number;
+  /** The rows that those have read, before any filter. */
+  rows: number;
+  inserted: number;
+  updated: number;
+  deleted: number;
 }
 
 export interface PointPage {

@@ -19,10 +19,10 @@
  * Without held-locks/guard-key: a SERIALIZABLE T1 locks table p, and validates a new foreign key against p's newest
  * rows, which are not in its read set. The lock is lost, and T2 deletes a parent. T1 commits, and leaves an orphan.
  */
-import { compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
 import { combineStrengths, isTableStrength, strengthCovers } from "../lock-strength.ts";
+import { byKey, sortFew } from "../sorted-keys.ts";
 import type { GrantedLock, LockedKey, LockStrength, Write } from "../tablet-protocol.ts";
 import type { CommitWork } from "./commit-work.ts";
 
@@ -67,6 +67,7 @@ type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | 
 
 /** The grant number of a lock that no tablet knows, because the transaction has it under a lease. */
 const LEASED = 0;
+const NO_LOCKS: readonly SpareLock[] = [];
 
 const deletedNames = (writes: readonly Write[]): ReadonlySet<string> =>
   new Set(writes.flatMap(({ key, value }) => (value === undefined ? [keyName(key)] : [])));
@@ -174,6 +175,7 @@ export class HeldLocks {
    * a table only once. Returns the locks as they were.
    */
   abandon(position: number): readonly SpareLock[] {
+    if (position >= this.#position) return NO_LOCKS;
     const changes = this.#changes.splice(this.#indexOf(position));
     // A lock may have been upgraded to a row strength afterwards. Only that upgrade is undone.
     const keptUpTo = new Map(changes.flatMap(({ lock, to }, i) => (to === "key-share" ? [[lock, i] as const] : [])));
@@ -232,24 +234,27 @@ export class HeldLocks {
    */
   toCheck(writes: readonly Write[], snapshot: Timestamp | undefined, mustHold: boolean): CommitWork["locks"] {
     if (this.count === 0 && snapshot === undefined) return [];
-    const checks = new Map<string, LockedKey>();
+    const checks: LockedKey[] = [];
     const deleted = mustHold ? undefined : deletedNames(writes);
     for (const { name, key, strength, seen, grant, reported } of this.#byName.values()) {
       if (grant === LEASED) continue;
       const isGuard = reported?.exists === false && deleted?.has(name) === true; // held-locks/guard-key
       // `table-share` excludes holders that never write the key, so its version would not show that it was lost.
       const isContinuous = mustHold || isGuard || (strength === "table-share" && writes.length > 0);
-      checks.set(name, isContinuous ? { key, strength, seen, grant } : { key, strength, seen });
+      checks.push(isContinuous ? { key, strength, seen, grant } : { key, strength, seen });
     }
-    if (snapshot !== undefined) {
-      for (const { key, strength } of writes) {
-        const name = keyName(key);
-        const lock = checks.get(name);
-        if (lock === undefined) checks.set(name, { key, strength, seen: snapshot });
-        // The weaker lock allows other writes, but this write must not overwrite them.
-        else if (!strengthCovers(lock.strength, strength)) checks.set(name, { ...lock, strength, seen: snapshot });
-      }
-    }
-    return [...checks.values()].sort((a, b) => compareBytes(a.key, b.key));
+    return sortFew(snapshot === undefined ? checks : withUnlockedWrites(checks, writes, snapshot), byKey);
   }
+}
+
+function withUnlockedWrites(locks: readonly LockedKey[], writes: readonly Write[], snapshot: Timestamp): LockedKey[] {
+  const checks = new Map(locks.map((lock) => [keyName(lock.key), lock]));
+  for (const { key, strength } of writes) {
+    const name = keyName(key);
+    const lock = checks.get(name);
+    if (lock === undefined) checks.set(name, { key, strength, seen: snapshot });
+    // The weaker lock allows other writes, but this write must not overwrite them.
+    else if (!strengthCovers(lock.strength, strength)) checks.set(name, { ...lock, strength, seen: snapshot });
+  }
+  return [...checks.values()];
 }

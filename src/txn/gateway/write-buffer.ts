@@ -10,7 +10,7 @@
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
-import { lowerBound } from "../sorted-keys.ts";
+import { lowerBound, sortFew } from "../sorted-keys.ts";
 import type { Write } from "../tablet-protocol.ts";
 
 interface Entry extends Write {
@@ -189,10 +189,13 @@ export class WriteBuffer {
   }
 
   #names(): readonly string[] {
-    this.#sorted ??= [...this.#last.keys()].sort(); // by code units, which matches byte order
+    this.#sorted ??= sortFew([...this.#last.keys()], byCodeUnits);
     return this.#sorted;
   }
 }
+
+/** Matches the order of the bytes. */
+const byCodeUnits = (a: string, b: string): number => (a < b ? -1 : 1);
 
 const sizeOf = ({ key, value }: Write): number => key.length + (value?.length ?? 0);
 

@@ -214,7 +214,9 @@ export class LocalTablet {
     done: (commit: LocalCommit, outcome: ProposalOutcome) => void,
   ): LocalCommit | undefined {
     const { transaction, lease } = work;
-    const [leader, driver, { locks, timestampCache }] = [this.#leader, this.#driver, this.#memory];
+    const leader = this.#leader;
+    const driver = this.#driver;
+    const { locks, timestampCache } = this.#memory;
     const at = this.proofs.commitTimestamp();
     // commit/within-lease, local-tablet/newest-timestamp
     if (at === undefined || (lease !== undefined && lease.check(at) !== "valid") || !leader.mayCommitLocally(at))
@@ -263,7 +265,8 @@ export class LocalTablet {
     const writes: InFlightWrite[] = [];
     for (const write of work.writes) {
       const { key, value } = write;
-      const [name, strength] = [latin1(key), strengthOfWrite(write)];
+      const name = latin1(key);
+      const strength = strengthOfWrite(write);
       const earlier = inFlight.on(name);
       if (earlier !== undefined && earlier.local?.isAbandoned !== false) return undefined;
       if (timestampCache.isReadAt(key, at)) return undefined; // tablet-leader/no-write-below-read

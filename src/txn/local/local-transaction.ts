@@ -280,7 +280,9 @@ export class LocalTransaction implements LocalCalls {
   }
 
   wait(waitMs: number, resume: Resume): void {
-    const [blockedOn, tablet, state] = [this.#blockedOn, this.#tablet, this.#state()];
+    const blockedOn = this.#blockedOn;
+    const tablet = this.#tablet;
+    const state = this.#state();
     if (tablet === undefined || state === undefined || !isSmall(state)) return this.#leaveThen(resume);
     const isKept = !this.#isSnapshotNew || this.#unconfirmed.proveNow();
     if (isKept && this.#snapshot !== undefined) this.#gateway.noteTimestamp(this.#snapshot);
@@ -422,7 +424,9 @@ export class LocalTransaction implements LocalCalls {
   }
 
   #proposalEnded(machine: Transaction, commit: LocalCommit, outcome: ProposalOutcome): void {
-    const [owner, unconfirmed, { at, key }] = [this.#owner, this.#unconfirmed, commit];
+    const owner = this.#owner;
+    const unconfirmed = this.#unconfirmed;
+    const { at, key } = commit;
     const isApplied = outcome.type === "committed" && outcome.result.type === "yes";
     if (isApplied) this.#gateway.noteTimestamp(at);
     if (outcome.type !== "unknown") commit.end(isApplied);
@@ -441,7 +445,8 @@ export class LocalTransaction implements LocalCalls {
 
   /** The transaction has its outcome, or has been closed with this error. */
   ended(end: TransactionOutcome | AlthingError): void {
-    const [commit, resume] = [this.#commit, this.#resume];
+    const commit = this.#commit;
+    const resume = this.#resume;
     commit?.end(!(end instanceof Error) && end.type === "committed" && end.at === commit.at);
     if (resume === undefined) return;
     this.#resume = undefined;

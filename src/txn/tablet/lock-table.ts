@@ -214,7 +214,8 @@ export class LockTable {
 
   /** lock-table/reserve, lock-table/user-share */
   isFull(transaction: TransactionId, account?: Account): boolean {
-    const [entries, max] = [this.entries, this.#entriesMax];
+    const { entries } = this;
+    const max = this.#entriesMax;
     if (2 * entries < max) return false;
     const own = (this.#held.get(transaction)?.locks.size ?? 0) + 1;
     const ofUser = account === undefined ? 0 : (this.#balances.get(account)?.keys ?? 0) + 1;
