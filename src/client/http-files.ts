@@ -67,7 +67,7 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
 }
 
 /**
- * http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between.
+ * `once`: a retry could fail, or undo a change that another client made in between (http-files/idempotent-retries).
  * `setting`: `read` if the request only names a bucket or a path, and otherwise `once`.
  */
 const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once" | "setting">> = {
