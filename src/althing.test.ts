@@ -109,7 +109,17 @@ test("start({ memory: true }) has everything that a node has, apart from others 
   expect(metrics).toMatch(/^althing_transactions_total\{outcome="committed"\} [1-9]/m);
   expect(metrics).toMatch(/^etcd_server_has_leader 1$/m);
   expect(metrics).toMatch(/^etcd_debugging_mvcc_keys_total 1$/m);
-  expect(metrics).toMatch(/^etcd_disk_wal_fsync_duration_seconds_bucket\{le="\+Inf"\} [1-9]/m);
+});
+
+test("only a node with a directory syncs its log", async () => {
+  const syncs: number[] = [];
+  for (const options of [{ memory: true }, { dir: `${dir()}-synced`, thread: false }] as const) {
+    await using node = await start(options);
+    await node.kv.put("a", "1");
+    const metrics = await (await fetch(`http://${node.address}/metrics`)).text();
+    syncs.push(Number(/^etcd_disk_wal_fsync_duration_seconds_bucket\{le="\+Inf"\} (\d+)/m.exec(metrics)?.[1] ?? 0));
+  }
+  expect(syncs.map(Math.sign)).toEqual([0, 1]);
 });
 
 test("a node in memory serves the first client of each protocol, and /metrics counts the requests", async () => {

@@ -82,10 +82,15 @@ class MemoryFile implements DiskFile {
 }
 
 export class MemoryDisk implements Disk {
+  readonly isVolatile: boolean;
   readonly #pageBytes: number;
   readonly #files = new Map<string, MemoryFile>();
 
-  constructor({ pageBytes = PAGE_BYTES }: { readonly pageBytes?: number } = {}) {
+  constructor({
+    pageBytes = PAGE_BYTES,
+    isVolatile = false,
+  }: Pick<Disk, "isVolatile"> & { readonly pageBytes?: number } = {}) {
+    this.isVolatile = isVolatile;
     this.#pageBytes = pageBytes;
   }
 

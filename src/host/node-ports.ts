@@ -32,7 +32,7 @@ function portsWithoutDisk({ observer, ...connection }: Omit<NodePortsOptions, "d
 
 /** Ports for a node whose files are in memory. */
 export function openMemoryPorts(options: Omit<NodePortsOptions, "directory">): Ports {
-  return { ...portsWithoutDisk(options), disk: new MemoryDisk() };
+  return { ...portsWithoutDisk(options), disk: new MemoryDisk({ isVolatile: true }) };
 }
 
 export interface NodePortsOptions extends ConnectionOptions {

@@ -32,6 +32,7 @@ import type { StateMachine } from "../group/state-machine.ts";
 import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import { sleep } from "../ports/clock.ts";
 import type { Ports } from "../ports/ports.ts";
+import { type RuntimeLog, VolatileLog } from "../storage/wal/volatile-log.ts";
 import { Wal } from "../storage/wal/wal.ts";
 import type { WalDamage, WalRecovery } from "../storage/wal/write-ahead-log.ts";
 import { bootstrapMember } from "./bootstrap.ts";
@@ -77,7 +78,7 @@ export class NodeRuntime {
   readonly taskPorts: Ports;
   readonly config: NodeConfig;
   readonly peers: Peers;
-  readonly wal: Wal;
+  readonly wal: RuntimeLog;
   readonly floor: VersionFloor;
   /** Groups that are created and destroyed while the node runs. */
   readonly host: GroupHost;
@@ -110,7 +111,7 @@ export class NodeRuntime {
       floor: VersionFloor;
       peers: Peers;
       lag: Lag;
-      wal: Wal;
+      wal: RuntimeLog;
       recovery: WalRecovery;
       registry: GroupRegistry;
       hasIntactLog: boolean;
@@ -482,8 +483,8 @@ async function openWal(
   ports: Ports,
   config: NodeConfig,
   identity: Identity,
-): Promise<{ wal: Wal; recovery: WalRecovery }> {
-  return await Wal.open(ports, {
+): Promise<{ wal: RuntimeLog; recovery: WalRecovery }> {
+  return await (ports.disk.isVolatile === true ? VolatileLog : Wal).open(ports, {
     directory: WAL_DIRECTORY,
     salt: identity.walSalt,
     segmentBytes: config.walSegmentBytes,

@@ -46,6 +46,8 @@ export interface DiskLock {
 export interface Disk {
   /** The limit on concurrent operations. Further ones queue, even a sync behind reads. Absent: no limit. */
   readonly operationsMax?: number;
+  /** No node will open these files again, so nothing has to be written for a recovery. */
+  readonly isVolatile?: boolean;
   /** Opens a file for reading and writing. Returns undefined if it is missing, unless `create` is set. */
   open(path: string, options: { readonly create: boolean }): Promise<DiskFile | undefined>;
   /** The names in a directory, sorted. Empty if the directory is missing. */
