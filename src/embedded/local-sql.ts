@@ -80,15 +80,12 @@ class LocalConnection implements SqlConnection {
       session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
       throw error;
     } finally {
-      await this.#sync();
-    }
-  }
-
-  async #sync(): Promise<void> {
-    try {
-      await this.#session.sync();
-    } finally {
-      this.hasState = !this.inTransaction && this.#session.endPooledUse();
+      try {
+        const synced = session.sync();
+        if (synced !== undefined) await synced;
+      } finally {
+        this.hasState = session.transaction === "none" && session.endPooledUse();
+      }
     }
   }
 

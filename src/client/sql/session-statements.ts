@@ -6,7 +6,7 @@
 import { tokensOf } from "../../database/transaction-control.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
-const CANDIDATE = /^\s*(?:--|\/\*|set|prepare|declare|create)|set_config|advisory_lock/i;
+const CANDIDATE = /^\s*(?:--|\/\*|set|prepare|declare|create(?!\s+(?:table|index|unique)\b))|set_config|advisory_lock/i;
 /** Each matches the words of a statement, and captures the name for the message. */
 const PATTERNS = [
   /^(SET|PREPARE|DECLARE|CREATE (?:OR REPLACE |GLOBAL |LOCAL )?TEMP(?:ORARY)?)\b/,

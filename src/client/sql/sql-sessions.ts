@@ -109,9 +109,12 @@ export class SqlSessions implements SqlService {
     this.#slots.leave(number);
   }
 
-  async run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     const { session } = request;
-    if (session === undefined) return await this.#runAutocommit(request, signal);
+    return session === undefined ? this.#runAutocommit(request, signal) : this.#runIn(session, request, signal);
+  }
+
+  async #runIn(session: number, request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
     const reserved = this.#reserved.get(session);
     if (reserved === undefined) throw this.#isClosed && request.isBackground === true ? closed() : transactionEnded();
     if (request.isBackground === true) reserved.isBackground = true;
@@ -160,7 +163,7 @@ export class SqlSessions implements SqlService {
   }
 
   async #runAutocommit(request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
-    const connection = await this.#acquire(signal);
+    const connection = this.#takeIdle() ?? (await this.#acquire(signal));
     try {
       const response = await runOn(connection, request, signal);
       if (!connection.inTransaction) return response;
@@ -168,16 +171,24 @@ export class SqlSessions implements SqlService {
         hint: "The transaction was rolled back. Use sql.transaction(async (sql) => …).",
       });
     } finally {
-      await this.#release(connection);
+      if (connection.inTransaction || connection.hasState) await this.#release(connection);
+      else this.#putBack(connection);
     }
   }
 
-  async #acquire(signal?: AbortSignal, isUrgent = false): Promise<SqlConnection> {
-    if (this.#isClosed) throw closed();
+  /** There is none after `end`. */
+  #takeIdle(): SqlConnection | undefined {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (!idle.isBroken) return idle;
       this.#discard(idle);
     }
+    return undefined;
+  }
+
+  async #acquire(signal?: AbortSignal, isUrgent = false): Promise<SqlConnection> {
+    if (this.#isClosed) throw closed();
+    const idle = this.#takeIdle();
+    if (idle !== undefined) return idle;
     if (this.#count >= this.#connectionsMax + (isUrgent ? SPARE_CONNECTIONS : 0))
       return await new Promise((resolve) => (isUrgent ? this.#urgent : this.#waiting).push(resolve));
     this.#count++;
@@ -194,6 +205,10 @@ export class SqlSessions implements SqlService {
   async #release(connection: SqlConnection): Promise<void> {
     if (connection.inTransaction && !connection.isBroken) await this.#reset(connection, "ROLLBACK");
     if (connection.hasState && !connection.isBroken) await this.#reset(connection, "DISCARD ALL");
+    this.#putBack(connection);
+  }
+
+  #putBack(connection: SqlConnection): void {
     const isClean = !connection.inTransaction && !connection.hasState; // sql-pool/no-shared-state
     if (!isClean || connection.isBroken || this.#isClosed || this.#count > this.#connectionsMax) {
       this.#discard(connection);
