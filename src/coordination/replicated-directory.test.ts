@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { nodeId } from "../base/ids.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
 import { settle } from "../sim/testing/manual-clock.ts";
 import type { DirectoryUpdate } from "./directory.ts";
@@ -105,6 +106,8 @@ describe("ReplicatedDirectory.refresh()", () => {
     const f = new Fixture(simKernels);
     const { directory } = f.coordination;
     f.group.readsHeld = true;
+    await directory.refresh(); // the only member needs none
+    await f.group.changeMembers((members) => members.flatMap((own) => [own, { ...own, id: nodeId(2) }]));
     let isFresh = false;
     const refreshed = directory.refresh().then(() => (isFresh = true));
     await settle();

@@ -14,14 +14,14 @@ import { validateUpdate } from "./store/directory-state.ts";
 import type { Store } from "./store/store.ts";
 
 export class ReplicatedDirectory implements Directory {
-  readonly #handle: Pick<CoordinationHandle, "propose" | "whenReadable">;
+  readonly #handle: Pick<CoordinationHandle, "propose" | "whenReadable" | "mayReadNow" | "members">;
   readonly #store: Pick<Store, "directory" | "damage" | "listen">;
   readonly #listeners = new Set<() => void>();
   readonly #stopListening: () => void;
 
   /** `store` is the state machine that `handle` replicates. */
   constructor(
-    handle: Pick<CoordinationHandle, "propose" | "whenReadable">,
+    handle: Pick<CoordinationHandle, "propose" | "whenReadable" | "mayReadNow" | "members">,
     store: Pick<Store, "directory" | "damage" | "listen">,
   ) {
     this.#handle = handle;
@@ -91,6 +91,9 @@ export class ReplicatedDirectory implements Directory {
   }
 
   refresh(options?: CallOptions): Promise<void> {
+    // No other node can have changed it. In a cluster, `mayReadNow` may rely on a clock.
+    const isCurrent = this.#handle.members.length === 1 && this.#handle.mayReadNow();
+    if (isCurrent && this.#store.damage === undefined && options?.signal?.aborted !== true) return Promise.resolve();
     return new Promise((resolve, reject) => {
       this.#handle.whenReadable(
         "linearizable",
