@@ -124,4 +124,11 @@ export const catalogLeaseMutants: readonly Mutant[] = [
     },
     "SELECT FOR SHARE shows a deposed leader's row",
   ),
+  mutant(
+    "ddl-passes-a-busy-local-lock",
+    "local-steps/or-general",
+    { file: "src/sql/storage/local-steps.ts", find: "local.leave();\n      return undefined;", replace: "continue;" },
+    "two transactions give one name to two objects, and the second fails at its commit",
+    "src/sql/storage/local-steps.test.ts",
+  ),
 ];

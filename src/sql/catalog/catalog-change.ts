@@ -134,6 +134,7 @@ export class CatalogChange {
     options: ChangeOptions,
   ): Promise<CatalogChange> {
     const { lock, temporary, usesSnapshot = false, target } = options;
+    statement.useLocalSteps();
     const isExclusive = draft?.firstOid !== undefined || !store.isUpgraded;
     const firstOid = draft?.firstOid ?? (isExclusive ? await lockHeader(database, statement, lock) : undefined);
     const targetIn = ({ catalog }: CatalogDraft): CatalogObject | undefined => {
@@ -340,8 +341,10 @@ export class CatalogChange {
     });
     if (missing.length === 0 && !this.#usesSnapshot) return;
     // The strongest first: two statements that had both taken the weaker lock of a key would wait for each other.
-    const orderOf = ([name, strength]: readonly string[]): string => `${Number(strength === "key-share")} ${name}`;
-    missing.sort((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1));
+    missing.sort((a, b) => {
+      const isWeak = a[1] === "key-share";
+      return (isWeak === (b[1] === "key-share") ? a[0] > b[0] : isWeak) ? 1 : -1;
+    });
     const keyOf = (name: string): Uint8Array => objectLockKey(this.database, name);
     const [first, ...others] = missing;
     if (first !== undefined) await lock(this.statement, keyOf(first[0]), first[1]); // `lock` counts those that it takes
@@ -354,7 +357,9 @@ export class CatalogChange {
     }
     for (const [name, strength] of missing)
       this.#locks = this.#locks.with(name, combineStrengths(this.#locks.get(name) ?? strength, strength));
-    const committed = ObjectLocks.of(this.#draft.base, await this.store.current(this.database));
+    const newest = await this.store.current(this.database);
+    if (newest === this.#draft.base) return;
+    const committed = ObjectLocks.of(this.#draft.base, newest);
     // newest-privileges/each-statement: the snapshot may have privileges that were revoked since.
     const isRevoked = (name: string): boolean =>
       this.#usesSnapshot && committed.strengths.get(name) === "no-key-update";

@@ -91,7 +91,7 @@ export async function writeVersion(
   statement: SqlStatement,
   draft: CatalogDraft,
 ): Promise<CatalogVersion> {
-  const [bytes] = await statement.getLocked([headerKey(database)], "update");
+  const [bytes] = await statement.useLocalSteps().getLocked([headerKey(database)], "update");
   if (bytes === undefined) throw databaseDropped();
   const last = decodeHeader(bytes);
   const { base, catalog } = last.version === draft.base.version ? draft : rebased(draft, await store.current(database));

@@ -114,7 +114,7 @@ export class CatalogLeases implements LeaseRevoker {
       if (clock.monotonicMs() >= untilMs)
         throw outcomeError({ type: "aborted", why: { type: "lock-timeout", holders: [] } });
       await sleep(clock, backoffMs(POLL, polls));
-      await statement.lockKey(rows.gate, "table-share"); // sends nothing, but notices a cancel request
+      await statement.checkStillRunning(rows.gate, "table-share");
     }
   }
 

@@ -38,6 +38,7 @@ import { CATALOG_STORAGE, CHUNK_STORAGES, storagePrefix } from "../storage/row-k
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
+import { readAtOnce } from "../storage/read-at-once.ts";
 import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { changedSince } from "./catalog-indexes.ts";
@@ -78,19 +79,23 @@ export const oidCounterDatabase = 0xffff_fff7;
 export const queuesDatabase = 0xffff_fffe;
 /** Where dropped storages are listed. */
 export const garbageDatabase = 0xffff_ffff;
-/** How many storage ids a process reserves per batch. */
-const STORAGE_BATCH = 32;
+/** How many storage ids a process reserves per batch: as many as it has used so far, within these bounds. */
+const STORAGE_BATCH_MIN = 32;
+const STORAGE_BATCH_MAX = 512;
 const OBJECTS_PER_READ = 256;
 /** How many earlier versions of a database a node keeps, for statements with an older snapshot. */
 const EARLIER_VERSIONS_MAX = 8;
 
+const PREFIX = storagePrefix(CATALOG_STORAGE);
+
 export function objectKey(database: Oid, object: Oid): Uint8Array {
-  const prefix = storagePrefix(CATALOG_STORAGE);
-  const key = new Uint8Array(prefix.length + 8);
-  key.set(prefix);
-  const view = new DataView(key.buffer);
-  view.setUint32(prefix.length, database);
-  view.setUint32(prefix.length + 4, object);
+  const key = new Uint8Array(PREFIX.length + 8);
+  key.set(PREFIX);
+  // A DataView would move the bytes out of the heap.
+  for (let i = 0; i < 4; i++) {
+    key[PREFIX.length + i] = database >>> (24 - 8 * i);
+    key[PREFIX.length + 4 + i] = object >>> (24 - 8 * i);
+  }
   return key;
 }
 
@@ -185,6 +190,7 @@ export class CatalogStore {
   /** By database and version. They resolve when the load has ended, also if it has failed. */
   readonly #loading = new Map<string, Promise<CatalogVersion | undefined>>();
   #storageIds: number[] = [];
+  #reservedCount = 0;
   #reserving: Promise<void> | undefined;
 
   constructor(service: TransactionService, leases: LeaseRevoker = readOnly, features?: FeatureGates) {
@@ -227,10 +233,7 @@ export class CatalogStore {
   /** catalog/own-snapshot. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);
-    if (bytes === undefined) throw databaseDropped(); // by another node
-    const { version, nextOid } = decodeHeader(bytes);
-    const state = this.stateOf(database);
-    state.nextOid = Math.max(state.nextOid, nextOid);
+    const version = this.#versionIn(database, bytes);
     const id = `${database}/${version}`;
     // catalog/loaded-once. A load ends with the statement that runs it, so another one may have to take over.
     for (;;) {
@@ -248,6 +251,14 @@ export class CatalogStore {
       const loaded = await running;
       if (loaded !== undefined) return loaded;
     }
+  }
+
+  #versionIn(database: Oid, header: Uint8Array | undefined): number {
+    if (header === undefined) throw databaseDropped(); // by another node
+    const { version, nextOid } = decodeHeader(header);
+    const state = this.stateOf(database);
+    state.nextOid = Math.max(state.nextOid, nextOid);
+    return version;
   }
 
   /** The newest first. */
@@ -279,6 +290,9 @@ export class CatalogStore {
 
   /** Loads the current catalog, outside any statement. */
   async current(database: Oid): Promise<CatalogVersion> {
+    const known = this.#newest.get(database);
+    const read = known && readAtOnce(this.#service, { type: "read", keys: [headerKey(database)] });
+    if (read?.type === "values" && this.#versionIn(database, read.values[0]) === known?.version) return known;
     return await this.transaction((transaction) => this.load(database, transaction.statement()));
   }
 
@@ -380,20 +394,22 @@ export class CatalogStore {
   }
 
   async #reserveStorageIds(): Promise<void> {
+    const size = Math.min(Math.max(STORAGE_BATCH_MIN, this.#reservedCount), STORAGE_BATCH_MAX);
     const first = await this.transaction(async (transaction) => {
-      const statement = transaction.statement();
+      const statement = transaction.statement().useLocalSteps();
       const key = objectKey(CLUSTER, STORAGE_COUNTER);
       const [bytes] = await statement.getLocked([key], "update");
       const next = decodeStorageCounter(bytes);
-      if (next + STORAGE_BATCH > CHUNK_STORAGES) {
+      if (next + size > CHUNK_STORAGES) {
         const hint = "Copy the databases to a new cluster with pg_dump.";
         throw new SqlError("54000", "the cluster has used all storage ids for tables and indexes", { hint });
       }
-      statement.update(key, encodeStorageCounter(next + STORAGE_BATCH));
+      statement.update(key, encodeStorageCounter(next + size));
       await statement.finish();
       return next;
     });
-    for (let i = 0; i < STORAGE_BATCH; i++) this.#storageIds.push(first + i);
+    this.#reservedCount += size;
+    for (let i = 0; i < size; i++) this.#storageIds.push(first + i);
   }
 
   /** Runs and commits a separate transaction at READ COMMITTED. */

@@ -62,6 +62,10 @@ export class CatalogVersion implements Catalog {
   /** Builds the indexes that this version lacks, so that they outlive a transaction or a session. */
   #origin: CatalogVersion | undefined;
   #types: SqlTypes | undefined;
+  /** Each check of a DDL statement asks for the same changes. Only an uncommitted version keeps them. */
+  #changes: { readonly since: IntegerMap<CatalogObject>; readonly list: readonly ObjectChange[] } | undefined;
+  /** The schema that was last found by name. */
+  #schema: Schema | undefined;
 
   constructor(
     version: number,
@@ -130,8 +134,9 @@ export class CatalogVersion implements Catalog {
   find(index: CatalogIndex, term: string): CatalogObject[] {
     const oids = this.#entriesOf(index).oids.get(term);
     if (oids === undefined) return [];
-    const found = typeof oids === "number" ? [oids] : oids.values();
-    return found.map((oid) => this.objectOf(oid) as CatalogObject); // the index has only this version's objects
+    // The index has only this version's objects.
+    if (typeof oids === "number") return [this.#objects.get(oids) as CatalogObject];
+    return oids.values().map((oid) => this.#objects.get(oid) as CatalogObject);
   }
 
   /** catalog/incremental */
@@ -142,17 +147,20 @@ export class CatalogVersion implements Catalog {
     const batch = {};
     let { oids } = known;
     const put = (term: string, oid: Oid, isAdded: boolean): void => {
-      const old = oids.get(term) ?? oid;
-      if (old === oid) oids = oids.with(term, isAdded ? oid : undefined, batch);
+      const found = oids.get(term) ?? oid;
+      if (found === oid) oids = oids.with(term, isAdded ? oid : undefined, batch);
       else {
-        const others = typeof old === "number" ? NO_OIDS.with(old, old, batch) : old;
+        const others = typeof found === "number" ? NO_OIDS.with(found, found, batch) : found;
         const all = others.with(oid, isAdded ? oid : undefined, batch);
         oids = oids.with(term, all.isEmpty ? undefined : all, batch);
       }
     };
     for (const [before, after] of this.#objects.differencesFrom(known.objects)) {
-      if (before !== undefined) for (const term of index(before)) put(term, before.oid, false);
-      if (after !== undefined) for (const term of index(after)) put(term, after.oid, true);
+      // A changed object keeps most of its terms.
+      const old = before && new Set(index(before));
+      if (after !== undefined)
+        for (const term of index(after)) if (old?.delete(term) !== true) put(term, after.oid, true);
+      if (before !== undefined) for (const term of old ?? []) put(term, before.oid, false);
     }
     const entries = { objects: this.#objects, oids };
     this.#indexes.set(index, entries);
@@ -161,7 +169,11 @@ export class CatalogVersion implements Catalog {
 
   changesSince(before: Catalog): readonly ObjectChange[] {
     assert(before instanceof CatalogVersion, "only versions of a stored catalog are compared");
-    return this.#objects.differencesFrom(before.#objects);
+    const since = before.#objects;
+    if (this.#changes?.since === since) return this.#changes.list;
+    const list = this.#objects.differencesFrom(since);
+    if (this.version < 0) this.#changes = { since, list };
+    return list;
   }
 
   get types(): SqlTypes {
@@ -178,7 +190,9 @@ export class CatalogVersion implements Catalog {
   }
 
   schema(name: string): Schema | undefined {
-    return this.find(byName, `schema ${name}`).find((it) => it.kind === "schema");
+    if (this.#schema?.name === name) return this.#schema;
+    const [found] = this.find(byName, `schema ${name}`);
+    return found?.kind === "schema" ? (this.#schema = found) : undefined;
   }
 
   schemaOf(oid: Oid): Schema | undefined {

@@ -11,7 +11,7 @@ const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows|ownerSerial|c
 /** The OIDs that an object defines. */
 export const ownOids: RegExp = /^(oid|rowType|rowArrayType|arrayOid)$/;
 
-export interface DescriptorParts {
+interface Parts {
   /** Its own OID, and those of its types, indexes, constraints and other parts. */
   readonly defined: Oid[];
   /** The user-defined objects and parts that it refers to by OID. */
@@ -19,17 +19,29 @@ export interface DescriptorParts {
   readonly texts: StoredExpression[];
 }
 
+export type DescriptorParts = { readonly [Name in keyof Parts]: Readonly<Parts[Name]> };
+
+/** Descriptors are immutable, and one DDL statement asks several times for the few that it changes. */
+const RECENT_MAX = 32;
+let recent = new WeakMap<object, DescriptorParts>();
+let recentCount = 0;
+
 export function partsOf(descriptor: object): DescriptorParts {
-  const parts: DescriptorParts = { defined: [], referenced: [], texts: [] };
+  const known = recent.get(descriptor);
+  if (known !== undefined) return known;
+  const parts: Parts = { defined: [], referenced: [], texts: [] };
   addParts(descriptor, parts);
+  if (++recentCount % RECENT_MAX === 0) recent = new WeakMap();
+  recent.set(descriptor, parts);
   return parts;
 }
 
-function addParts(value: object, parts: DescriptorParts, isOwn = true): void {
-  const { sql, statements = [], searchPath } = value as Partial<StoredExpression> & { statements?: readonly string[] };
+function addParts(value: object, parts: Parts, isOwn = true): void {
+  const { sql, statements, searchPath } = value as Partial<StoredExpression> & { statements?: readonly string[] };
   if (Array.isArray(searchPath))
-    for (const text of sql === undefined ? statements : [sql]) parts.texts.push({ sql: text, searchPath });
-  for (const [field, inner] of Object.entries(value) as [string, unknown][]) {
+    for (const text of sql === undefined ? (statements ?? []) : [sql]) parts.texts.push({ sql: text, searchPath });
+  for (const field in value) {
+    const inner = (value as Readonly<Record<string, unknown>>)[field]; // a descriptor is plain data
     if (typeof inner === "object") {
       // An aggregate lists the OIDs of other functions.
       if (inner !== null && field !== "oldLogs") addParts(inner, parts, isOwn && field !== "aggregate");

@@ -12,6 +12,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
+import { readAtOnce } from "../storage/read-at-once.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { decodeCatalogValue, encodeCatalogValue, headerKey, objectKey } from "./catalog-store.ts";
@@ -83,9 +84,13 @@ export class LeaseRows {
 
   /** The leases of all nodes, and the timestamp at which they were read. */
   async list(): Promise<{ readonly leases: readonly LeaseRow[]; readonly at: Timestamp }> {
+    const range = prefixRange(this.#prefix);
+    const first = readAtOnce(this.#service, { type: "scan", range, reverse: false, limit: 1 });
+    if (first?.type === "rows" && first.rows.length === 0 && first.rest === undefined)
+      return { leases: [], at: first.at };
     return await this.#transaction(async (statement) => {
       const leases: LeaseRow[] = [];
-      for await (const page of statement.scan(prefixRange(this.#prefix)))
+      for await (const page of statement.scan(range))
         for (const [, value] of page) leases.push(decodeCatalogValue<LeaseRow>(value));
       return { leases, at: await statement.timestamp() };
     });

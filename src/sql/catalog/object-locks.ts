@@ -27,7 +27,7 @@ import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Catalog, ObjectChange } from "./catalog.ts";
 import { holderOf } from "./catalog-indexes.ts";
 import { isSameObject, objectKey } from "./catalog-store.ts";
-import { partsOf } from "./descriptor-parts.ts";
+import { FIRST_OID, partsOf } from "./descriptor-parts.ts";
 import { mentionedBy, mentionOf, mentionsIn, namesOf, type SchemaName } from "./name-mentions.ts";
 import { ancestorsOf } from "./partitions.ts";
 import type { CatalogObject, Oid } from "./relation.ts";
@@ -70,7 +70,7 @@ export class ObjectLocks {
   }
 
   #addChange([old, now]: ObjectChange, before: Catalog, after: Catalog): void {
-    const isOnlyPrivileges = old !== undefined && now !== undefined && definitionOf(old) === definitionOf(now);
+    const isOnlyPrivileges = old !== undefined && now !== undefined && hasSameDefinition(old, now);
     if (old !== undefined) this.#add(lockNameOf(old.oid), isOnlyPrivileges ? "no-key-update" : "update");
     if (isOnlyPrivileges) return;
     this.#add(WHOLE_CATALOG, [old, now].some(affectsAnyObject) ? "update" : "key-share");
@@ -82,8 +82,9 @@ export class ObjectLocks {
     if (now === undefined) return;
     this.#addNames(after, old, now);
     this.#addUse(after, now);
-    const { referenced, texts } = partsOf(now);
-    for (const oid of referenced) this.#addUse(after, holderOf(after, oid));
+    const { defined, referenced, texts } = partsOf(now);
+    const own = new Set(defined);
+    for (const oid of referenced) if (!own.has(oid)) this.#addUse(after, holderOf(after, oid));
     // A statement that changes what the older texts name finds this object, and locks it.
     const known = new Set(old && partsOf(old).texts.map((text) => JSON.stringify(text)));
     for (const text of texts) {
@@ -118,14 +119,23 @@ export class ObjectLocks {
       if (next === undefined || this.#used.has(next)) continue;
       this.#used.add(next);
       this.#add(lockNameOf(next.oid), "key-share");
-      const made = next.kind === "table" || next.kind === "view" ? next.columns.map(({ type }) => ({ type })) : next;
-      if (next.kind !== "sequence") for (const oid of partsOf(made).referenced) stack.push(holderOf(catalog, oid));
+      if (next.kind === "table" || next.kind === "view") {
+        for (const { type } of next.columns) if (type >= FIRST_OID) stack.push(holderOf(catalog, type));
+      } else if (next.kind !== "sequence")
+        for (const oid of partsOf(next).referenced) stack.push(holderOf(catalog, oid));
     }
   }
 }
 
 const definitionOf = (object: CatalogObject): string =>
   JSON.stringify(object, (field, value: unknown) => (/^(acl|defaultAcls|comment)$/.test(field) ? undefined : value));
+
+const partCountOf = (it: CatalogObject): number =>
+  it.kind === "table" ? it.columns.length + it.indexes.length + it.constraints.length : 0;
+
+/** Most changes of a table add or drop a part, which shows without a pass over its descriptor. */
+const hasSameDefinition = (a: CatalogObject, b: CatalogObject): boolean =>
+  partCountOf(a) === partCountOf(b) && definitionOf(a) === definitionOf(b);
 
 /** These apply to objects that they do not name, including those that a concurrent transaction creates. */
 function affectsAnyObject(object: CatalogObject | undefined): boolean {

@@ -23,7 +23,9 @@ import type { Oid } from "./relation.ts";
 
 /** Enough for most statements. One that needs more starts again. */
 const AVAILABLE_MIN = 48;
-const BLOCK_SIZE = 128;
+/** A block is as large as the number of OIDs that the node has taken since another node has reserved one. */
+const BLOCK_MIN = 128;
+const BLOCK_MAX = 1_024;
 
 export const oidCounterKey = (database: Oid): Uint8Array => objectKey(oidCounterDatabase, database);
 
@@ -35,6 +37,8 @@ export class OidBlock {
   readonly #database: Oid;
   #next = 0;
   #end = 0;
+  /** The first OID of the consecutive blocks that end at `#end`. */
+  #first = 0;
   #wanted = AVAILABLE_MIN;
   #reserving: Promise<void> | undefined;
 
@@ -66,9 +70,11 @@ export class OidBlock {
 
   async #reserve(): Promise<void> {
     const wanted = this.#wanted;
-    const size = Math.max(BLOCK_SIZE, wanted);
-    const first = await this.#store.transaction((transaction) => this.#advance(transaction.statement(), size));
-    if (first !== this.#end) this.#next = first;
+    const size = Math.max(BLOCK_MIN, wanted, Math.min(this.#next - this.#first, BLOCK_MAX));
+    const first = await this.#store.transaction((transaction) =>
+      this.#advance(transaction.statement().useLocalSteps(), size),
+    );
+    if (first !== this.#end) this.#next = this.#first = first;
     this.#end = first + size;
     if (this.#wanted === wanted) this.#wanted = AVAILABLE_MIN;
   }

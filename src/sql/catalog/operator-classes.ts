@@ -130,13 +130,18 @@ function inputTypesOf(type: SqlType): readonly string[] {
 export const acceptsType = (operatorClass: OperatorClass, type: SqlType): boolean =>
   inputTypesOf(type).includes(operatorClass.type);
 
+/** By method and type. */
+let defaults: ReadonlyMap<string, readonly OperatorClass[]> | undefined;
+
 export function defaultClassOf(
   method: AccessMethod,
   type: SqlType,
-  candidates: readonly OperatorClass[] = operatorClasses(),
+  isInstalled: (candidate: OperatorClass) => boolean = () => true,
 ): OperatorClass | undefined {
-  const defaults = candidates.filter((it) => it.method === method && it.isDefault);
-  return inputTypesOf(type).flatMap((name) => defaults.filter((it) => it.type === name))[0];
+  defaults ??= Map.groupBy(operatorClasses(), (it) => (it.isDefault ? `${it.method} ${it.type}` : ""));
+  return inputTypesOf(type)
+    .flatMap((name) => defaults?.get(`${method} ${name}`) ?? [])
+    .find(isInstalled);
 }
 
 /** The class of a part of an existing index. */

@@ -29,9 +29,11 @@ export type Difference<V> = readonly [before: V | undefined, after: V | undefine
 const slotOf = (key: number, shift: number): number => (key >>> shift) & (WIDTH - 1);
 
 /** A leaf counts as a branch that has only this leaf. */
-function childOf<V>(trie: Trie<V>, slot: number, shift: number): Trie<V> {
-  if (trie?.slots !== undefined) return trie.slots[slot];
-  return trie !== undefined && slotOf(trie.key, shift) === slot ? trie : undefined;
+function slotsOf<V>(trie: Trie<V>, shift: number): Trie<V>[] {
+  if (trie?.slots !== undefined) return trie.slots;
+  const slots = new Array<Trie<V>>(WIDTH).fill(undefined);
+  if (trie !== undefined) slots[slotOf(trie.key, shift)] = trie;
+  return slots;
 }
 
 function withEntry<V>(trie: Trie<V>, shift: number, key: number, leaf: Leaf<V> | undefined, batch?: Batch): Trie<V> {
@@ -40,10 +42,7 @@ function withEntry<V>(trie: Trie<V>, shift: number, key: number, leaf: Leaf<V> |
   if (trie.slots !== undefined)
     branch = batch !== undefined && trie.batch === batch ? trie : { slots: trie.slots.slice(), batch };
   else if (leaf === undefined) return trie;
-  else {
-    branch = { slots: new Array<Trie<V>>(WIDTH).fill(undefined), batch };
-    branch.slots[slotOf(trie.key, shift)] = trie;
-  }
+  else branch = { slots: slotsOf(trie, shift), batch };
   const slot = slotOf(key, shift);
   branch.slots[slot] = withEntry(branch.slots[slot], shift - BITS, key, leaf, batch);
   return leaf === undefined && branch.slots.every((it) => it === undefined) ? undefined : branch;
@@ -61,8 +60,10 @@ function addDifferences<V>(a: Trie<V>, b: Trie<V>, shift: number, found: Differe
     if (a?.value !== b?.value) found.push([a?.value, b?.value]);
     return found;
   }
+  const before = slotsOf(a, shift);
+  const after = slotsOf(b, shift);
   for (let slot = 0; slot < WIDTH; slot++)
-    addDifferences(childOf(a, slot, shift), childOf(b, slot, shift), shift - BITS, found);
+    if (before[slot] !== after[slot]) addDifferences(before[slot], after[slot], shift - BITS, found);
   return found;
 }
 
@@ -80,7 +81,8 @@ export class IntegerMap<V> {
 
   get(key: number): V | undefined {
     let trie = this.#root;
-    for (let shift = TOP_SHIFT; trie?.slots !== undefined; shift -= BITS) trie = trie.slots[slotOf(key, shift)];
+    for (let shift = TOP_SHIFT; trie?.slots !== undefined; shift -= BITS)
+      trie = trie.slots[(key >>> shift) & (WIDTH - 1)];
     return trie?.key === key ? trie.value : undefined;
   }
 

@@ -8,7 +8,7 @@ import { domainType } from "../values/domain-type.ts";
 import { RangeAlgebra } from "../values/range.ts";
 import { rangeTypesOf, type TypeIdentity } from "../values/range-types.ts";
 import { requireType } from "../values/sql-type.ts";
-import type { DeferredTypes, TypeRegistry } from "../values/type-registry.ts";
+import { builtinTypes, type DeferredTypes, type TypeRegistry } from "../values/type-registry.ts";
 import type { Catalog, CatalogIndex } from "./catalog.ts";
 import { referrersOf } from "./catalog-indexes.ts";
 import { withDeclaredCollation } from "./collations.ts";
@@ -45,7 +45,9 @@ export function checkTypesExist(before: Catalog, after: Catalog): void {
     const users =
       dropped === undefined ? [now] : [dropped.oid, dropped.arrayOid].flatMap((it) => referrersOf(after, it));
     const types = users.flatMap((it) => definitionOf(it) ?? []).flatMap(partsOf);
-    const missing = types.filter((oid) => (definerOf(after, oid) ?? after.types.byOid(oid)) === undefined);
+    const missing = types.filter(
+      (oid) => (builtinTypes.byOid(oid) ?? definerOf(after, oid) ?? after.types.byOid(oid)) === undefined,
+    );
     assert(missing.length === 0, "the types of columns exist", { missing });
   }
 }

@@ -4,7 +4,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
 import { NameScope } from "../query/bind/scope.ts";
-import { parseStored, tableScope } from "../query/bind/stored-expressions.ts";
+import { sharedTree, tableScope } from "../query/bind/stored-expressions.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -35,7 +35,7 @@ export function expressionDependencies(
   table: RowSource = { oid: 0, name: "", columns: [] },
   targetType?: Oid,
 ): readonly Dependency[] {
-  const { node, text } = parseStored(stored.sql);
+  const { node, text } = sharedTree(stored.sql);
   const found = boundDependencies(context, stored, text, (binding) => {
     const variables = table.columns.map(({ name, type, typmod, number }) =>
       binding.variable(name, requireType(context.catalog.types, type), typmod, {

@@ -70,8 +70,7 @@ function checkAccepts(operatorClass: OperatorClass, type: SqlType): void {
 
 /** Returns undefined for an ordered index on a comparable type that has no class of its own. */
 function defaultClass(ddl: DdlContext, method: AccessMethod, type: SqlType): OperatorClass | undefined {
-  const installed = operatorClasses().filter((it) => it.method === method && hasExtension(ddl, it.extension));
-  const found = defaultClassOf(method, type, installed);
+  const found = defaultClassOf(method, type, (it) => hasExtension(ddl, it.extension));
   if (method === "btree" || method === "hash" ? type.isComparable : found !== undefined) return found;
   throw noDefault(method, type);
 }

@@ -23,6 +23,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { type Producer, ProducerCursor } from "../producer.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
+import { isUnlocked, type LocalOwner, lockLocally, writeLocally } from "./local-steps.ts";
 import { readableRange, storageOfKey } from "./row-keys.ts";
 import type { ScanPrefetcher } from "./scan-prefetcher.ts";
 import type {
@@ -55,7 +56,7 @@ interface StatementContext extends WriteContext {
   prefetcher(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanPrefetcher | undefined;
   /** How often the transaction has rolled back to a savepoint. */
   rollbackCount(): number;
-  readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
+  readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">> & LocalOwner;
   readonly leases: {
     /** Returns undefined if the transaction cannot rely on the lease. */
     holdOf(lease: HeldLease): LeaseHold | undefined;
@@ -84,9 +85,25 @@ export class SqlStatement implements StatementWrites {
   readsForLock: ReadsForLock | undefined;
   /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
+  #usesLocalSteps = false;
 
   constructor(context: StatementContext) {
     this.#context = context;
+  }
+
+  /** Makes locks of keys and small writes try `local-steps.ts` first. Call it before the first write. */
+  useLocalSteps(): this {
+    this.#usesLocalSteps = this.#context.isReadCommitted; // at the other levels they would take the snapshot
+    return this;
+  }
+
+  #lockLocally(keys: readonly Uint8Array[], strength: LockStrength, usesValues = true): ReturnType<typeof lockLocally> {
+    return this.#usesLocalSteps ? lockLocally(this.#context.locks, keys, strength, usesValues) : undefined;
+  }
+
+  /** True if this node knows at once that the key has a value, which no other transaction has locked for a change. */
+  isUnlocked(key: Uint8Array): boolean {
+    return this.#context.isReadCommitted && isUnlocked(this.#context.locks, key);
   }
 
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
@@ -301,8 +318,15 @@ export class SqlStatement implements StatementWrites {
   async lockKey(key: Uint8Array, strength: LockStrength, waitMs: number = this.#context.lockMs): Promise<boolean> {
     const { locks } = this.#context;
     const before = locks.lockPosition();
-    await this.#context.run({ type: "lock", keys: [key], strength, waitMs });
+    const local = this.#lockLocally([key], strength, false);
+    if ((local instanceof Promise ? await local : local) === undefined)
+      await this.#context.run({ type: "lock", keys: [key], strength, waitMs });
     return locks.lockPosition() !== before;
+  }
+
+  /** For a key that the transaction has locked. Sends nothing, but fails after a cancel request or a timeout. */
+  async checkStillRunning(key: Uint8Array, strength: LockStrength): Promise<void> {
+    await this.#context.run({ type: "lock", keys: [key], strength, waitMs: this.#context.lockMs });
   }
 
   /** Like `lockKey`, but lets later requests pass (lock-table/yields). Also fails with 55P03 after its turn. */
@@ -366,6 +390,9 @@ export class SqlStatement implements StatementWrites {
     waitMs: number = this.#context.lockMs,
   ): Promise<StoredValues> {
     if (keys.length === 0) return [];
+    const local = this.#lockLocally(keys, lock);
+    const found = local instanceof Promise ? await local : local;
+    if (found !== undefined) return found;
     // No `at`: at READ COMMITTED this reads the newest values once the lock is granted.
     const values: (Uint8Array | undefined)[] = [];
     for (const batch of batchesOf(keys, this.#context.batchSizes.keys)) {
@@ -402,6 +429,9 @@ export class SqlStatement implements StatementWrites {
   ): Promise<StoredValues | undefined> {
     if (keys.length === 0) return [];
     if (this.#hasLong(keys)) return undefined;
+    const local = unlocksIfFound ? undefined : this.#lockLocally(keys, lock);
+    const found = local instanceof Promise ? await local : local;
+    if (found !== undefined) return found;
     const { isLatest } = this.#context;
     const result = await this.#context.run({ type: "read", keys, lock, unlocksIfFound, isIfFree: true, isLatest });
     return result.type === "declined" ? undefined : valuesOf(result);
@@ -503,7 +533,15 @@ export class SqlStatement implements StatementWrites {
   }
 
   get writes(): WriteSet {
-    return (this.#writes ??= new WriteSet(this.#context, (key) => this.#takeSnapshot(key)));
+    return (this.#writes ??= new WriteSet(this.#writeContext(), (key) => this.#takeSnapshot(key)));
+  }
+
+  #writeContext(): WriteContext {
+    const context = this.#context;
+    if (!this.#usesLocalSteps) return context;
+    const apply: WriteContext["apply"] = (writes) =>
+      andThen(writeLocally(context.locks, writes), (isDone) => (isDone ? undefined : context.apply(writes)));
+    return { ...context, apply };
   }
 
   async #takeSnapshot(key: Uint8Array): Promise<Snapshot> {

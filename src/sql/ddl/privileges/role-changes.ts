@@ -60,6 +60,27 @@ export type SettingOf = (statement: VariableSetStmt) => readonly [name: string, 
 
 let lastDraft = 0;
 
+interface RoleSnapshot {
+  readonly serials: ReadonlyMap<string, number>;
+  readonly stored: ReadonlyMap<string, SqlRole | undefined>;
+}
+
+/** A session replaces its `RoleCatalog` when a role changes, so the statements that begin with one share a snapshot. */
+const snapshots = new WeakMap<RoleCatalog, RoleSnapshot>();
+
+function snapshotOf(catalog: RoleCatalog): RoleSnapshot {
+  let snapshot = snapshots.get(catalog);
+  if (snapshot === undefined) {
+    const all = catalog.list();
+    const serials = new Map(all.map(({ name, serial }) => [name, serial]));
+    snapshots.set(
+      catalog,
+      (snapshot = { serials, stored: new Map(all.map(({ name }) => [name, catalog.stored(name)])) }),
+    );
+  }
+  return snapshot;
+}
+
 export const missingRole = (name: string): SqlError => new SqlError("42704", `role "${name}" does not exist`);
 
 export class RoleChanges {
@@ -70,7 +91,9 @@ export class RoleChanges {
   /** The roles that the statement has given members (role-locks/shared-by-users). */
   readonly groups: Set<string> = new Set();
   /** As of the start of the statement. */
-  readonly #initial: Map<string, SqlRole | undefined>;
+  readonly #initial: RoleSnapshot["stored"];
+  /** Replaces `#initial` for the roles that the statement has changed, because these may leave the draft. */
+  readonly #replaced = new Map<string, SqlRole | undefined>();
   readonly #authority: Authority;
   readonly #newSerial: () => number;
   #catalog: RoleCatalog;
@@ -84,9 +107,7 @@ export class RoleChanges {
     this.#authority = authority;
     this.#newSerial = parts.newSerial;
     this.#catalog = authority.scope.roles;
-    const all = this.#catalog.list();
-    this.serials = new Map(all.map(({ name, serial }) => [name, serial]));
-    this.#initial = new Map(all.map(({ name }) => [name, this.#catalog.stored(name)]));
+    ({ serials: this.serials, stored: this.#initial } = snapshotOf(this.#catalog));
   }
 
   /** With the changes so far. */
@@ -198,7 +219,8 @@ export class RoleChanges {
   /** role-changes/no-lost-update. The commit checks the roles that are already in the draft. */
   #requireUnchanged(name: string): void {
     if (this.#catalog.draft?.changes.has(name) === true) return;
-    if (!isSameRole(this.#catalog.stored(name), this.#initial.get(name))) throw concurrentRoleChange();
+    const initial = (this.#replaced.has(name) ? this.#replaced : this.#initial).get(name);
+    if (!isSameRole(this.#catalog.stored(name), initial)) throw concurrentRoleChange();
   }
 
   /**
@@ -229,7 +251,7 @@ export class RoleChanges {
   #change(name: string, after: SqlRole | undefined): void {
     const changes = new Map(this.#catalog.draft?.changes);
     const before = changes.has(name) ? changes.get(name)?.before : this.#catalog.stored(name);
-    this.#initial.set(name, before); // for a role that leaves the draft
+    this.#replaced.set(name, before);
     if (before === undefined && after === undefined) changes.delete(name);
     else changes.set(name, { name, before, after });
     this.#catalog = this.#catalog.with({ id: ++lastDraft, changes });

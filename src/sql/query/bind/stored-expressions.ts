@@ -1,5 +1,6 @@
 /** Binds index expressions from the catalog over the columns of a scanned table. */
 import type { Node } from "@pgsql/types";
+import { BoundedMap } from "../../../base/bounded-map.ts";
 import type { StoredExpression } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, tagOf } from "../../syntax/node-tag.ts";
@@ -18,7 +19,7 @@ export function bindStored(
   columns: readonly Variable[],
   tableName: string,
 ): Expression {
-  const { node, text } = parseStored(sql);
+  const { node, text } = sharedTree(sql);
   // A view does not depend on the columns of an index that the planner considers
   const { onColumn: _, ...untracked } = context;
   const binding = new Binding({ ...untracked, searchPath, parameterTypes: [], isStored: true }, text, binders);
@@ -32,6 +33,19 @@ export function parseStored(sql: string): { readonly node: Node; readonly text: 
   const node = as(select?.targetList?.[0], "ResTarget")?.val;
   if (node === undefined) throw new SqlError("XX000", `the catalog has no expression in "${sql}"`);
   return { node, text };
+}
+
+const SHARED_TEXT_MAX = 200;
+const trees = new BoundedMap<ReturnType<typeof parseStored>>(512);
+
+/** Like `parseStored`, for a caller that does not change the tree. Tables repeat defaults such as `now()`. */
+export function sharedTree(sql: string): ReturnType<typeof parseStored> {
+  let tree = trees.get(sql);
+  if (tree !== undefined) return tree;
+  tree = parseStored(sql);
+  // A binding finds a subquery by its node.
+  if (sql.length <= SHARED_TEXT_MAX && !/select|values|table/i.test(sql)) trees.put(sql, tree);
+  return tree;
 }
 
 /** Parenthesizes `text`, the text of `stored`, unless a list of keys accepts it as a function call. */
