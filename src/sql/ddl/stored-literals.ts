@@ -75,6 +75,9 @@ function parsableText({ type, value }: Pick<Literal, "type" | "value">, environm
   }
 }
 
+/** The default of a serial column. Its only literal is a `regclass`, which is never rewritten. */
+const SERIAL_DEFAULT = /^nextval\('[^']*'::regclass\)$/;
+
 /** Rewrites date and time literals in explicit form, in the expressions added or retyped since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
@@ -95,7 +98,7 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
     const kept = old === undefined || hasRetypedColumn(old, object) ? [] : storedSqlOf(old);
     const known = new Set(kept.map(([stored]) => stored));
     const freeze = (stored: StoredExpression, owner: SqlOwner): StoredExpression =>
-      known.has(stored) ? stored : withLiterals(context, stored, owner, replace);
+      known.has(stored) || SERIAL_DEFAULT.test(stored.sql) ? stored : withLiterals(context, stored, owner, replace);
     putChanged(ddl, freeze, [object]);
   }
 }

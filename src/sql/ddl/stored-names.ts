@@ -1,7 +1,7 @@
 /** Names in the SQL text of stored expressions and views: a rename rewrites them, and a drop searches them. */
 
 import type { CollateClause, ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
-import type { Catalog } from "../catalog/catalog.ts";
+import type { Catalog, CatalogIndex } from "../catalog/catalog.ts";
 import { changedSince } from "../catalog/catalog-indexes.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { installedExtensions } from "../catalog/extensions.ts";
@@ -492,8 +492,11 @@ export function qualifyShadowed(ddl: RewriteContext, before: Catalog): void {
   if (added.length === 0) return;
   const names = new Set(added.map(({ name }) => elementName(name)));
   const isRival = ({ name }: { readonly name: string }): boolean => names.has(elementName(name));
-  const isSystemName = [...systemRelations()].some(isRival);
+  const isSystemName = [...names].some(isSystemElement);
   const extensions = installedExtensions(before).filter(({ contents }) => contents.types.some(isRival));
+  const mayShadow = ({ name }: { readonly name: string }): boolean =>
+    name.startsWith("_") || before.find(byElementName, name).length > 0;
+  if (!isSystemName && extensions.length === 0 && !added.some(mayShadow)) return;
   const hasRival = (schema: string): boolean =>
     extensions.some(({ schemaName }) => schemaName === schema) ||
     [...names]
@@ -517,6 +520,14 @@ function namedParts(catalog: Catalog, object: CatalogObject): readonly Pick<Cata
   if (object.kind !== "extension") return [object];
   return installedExtensions(catalog).find((it) => it.object.oid === object.oid)?.contents.types ?? [];
 }
+
+const byElementName: CatalogIndex = (object) =>
+  (object.kind === "table" ? [object, ...object.indexes] : [object]).map(({ name }) => elementName(name));
+
+let systemElements: ReadonlySet<string> | undefined;
+
+const isSystemElement = (element: string): boolean =>
+  (systemElements ??= new Set([...systemRelations()].map(({ name }) => elementName(name)))).has(element);
 
 /** Each type has an array type with the prefix `_`. */
 const elementName = (name: string): string => (name.startsWith("_") ? name.replace(/^_+/, "") : name);

@@ -13,7 +13,7 @@ import { coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { checkedInput } from "./bind/domain-checks.ts";
 import { scanOf } from "./bind/from.ts";
 import type { Clause } from "./bind/scope.ts";
-import { parseStored, tableScope } from "./bind/stored-expressions.ts";
+import { sharedTree, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { childrenOf, isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
@@ -98,7 +98,7 @@ export function planStoredExpression(
   const { sql, searchPath } = stored;
   let planned: TableExpression;
   try {
-    planned = planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
+    planned = planTableExpression({ ...context, searchPath, isStored: true }, table, sharedTree(sql), use);
   } catch (error) {
     if (!(error instanceof SqlError) || error.sqlState !== "42501") throw error;
     // The position refers to the stored text, which the client has not sent.

@@ -122,6 +122,8 @@ export class StoredRows implements RowChanges {
   async fillIndex(table: Table, index: Index): Promise<void> {
     if (!hasEntries(index)) return;
     this.#options.onFill?.(table, index);
+    // Most indexes are created with their table, and planning the writer costs more than this scan.
+    if (this.#options.hooks === undefined && !(await this.hasMoreRows(table, 0))) return;
     const { execution } = this.#options;
     const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
     const loader = writer.loader("entries");

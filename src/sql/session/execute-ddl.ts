@@ -135,8 +135,10 @@ async function withRetries<T>(
 
 /** A prepared transaction keeps the lock of catalog/serialized-commits. Waiting for it later would block writers. */
 async function awaitCommits({ transaction }: TransactionBlock, database: Oid): Promise<void> {
+  const key = headerKey(database);
+  if (transaction.statement().isUnlocked(key)) return;
   const savepoint = await transaction.savepoint();
-  await transaction.statement().lockKey(headerKey(database), "key-share");
+  await transaction.statement().lockKey(key, "key-share");
   await transaction.rollBackTo(savepoint);
   await transaction.release(savepoint);
 }
