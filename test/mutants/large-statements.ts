@@ -223,7 +223,7 @@ export const largeStatementMutants: readonly Mutant[] = [
     test: conflictBatch,
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "[...unlocks, ...this.#state.dropLocks(this.#lockPosition), ...done(DECLINED)]",
         replace: "done(DECLINED)",
       },

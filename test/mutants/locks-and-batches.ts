@@ -208,7 +208,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: readCommitted,
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "...unlocks, ...(sequence.isDone",
         replace: "...unlocks.slice(0, 0), ...(sequence.isDone",
       },
@@ -308,7 +308,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: readCommitted,
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "this.#mayRestart && locks.hasSeenAfter(key, this.#snapshot)",
         replace: "key.length < 0",
       },
@@ -322,7 +322,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: "src/sql/session/full-lock-table.test.ts",
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "readonly StatementEffect[] {\n    this.#found.clear();\n    this.#foundBytes = 0;\n    this.#lockTimeouts",
         replace: "readonly StatementEffect[] {\n    this.#foundBytes = 0;\n    this.#lockTimeouts",
       },

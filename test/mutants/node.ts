@@ -67,7 +67,7 @@ export const nodeMutants: readonly Mutant[] = [
     invariant: "locked-read/witness-validated",
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "if (!this.#state.isUnproved) return undefined;",
         replace: "if (this.id >= 0) return undefined;",
       },

@@ -110,7 +110,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: programs,
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "buffer.within(piece, written).length > 0",
         replace: "buffer.within(piece, written).length < 0",
       },
@@ -124,7 +124,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: programs,
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
+        file: "src/txn/gateway/statement-machine.ts",
         find: "this.#state.noteRead({ from: piece.from, to: more ?? piece.to });",
         replace: "",
       },
@@ -469,7 +469,7 @@ export const sqlMutants: readonly Mutant[] = [
   {
     name: "moved-row-logged-once",
     engine: "unit",
-    invariant: "change-log/complete",
+    invariant: "rewrite-log/complete",
     test: besideWriters,
     edits: [{ file: "src/sql/dml/table-writer.ts", find: "if (isMoved) this.#log(newKey, execution);", replace: "" }],
     why: "a row whose key changes during a rewrite is lost",
@@ -477,9 +477,9 @@ export const sqlMutants: readonly Mutant[] = [
   {
     name: "lane-of-an-open-transaction",
     engine: "unit",
-    invariant: "change-log/lane-order",
+    invariant: "rewrite-log/lane-order",
     test: besideWriters,
-    edits: [{ file: "src/sql/dml/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" }],
+    edits: [{ file: "src/sql/dml/rewrite-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" }],
     why: "a rewrite misses the change of a writer that commits after a later one",
   },
   {

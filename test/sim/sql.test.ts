@@ -11,7 +11,7 @@ import { withReaders } from "../../src/sim/sim-reader.ts";
 import { simTimeZones } from "../../src/sim/sim-time-zones.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import type { QueryThreadOptions } from "../../src/sql/contract/query-threads.ts";
-import { LogReader } from "../../src/sql/dml/change-log.ts";
+import { LogReader } from "../../src/sql/dml/rewrite-log.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
 import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { ScanPrefetcher } from "../../src/sql/storage/scan-prefetcher.ts";

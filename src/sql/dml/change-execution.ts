@@ -42,7 +42,7 @@ export interface ChangeSession extends TableLocks {
   rowNumber(): bigint;
   /** Reserves `count` such numbers, `step` apart. */
   rowNumbers(count: number): { readonly first: bigint; readonly step: number };
-  /** Returns the key of this transaction's next entry in a change log (`change-log.ts`). */
+  /** Returns the key of this transaction's next entry in a rewrite log (`rewrite-log.ts`). */
   logKey(log: number): Uint8Array;
   capturedChanges(execution: ChangeExecution): RowRecorder;
   nextValue(sequence: number): bigint | Promise<bigint>;

@@ -328,7 +328,7 @@ export class TableWriter {
     });
   }
 
-  /** change-log/complete. */
+  /** rewrite-log/complete. */
   #log(key: Uint8Array, execution: ChangeExecution): void {
     const { changeLog } = this.table;
     if (changeLog !== undefined) execution.writes.add(execution.session.logKey(changeLog), key);

@@ -1,8 +1,8 @@
 /** The interfaces between the parts of a session. Types only: `session.ts` and `statement-runner.ts` implement them. */
 
-import type { Account } from "../../base/ledger.ts";
 import type { Node, RangeVar } from "@pgsql/types";
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
+import type { Account } from "../../base/ledger.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ChangeLogs } from "../../database/changes/change-logs.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
@@ -25,8 +25,8 @@ import type {
 } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
-import type { LogLanes } from "../dml/change-log.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
+import type { LogLanes } from "../dml/rewrite-log.ts";
 import type { Coroutine, MaybePromise } from "../maybe-promise.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";

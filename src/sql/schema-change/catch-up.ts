@@ -2,7 +2,7 @@
  * The catch-up phase of an online schema change. It updates what DDL built from one snapshot of a table by replaying
  * the table's change log in rounds, and takes the table lock for the last round (design/sql.md#online-schema-changes).
  * Owns    the order of rounds, throttling writers, and the final locks.
- * Leaves  what is derived from a row to its `CatchUpTarget`; the log to `change-log.ts`.
+ * Leaves  what is derived from a row to its `CatchUpTarget`; the log to `rewrite-log.ts`.
  *
  * catch-up/exact-snapshot. After a round, each target reflects exactly the rows of the round's snapshot. The writes of
  *     a round are one statement, in which their order does not matter. So any duplicate existed in the table at that
@@ -18,7 +18,7 @@
  * batches. If row 1 got b before row 2 lost it, the statement would fail on a duplicate that never existed.
  */
 import { EXTRA_LOCK_TIMEOUT_MS, LOCK_ATTEMPTS_MAX } from "../catalog/ddl-locks.ts";
-import { LogReader } from "../dml/change-log.ts";
+import { LogReader } from "../dml/rewrite-log.ts";
 import { hasState } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";

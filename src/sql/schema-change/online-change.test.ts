@@ -139,7 +139,7 @@ describe.each(forms)("%s", (text, question) => {
     { when: "during the copy", batchRows: 4 },
     { when: "between portions", batchRows: 1 },
   ])(
-    "change-log/complete, catch-up/exact-snapshot, catch-up/last-round-locked: ends as if all had written before, $when, $batchRows at a time",
+    "rewrite-log/complete, catch-up/exact-snapshot, catch-up/last-round-locked: ends as if all had written before, $when, $batchRows at a time",
     async ({ when, batchRows }) => {
       const [online, twin] = [await setUp({ batchRows }), await setUp()];
       for (const { b } of [online, twin]) await b.run("insert into t values (10, 10, 's10', 1), (11, 11, 's11', 2)");
@@ -214,7 +214,7 @@ test("a row that changes keeps the value of its new column", async () => {
   expect(await b.run("select count(*) from t where m = id and n = -id")).toEqual(["6"]);
 });
 
-test("change-log/lane-order, catch-up/last-round-locked: it waits for a writer that is open, whose entry is older than those that it has read", async () => {
+test("rewrite-log/lane-order, catch-up/last-round-locked: it waits for a writer that is open, whose entry is older than those that it has read", async () => {
   const { server, b, c, starts, step } = await setUp();
   const { state, ends } = await starts(REWRITE);
   await c.run("begin; update t set n = 11 where id = 1");
@@ -228,7 +228,7 @@ test("change-log/lane-order, catch-up/last-round-locked: it waits for a writer t
   expect(await b.run("select n from t where id < 4")).toEqual(["11\n22\n33"]);
 });
 
-test("change-log/complete: it waits for a writer that began before the log", async () => {
+test("rewrite-log/complete: it waits for a writer that began before the log", async () => {
   const { b, c, starts } = await setUp();
   await c.run("begin; update t set n = 11 where id = 1");
   const { ends } = await starts(REWRITE);
@@ -237,7 +237,7 @@ test("change-log/complete: it waits for a writer that began before the log", asy
   expect(await b.run("select n from t where id < 3")).toEqual(["11\n22"]);
 });
 
-test("change-log/complete: a transaction with an older snapshot writes nothing past the log", async () => {
+test("rewrite-log/complete: a transaction with an older snapshot writes nothing past the log", async () => {
   const { c, starts } = await setUp();
   await c.run("begin isolation level repeatable read; select from t");
   const { ends } = await starts(REWRITE);

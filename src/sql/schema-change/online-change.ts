@@ -94,7 +94,7 @@ function ignoreUnknown(error: unknown): void {
 }
 
 /**
- * change-log/complete: the lock waits for writers that are unaware of the log. Reading does not
+ * rewrite-log/complete: the lock waits for writers that are unaware of the log. Reading does not
  * modify a log, so an existing one can be reused.
  */
 async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {

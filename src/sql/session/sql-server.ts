@@ -19,7 +19,7 @@ import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
-import { LogLanes } from "../dml/change-log.ts";
+import { LogLanes } from "../dml/rewrite-log.ts";
 import { refreshSessions, respond } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";

@@ -2,7 +2,7 @@
  * The first reads of a statement travel with the request for its timestamp (`TabletLink.readFresh`), so the statement
  * needs one round trip instead of two.
  * Owns    predicting these requests, and matching their responses to what the statement then sends.
- * Leaves  the statement to `statement-run.ts`, which does not know about any of this.
+ * Leaves  the statement to `statement-machine.ts`, which does not know about any of this.
  * Source  read-only requests without a log entry: Ongaro 2014, section 6.4; design/transactions.md#reads.
  *
  * first-reads/same-request. A prefetched response is used only for an identical request, at the same timestamp. So a

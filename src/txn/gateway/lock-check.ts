@@ -1,7 +1,7 @@
 /**
  * Checks that locked keys still have the versions that their grants reported, for a statement that is about to fail
  * because of them (isolation/key-exists).
- * Leaves  the reads, which unlike locks prove leadership, to `statement-run.ts`.
+ * Leaves  the reads, which unlike locks prove leadership, to `statement-machine.ts`.
  * Source  validation of what was read: Kung & Robinson 1981, section 3.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";

@@ -1,7 +1,7 @@
 /**
  * Takes the locks of one statement, in the order of its keys.
  * Owns    the lock requests in flight, and the grants that cannot be used yet.
- * Leaves  what a grant means, and timeouts, to `statement-run.ts`.
+ * Leaves  what a grant means, and timeouts, to `statement-machine.ts`.
  * Source  deadlock prevention by ordering resources: Havender 1968; PostgreSQL's documentation, section 13.3.4.
  *
  * lock-order/no-later-locks. While a statement waits for a lock, it holds none of the locks that come later in its

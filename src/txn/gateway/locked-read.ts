@@ -1,7 +1,7 @@
 /**
  * Locks rows and reads them in one request, without a snapshot (design/transactions.md#locked-reads).
  * Owns    the preconditions of such a request, and what its response adds to the transaction.
- * Leaves  the messages to `locked-read-run.ts`; the leader's half to `tablet/row-locks.ts`.
+ * Leaves  the messages to `locked-read-machine.ts`; the leader's half to `tablet/row-locks.ts`.
  * Source  a read under a lock that is kept until the commit needs no timestamp: Gray & Reuter 1993, section 7.6.
  *
  * locked-read/one-leader. All locked reads of a transaction in one tablet are served by one leader: the one that has

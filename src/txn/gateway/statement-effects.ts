@@ -4,7 +4,7 @@
  */
 import type { SendEffect } from "../retried-request.ts";
 import type { StatementResult, TransactionOutcome } from "../transaction-service.ts";
-import type { StatementEnd } from "./locked-read-run.ts";
+import type { StatementEnd } from "./locked-read-machine.ts";
 
 export type StatementEffect =
   | SendEffect

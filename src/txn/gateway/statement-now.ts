@@ -1,7 +1,7 @@
 /**
  * Fast path for READ COMMITTED statements that complete synchronously: writes that are only buffered, and reads that
  * this process can serve (`read-now.ts`, `locked-read.ts`). They need neither requests nor a timeout.
- * Leaves  all others to `statement-run.ts`, which would give the same results for these.
+ * Leaves  all others to `statement-machine.ts`, which would give the same results for these.
  * Source  PostgreSQL's documentation, section 13.2.1 (each statement has a new snapshot, and sees the writes of its own
  *         transaction).
  */
@@ -39,7 +39,7 @@ export function statementNow(
   return WRITTEN;
 }
 
-/** A read that must wait for a lock or a proof is retried in `statement-run.ts`, and keeps the locks acquired here. */
+/** A read that must wait for a lock or a proof is retried in `statement-machine.ts`, and keeps the locks acquired here. */
 function lockedNow(
   statement: LockedRead,
   state: TransactionState,

@@ -1,6 +1,6 @@
 /**
  * The state of a transaction at its gateway: its snapshot, buffered writes, row locks, and what the commit has to
- * validate. Its statements (`statement-run.ts`) and its commit (`transaction.ts`) share it.
+ * validate. Its statements (`statement-machine.ts`) and its commit (`transaction.ts`) share it.
  * Source  read and write sets: Kung & Robinson 1981, section 3; savepoints: Gray & Reuter 1993, section 4.9.
  */
 import { equalBytes } from "../../base/bytes.ts";

@@ -1,7 +1,7 @@
 /**
  * A transaction at its gateway, from its first statement to its end, as a state machine. It does one thing at a time.
  * Owns    whether the transaction is open, failed, committing or ended; savepoints; heartbeats for its locks.
- * Leaves  a statement to `statement-run.ts`, what has been read, written and locked to `transaction-state.ts`, the
+ * Leaves  a statement to `statement-machine.ts`, what has been read, written and locked to `transaction-state.ts`, the
  *         commit to `coordinator.ts`, flushes and the commit of a large transaction to `../runs/`, deadlocks to
  *         `deadlock.ts`, and retrying the transaction to the client.
  * Source  Berenson et al. 1995 (isolation levels; snapshot isolation: the first to commit wins); PostgreSQL's
@@ -68,8 +68,8 @@ import {
 import { LockTransfer } from "./lock-transfer.ts";
 import { statementError } from "./statement-check.ts";
 import type { StatementEffect } from "./statement-effects.ts";
+import { StatementMachine } from "./statement-machine.ts";
 import { type LocalAccess, statementNow } from "./statement-now.ts";
-import { StatementRun } from "./statement-run.ts";
 import { type Savepoint, type StatementOptions, TransactionState } from "./transaction-state.ts";
 
 export interface TransactionOptions extends StatementOptions {
@@ -124,8 +124,8 @@ export type TransactionEffect =
 /** `next`: what has waited for this flush. */
 interface Running {
   readonly type: "running";
-  readonly run: StatementRun | FlushRun;
-  readonly next: Statement | Ingest | StatementRun | "commit" | undefined;
+  readonly run: StatementMachine | FlushRun;
+  readonly next: Statement | Ingest | StatementMachine | "commit" | undefined;
 }
 
 /** One of the coordinators. */
@@ -367,7 +367,7 @@ export class Transaction implements OwnLocks {
     const run =
       statement.type === "ingest"
         ? new FlushRun(id, statement, state, nowMs)
-        : new StatementRun(id, statement, state, nowMs);
+        : new StatementMachine(id, statement, state, nowMs);
     return this.#run(run, undefined);
   }
 
@@ -387,17 +387,17 @@ export class Transaction implements OwnLocks {
         this.#phase = OPEN;
         if (this.#releasesSpare) all.push(...this.releaseSpareLocks());
         if (next === undefined) all.push({ type: "result", id: run.id, result: effect.result });
-        else if (next instanceof StatementRun) for (const each of this.#run(next, undefined)) all.push(each);
+        else if (next instanceof StatementMachine) for (const each of this.#run(next, undefined)) all.push(each);
         else
           for (const each of next === "commit" ? this.#commit(this.#nowMs) : this.#start(run.id, next)) all.push(each);
       } else if (effect.type === "flush") {
-        assert(run instanceof StatementRun, "only a statement is interrupted by a flush");
+        assert(run instanceof StatementMachine, "only a statement is interrupted by a flush");
         const flush = new FlushRun(run.id, { type: "buffer" }, this.#state, this.#nowMs);
         for (const each of this.#run(flush, run)) all.push(each);
       } else if (effect.type === "failed") for (const each of this.#fail(running, effect.outcome)) all.push(each);
       else if (effect.type !== "send") all.push(effect);
       else {
-        const send = run instanceof StatementRun ? run.limited(effect) : effect;
+        const send = run instanceof StatementMachine ? run.limited(effect) : effect;
         all.push(runs === undefined ? send : runs.withOwnRows(send, run.visibleWrites));
       }
     }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { testEnvironment } from "../values/testing/test-environment.ts";
-import { LogLanes, LogReader } from "./change-log.ts";
+import { LogLanes, LogReader } from "./rewrite-log.ts";
 
 const LOG = 7;
 
@@ -28,7 +28,7 @@ function setUp(batchRows: number) {
 }
 
 test.each([1, 2, 9])(
-  "change-log/lane-order: each entry is read once, in whatever order writers commit, %i at a time",
+  "rewrite-log/lane-order: each entry is read once, in whatever order writers commit, %i at a time",
   async (batchRows) => {
     const { cluster, writes, read } = setUp(batchRows);
     const [first, second, third] = [await writes(1, 2), await writes(3), await writes(4)];
@@ -41,7 +41,7 @@ test.each([1, 2, 9])(
   },
 );
 
-test("change-log/lane-order: a lane is used again after a commit, but not after one with an unknown outcome", async () => {
+test("rewrite-log/lane-order: a lane is used again after a commit, but not after one with an unknown outcome", async () => {
   const { cluster, lanes, begin, writes } = setUp(1);
   const freeLane = (): string => {
     const transaction = begin();

@@ -1,6 +1,6 @@
 /**
  * Runs a locked read that needs messages: its request, the validation of witnesses, and the timestamp for its lease.
- * Leaves  the rules to `locked-read.ts`; waiting for busy rows, and timeouts, to `statement-run.ts`.
+ * Leaves  the rules to `locked-read.ts`; waiting for busy rows, and timeouts, to `statement-machine.ts`.
  * Source  Gray & Reuter 1993, section 7.6.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -57,7 +57,7 @@ export class WitnessProof {
   }
 }
 
-export class LockedReadRun {
+export class LockedReadMachine {
   readonly #statement: LockedRead;
   readonly #state: TransactionState;
   #stage: Stage = { type: "idle" };

@@ -37,7 +37,7 @@ import { LockCheck } from "./lock-check.ts";
 import { type LockCall, LockSequence } from "./lock-sequence.ts";
 import { LockTimeouts } from "./lock-timeouts.ts";
 import type { LockedRead } from "./locked-read.ts";
-import { LockedReadRun, WitnessProof } from "./locked-read-run.ts";
+import { LockedReadMachine, WitnessProof } from "./locked-read-machine.ts";
 import { RangeBatch } from "./range-batch.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { distinct, each, locksForReads, locksForWrites, missingLocks } from "./requested-locks.ts";
@@ -49,7 +49,7 @@ import { UndecidedWait, wasIgnored } from "./undecided-wait.ts";
 type Stage =
   | { readonly type: "timing" }
   | { readonly type: "locking"; readonly sequence: LockSequence; readonly timeouts: LockTimeouts }
-  | { readonly type: "locked-read"; readonly run: LockedReadRun }
+  | { readonly type: "locked-read"; readonly run: LockedReadMachine }
   /** The statement has its snapshot, and continues after the proof. */
   /** `isTiming`: the statement also waits for its snapshot, so that both share one round trip. */
   | { readonly type: "proving"; readonly proof: WitnessProof; readonly isTiming: boolean }
@@ -72,7 +72,7 @@ const LIMITED_LOCKS = 64;
 /** statement/flush-when-full. Below the smallest share of lock-table/reserve. With fewer locks a statement waits. */
 const FLUSHED_LOCKS_MIN = 16;
 
-export class StatementRun {
+export class StatementMachine {
   readonly id: number;
   readonly #statement: Statement;
   readonly #state: TransactionState;
@@ -80,7 +80,7 @@ export class StatementRun {
   #untilMs: number;
   /** With `isLatest`: the statement's own snapshot. */
   #latest: Timestamp | undefined;
-  #lockedRead: LockedReadRun | undefined;
+  #lockedRead: LockedReadMachine | undefined;
   #restarts = 0;
   #stage: Stage = { type: "timing" };
   /** Values that tablets returned, by key name; undefined: the key does not exist. */
@@ -383,7 +383,7 @@ export class StatementRun {
   }
 
   #readLocked(statement: LockedRead): readonly StatementEffect[] {
-    const run = (this.#lockedRead ??= new LockedReadRun(statement, this.#state));
+    const run = (this.#lockedRead ??= new LockedReadMachine(statement, this.#state));
     this.#stage = { type: "locked-read", run };
     return run.request();
   }

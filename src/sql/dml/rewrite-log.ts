@@ -4,15 +4,15 @@
  *
  *     60 · storage of the log · lane · number   →   the key of the row
  *
- * change-log/complete. A transaction that changes a row of a table with a log commits an entry with the row's key. A
+ * rewrite-log/complete. A transaction that changes a row of a table with a log commits an entry with the row's key. A
  *     row whose key changes gets two.
- * change-log/lane-order. The entries of one lane become visible in numeric order: one transaction at a time owns the
+ * rewrite-log/lane-order. The entries of one lane become visible in numeric order: one transaction at a time owns the
  *     lane, and releases it only when its outcome is known.
  *
  * So a reader keeps one position per lane, and never reads an entry twice. Nothing is deleted, and writers do not
  * contend here.
  *
- * Without change-log/lane-order: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and
+ * Without rewrite-log/lane-order: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and
  * commit, the reader would continue after 6, and miss 5.
  */
 
@@ -63,7 +63,7 @@ export class LogLanes {
   }
 
   #acquire(writer: LogWriter): Lane {
-    let lane = this.#lanes.find((one) => one.writer.hasEnded); // change-log/lane-order
+    let lane = this.#lanes.find((one) => one.writer.hasEnded); // rewrite-log/lane-order
     if (lane === undefined) {
       const id = concatBytes([new Uint8Array(4), this.#random.bytes(LANE_BYTES - 4)]);
       new DataView(id.buffer, id.byteOffset).setUint32(0, this.#node);
@@ -128,7 +128,7 @@ export class LogReader {
   #record(entry: Uint8Array, row: Uint8Array): void {
     const lane = keyName(laneOf(entry));
     const last = this.#positions.get(lane);
-    assert(last === undefined || compareBytes(last, entry) < 0, "change-log/lane-order: a lane is read in its order");
+    assert(last === undefined || compareBytes(last, entry) < 0, "rewrite-log/lane-order: a lane is read in its order");
     this.#positions.set(lane, entry);
     this.#spans.set(lane, { from: this.#spans.get(lane)?.from ?? entry, to: successor(entry) });
     if (++this.#count <= this.#batchRows) this.#keys.push(row);
