@@ -14,7 +14,14 @@ import type { DurableState, MachineSnapshot } from "../../group/state-machine.ts
 import { compareEnds, intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
 import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "../../keyspace/runs/provisional-run.ts";
 import type { TabletSplit } from "../../keyspace/tablet-split.ts";
-import type { MergedRow, RowSpace, Version, VersionScanOptions } from "../../keyspace/tablet-state.ts";
+import type {
+  MergedRow,
+  RowSpace,
+  ShortRows,
+  ShortScanOptions,
+  Version,
+  VersionScanOptions,
+} from "../../keyspace/tablet-state.ts";
 import type { TabletStore } from "../../keyspace/tablet-store.ts";
 import type { TabletBackend } from "../../txn/tablet/tablet-machine.ts";
 
@@ -67,6 +74,10 @@ export class SurvivingTablet implements TabletBackend {
 
   scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
     return this.store.scan(range, options);
+  }
+
+  shortScan(range: KeyRange, options: ShortScanOptions): ShortRows | undefined {
+    return this.store.shortScan(range, options);
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
