@@ -524,7 +524,7 @@ describe("a request whose cost is out of proportion to its bytes", () => {
     const input = { $type: "a".repeat(2_000_000) };
     const { status, json } = await node.post(await addUser(), "saga-runs", { saga: "order", input });
     expect(status).toBe(413);
-    expect(JSON.stringify(json)).toContain(`input has ${JSON.stringify(input).length} characters`);
+    expect(JSON.stringify(json)).toContain("input has too many characters; at most 2000000 are allowed");
   });
 
   test("is rejected before the JSON API parses it, or stores it for every listing", async () => {

@@ -9,6 +9,7 @@ import { MemoryDisk } from "../../host/memory-disk.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
 import type { QueryThreadOptions, ThreadMessage } from "../contract/query-threads.ts";
 import type { RowsResult } from "../contract/sql-session.ts";
+import { transactionsOf } from "../session/testing/execution-paths.ts";
 import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";
 import type { ToThread } from "./messages.ts";
 import type { LocalThreadOptions } from "./testing/local-threads.ts";
@@ -43,6 +44,8 @@ async function setUp(
   const disk = new MemoryDisk();
   const server = memory.newServer(2, {
     ...(batchSize > 0 ? { ...withBatchesOf(batchSize), plainRows: batchSize } : {}),
+    // A query of so few rows would be a point program, which never moves to a thread.
+    transactions: transactionsOf("threads", memory.cluster.newGateway()),
     queryThreads: memory.queryThreads(options, { fault, later }),
     observer: { observe: ({ type }) => void events.push(type) },
     ...{ pool, disk },
