@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { compareBytes, utf8 } from "../base/bytes.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
-import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../node/placement/testing/map-directory.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { Audit, AuditEvent } from "./audit/audit-log.ts";
 import type { Client } from "./authenticator.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { nodeKernels } from "../host/node-kernels.ts";
-import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../node/placement/testing/map-directory.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { JoinTokens } from "./join-tokens.ts";

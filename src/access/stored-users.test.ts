@@ -4,7 +4,7 @@ import { fromUtf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
-import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../node/placement/testing/map-directory.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock, settle } from "../sim/testing/manual-clock.ts";
 import { labelOf } from "./former-users.ts";

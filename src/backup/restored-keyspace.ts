@@ -42,8 +42,8 @@ import {
 } from "../keyspace/tablet-map.ts";
 import { TabletStore } from "../keyspace/tablet-store.ts";
 import { currentPaths } from "../node/retained-state.ts";
-import { defaultNodeRecord } from "../node/tablets/node-records.ts";
-import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/tablets/placement.ts";
+import { defaultNodeRecord } from "../node/placement/node-records.ts";
+import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/placement/placement.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
 import { isOmittedByRestore } from "../tm/log/log-rows.ts";

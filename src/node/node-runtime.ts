@@ -42,7 +42,7 @@ import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
 import { currentPaths, retainCheckpoint, retainedCheckpoint } from "./retained-state.ts";
 import { stopOnFailedSync } from "./stop-on-failed-sync.ts";
-import { VersionFloor } from "./version/version-floor.ts";
+import { VersionFloor } from "./version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { StoredUsers } from "../access/stored-users.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
-import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../node/placement/testing/map-directory.ts";
 import { fakePorts } from "../sim/testing/fake-ports.ts";
 import { createFirstAdministrator } from "./first-administrator.ts";
 

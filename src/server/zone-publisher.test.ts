@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeId } from "../base/ids.ts";
-import { defaultNodeRecord, nodeRecord, nodeRecordUpdate } from "../node/tablets/node-records.ts";
-import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { defaultNodeRecord, nodeRecord, nodeRecordUpdate } from "../node/placement/node-records.ts";
+import { MapDirectory } from "../node/placement/testing/map-directory.ts";
 import { fakePorts } from "../sim/testing/fake-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
 

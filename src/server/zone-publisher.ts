@@ -4,7 +4,7 @@
  */
 import type { NodeId } from "../base/ids.ts";
 import type { Directory } from "../coordination/directory.ts";
-import { nodeRecord, nodeRecordUpdate } from "../node/tablets/node-records.ts";
+import { nodeRecord, nodeRecordUpdate } from "../node/placement/node-records.ts";
 import { BackgroundTask, type TaskPorts } from "../ports/background-task.ts";
 
 /** Short, so that the zone is known before much data has been placed without it. */

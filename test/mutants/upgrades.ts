@@ -79,7 +79,7 @@ export const upgradeMutants: readonly Mutant[] = [
     test: "src/node/version/cluster-version.test.ts",
     edits: [
       {
-        file: "src/node/version/version-floor.ts",
+        file: "src/node/version-floor.ts",
         find: "if (floor >= this.supported.min) this.raise(floor);",
         replace: "",
       },
@@ -92,7 +92,7 @@ export const upgradeMutants: readonly Mutant[] = [
     invariant: "version-floor/only-rises",
     test: "src/node/version/cluster-version.test.ts",
     edits: [
-      { file: "src/node/version/version-floor.ts", find: "version <= this.#floor", replace: "version === this.#floor" },
+      { file: "src/node/version-floor.ts", find: "version <= this.#floor", replace: "version === this.#floor" },
     ],
     why: "the hello of an old node lowers the floor that should keep it out",
   },
@@ -101,7 +101,7 @@ export const upgradeMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "version-floor/too-old-stops",
     test: "src/node/version/cluster-version.test.ts",
-    edits: [{ file: "src/node/version/version-floor.ts", find: "version > this.supported.max", replace: "false" }],
+    edits: [{ file: "src/node/version-floor.ts", find: "version > this.supported.max", replace: "false" }],
     why: "a node runs in a cluster whose formats it cannot read",
   },
   {

@@ -6,7 +6,7 @@ import { nodeId } from "../../src/base/ids.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
-import { SLOTS_NAME, slotTable } from "../../src/node/tablets/placement.ts";
+import { SLOTS_NAME, slotTable } from "../../src/node/placement/placement.ts";
 import { at, type LargeClient, type LargeNode, runLargeCluster } from "./lib/large-cluster.ts";
 
 const remove = (client: LargeClient, quorums = ""): Promise<unknown> =>

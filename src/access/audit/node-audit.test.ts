@@ -5,7 +5,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
-import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../../node/placement/testing/map-directory.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { NodeAccess } from "../node-access.ts";

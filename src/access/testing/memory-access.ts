@@ -3,7 +3,7 @@ import { assert } from "../../base/assert.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
-import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../../node/placement/testing/map-directory.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Authenticator } from "../authenticator.ts";
 import type { Authorizer } from "../authorizer.ts";

@@ -15,7 +15,7 @@ export interface PeerVersions extends VersionRange {
   readonly floor: number;
 }
 
-/** `node/version/version-floor.ts` */
+/** `node/version-floor.ts` */
 export interface VersionSource {
   readonly versions: PeerVersions;
   /** Called for each authenticated hello from this cluster, before the versions are compared. */

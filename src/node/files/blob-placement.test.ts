@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
-import { defaultNodeRecord, eligibleNodes, nodeRecordUpdate } from "../tablets/node-records.ts";
-import { firstSlotTable, nextSlotTable, slotTable, slotTableUpdate } from "../tablets/placement.ts";
-import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { defaultNodeRecord, eligibleNodes, nodeRecordUpdate } from "../placement/node-records.ts";
+import { firstSlotTable, nextSlotTable, slotTable, slotTableUpdate } from "../placement/placement.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 
 const memberOf = (id: number, more: Partial<Member> = {}): Member => ({

@@ -11,9 +11,9 @@ import { tagOf } from "../../fs/erasure/shard-ids.ts";
 import { type ErasureLayout, shardCount } from "../../fs/erasure/shard-layout.ts";
 import type { ShardPlacement } from "../../fs/erasure/shard-nodes.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
-import { isDead } from "../replication/node-liveness.ts";
-import { eligibleNodes, nodeRecord } from "../tablets/node-records.ts";
-import { SLOTS_NAME, slotTable } from "../tablets/placement.ts";
+import { isDead } from "../placement/node-liveness.ts";
+import { eligibleNodes, nodeRecord } from "../placement/node-records.ts";
+import { SLOTS_NAME, slotTable } from "../placement/placement.ts";
 import { ShardTable } from "./shard-placement.ts";
 
 const NO_NODES: readonly NodeId[] = [];

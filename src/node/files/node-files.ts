@@ -43,7 +43,7 @@ import type { ReplicationReport } from "../replication/replication-report.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
-import { clusterCapacity } from "./cluster-capacity.ts";
+import { clusterCapacity } from "../replication/cluster-capacity.ts";
 import type { BlobDirectories } from "./disks/blob-disk.ts";
 import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";

@@ -3,9 +3,9 @@ import { nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 import { SlotTable } from "../../ring/slot-table.ts";
-import { defaultNodeRecord, nodeRecordUpdate } from "../tablets/node-records.ts";
-import { slotTableUpdate } from "../tablets/placement.ts";
-import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { defaultNodeRecord, nodeRecordUpdate } from "../placement/node-records.ts";
+import { slotTableUpdate } from "../placement/placement.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { ShardTable } from "./shard-placement.ts";
 

@@ -1,7 +1,7 @@
 /** The shares of blobs on a model of a cluster. `test/sim/repair.test.ts` fills the disk of a whole node. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { spaceOf } from "../files/cluster-capacity.ts";
+import { spaceOf } from "./cluster-capacity.ts";
 import type { DiskStatus } from "../files/disks/disk-status.ts";
 import { blobCapacity, type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
 import { MIB, ModelCluster, type NodeShape } from "./testing/model-cluster.ts";

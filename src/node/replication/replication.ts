@@ -17,7 +17,7 @@ import type { NodeFiles } from "../files/node-files.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { inconsistentTablets } from "../scrub/tablet-scrub.ts";
 import type { Keyspace } from "../tablets/keyspace.ts";
-import { NodeLiveness } from "./node-liveness.ts";
+import { NodeLiveness } from "../placement/node-liveness.ts";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, reportReplicas } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
 import { PlacementController } from "./placement-controller.ts";

@@ -4,7 +4,7 @@ import { groupId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import { tagOf } from "../../fs/erasure/shard-ids.ts";
 import type { ErasureLayout } from "../../fs/erasure/shard-layout.ts";
-import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { decodeNodeReport, encodeNodeReport, type LeaderReport, type NodeReport } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
 import { replicationReport } from "./replication-report.ts";

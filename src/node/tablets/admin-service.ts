@@ -36,7 +36,7 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { compareAges, processOf, startOf } from "../../txn/transaction-id.ts";
-import { isDead } from "../replication/node-liveness.ts";
+import { isDead } from "../placement/node-liveness.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
 import type {
   DrainOptions,
@@ -47,7 +47,7 @@ import type {
   TransactionInfo,
   TransactionSurvey,
 } from "./keyspace-admin.ts";
-import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
+import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "../placement/node-records.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";

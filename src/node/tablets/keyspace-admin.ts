@@ -7,7 +7,7 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
-import type { NodeRecord } from "./node-records.ts";
+import type { NodeRecord } from "../placement/node-records.ts";
 
 export interface TabletInfo extends Omit<TabletDescriptor, "hasStickyEnd" | "bootstrap"> {
   /** The leader's report. Undefined: no leader could be reached. */

@@ -14,7 +14,7 @@ import { mayLead } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { nodeRecord } from "./node-records.ts";
+import { nodeRecord } from "../placement/node-records.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 
 export interface OracleMoverOptions {

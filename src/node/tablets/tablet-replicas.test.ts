@@ -16,7 +16,7 @@ import {
   TabletReplicas,
   type TabletReplicasOptions,
 } from "./tablet-replicas.ts";
-import { MapDirectory } from "./testing/map-directory.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 const CHILD = groupId(FIRST_TABLET + 1);
 

@@ -10,7 +10,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { type LocalReplica, TabletRouter } from "./tablet-router.ts";
-import { MapDirectory } from "./testing/map-directory.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 const KEY = utf8("k");
 const READ: TabletRequest = { type: "read", at: timestamp(5), keys: [KEY], transaction: undefined };

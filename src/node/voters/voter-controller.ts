@@ -15,7 +15,7 @@ import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle, GroupStatus } from "../../group/handle.ts";
 import { isUnbound } from "../../group/members/membership.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
-import { nodeRecord } from "../tablets/node-records.ts";
+import { nodeRecord } from "../placement/node-records.ts";
 import { nextVoterChange, type VoterCandidate, type VoterChange } from "./voter-choice.ts";
 
 export interface VoterControllerOptions {

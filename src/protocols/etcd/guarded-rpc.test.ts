@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { ALL_ETCD_KEYS } from "../../access/principal.ts";
 import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";
 import { WatchResponse } from "../../coordination/messages.ts";
-import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
+import { MapDirectory } from "../../node/placement/testing/map-directory.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 

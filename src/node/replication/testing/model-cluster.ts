@@ -1,7 +1,7 @@
 /** A cluster as plain data, in which every planned move completes before the next survey. For tests. */
 import { groupId, type NodeId, nodeId } from "../../../base/ids.ts";
 import { EVERY_KEY } from "../../../keyspace/key-range.ts";
-import { defaultNodeRecord } from "../../tablets/node-records.ts";
+import { defaultNodeRecord } from "../../placement/node-records.ts";
 import type { PlacementLimits } from "../placement-model.ts";
 import { type PlannedMove, planPlacement } from "../placement-planner.ts";
 import type { Survey, SurveyedNode, SurveyedTablet } from "../survey.ts";

@@ -5,7 +5,7 @@ import { defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { MapDirectory } from "./testing/map-directory.ts";
 import { downRecord, NodeLiveness } from "./node-liveness.ts";
 
 const THIRD = nodeId(3);

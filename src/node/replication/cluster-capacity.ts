@@ -2,7 +2,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Capacity } from "../../fs/inodes/inode-reads.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { NodeReplication, ReplicationReport } from "../replication/replication-report.ts";
+import type { NodeReplication, ReplicationReport } from "./replication-report.ts";
 
 /** Some programs call `statfs` for each file, and a survey calls every node. */
 const FRESH_MS = 10_000;

@@ -8,12 +8,12 @@
  *     carries the floor, so a joining node has it before it receives any data.
  * version-floor/too-old-stops. A node that learns of a floor above its range stops.
  */
-import { Deferred } from "../../base/deferred.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
-import type { NodeId } from "../../base/ids.ts";
-import { showVersions, type VersionRange } from "../../config/cluster-version.ts";
-import type { PeerVersions, VersionSource } from "../../group/peers/hello.ts";
-import type { StoredIdentity } from "../data-directory.ts";
+import { Deferred } from "../base/deferred.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import type { NodeId } from "../base/ids.ts";
+import { showVersions, type VersionRange } from "../config/cluster-version.ts";
+import type { PeerVersions, VersionSource } from "../group/peers/hello.ts";
+import type { StoredIdentity } from "./data-directory.ts";
 
 export class VersionFloor implements VersionSource {
   readonly supported: VersionRange;

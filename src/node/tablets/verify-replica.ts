@@ -8,7 +8,7 @@ import { hasCode } from "../../base/errors.ts";
 import { digestSteps } from "../../keyspace/tablet-statistics.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import type { TabletReplica } from "../tablets/tablet-replicas.ts";
+import type { TabletReplica } from "./tablet-replicas.ts";
 
 const PAUSE_MS = 1;
 
