@@ -41,9 +41,9 @@ import {
   tabletName,
 } from "../keyspace/tablet-map.ts";
 import { TabletStore } from "../keyspace/tablet-store.ts";
-import { currentPaths } from "../node/retained-state.ts";
 import { defaultNodeRecord } from "../node/placement/node-records.ts";
 import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/placement/placement.ts";
+import { currentPaths } from "../node/retained-state.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
 import { isOmittedByRestore } from "../tm/log/log-rows.ts";

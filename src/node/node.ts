@@ -41,6 +41,7 @@ import { clusterId, NodeRuntime, type NodeStores } from "./node-runtime.ts";
 import { checkPeerAddress } from "./peer-address.ts";
 import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
+import { clusterCapacity } from "./replication/cluster-capacity.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
 import { releaseRestoreHold } from "./restore-hold.ts";
@@ -54,6 +55,8 @@ import {
   retainDamaged,
   retainState,
 } from "./retained-state.ts";
+import { startScrubs } from "./scrub/node-scrub.ts";
+import type { TabletScrub } from "./scrub/tablet-scrub.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
@@ -94,6 +97,8 @@ export class AlthingNode {
   readonly files: NodeFiles | undefined;
   /** Self-repair and the replication report. Undefined on an acceptor. */
   readonly replication: Replication | undefined;
+  /** Compares the replicas of all tablets. Undefined on an acceptor. */
+  readonly scrub: TabletScrub | undefined;
   /** Whether SQL and files can be served. Undefined on an acceptor. */
   readonly readiness: Readiness | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
@@ -122,6 +127,7 @@ export class AlthingNode {
     access: NodeAccess;
     files: NodeFiles | undefined;
     replication: Replication | undefined;
+    scrub: TabletScrub | undefined;
     readiness: Readiness | undefined;
     jobRuns: ShuffleService | undefined;
     version: ClusterVersion;
@@ -142,6 +148,7 @@ export class AlthingNode {
     this.access = parts.access.access;
     this.files = parts.files;
     this.replication = parts.replication;
+    this.scrub = parts.scrub;
     this.readiness = parts.readiness;
     this.jobRuns = parts.jobRuns;
     this.audit = parts.audit;
@@ -234,6 +241,7 @@ export class AlthingNode {
     let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
+    let scrub: TabletScrub | undefined;
     let readiness: Readiness | undefined;
     let jobRuns: ShuffleService | undefined;
     if (config.acceptor !== true) {
@@ -244,6 +252,8 @@ export class AlthingNode {
       const features: FeatureGates = { isActive: (feature) => gates?.isActive(feature) === true };
       const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded, features }));
       keyspace = opened;
+      const cluster = { runtime, directory, settings, meta: group, keyspace };
+      scrub = startScrubs(scope, cluster);
       for (const kind of opened.alarms) coordination.alarms.add(kind);
       runtime.space.hosted = memberSpace(ports.clock, {
         full: () => alarmed(RowAlarm.full),
@@ -258,11 +268,11 @@ export class AlthingNode {
           features: { isActive: (feature): boolean => version.isActive(feature) },
           masterKeys: tuning.masterKeys,
           timeBounds: () => timeBounds(group, ports.clock),
-          replicationReport: () => replication?.report(),
+          capacity: clusterCapacity(ports.clock, () => replication?.report()),
           isDiskFull: () => opened.service.isFull?.() === true,
         }),
       );
-      const surveyor = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
+      const surveyor = scope.own(new Replication({ ...cluster, files, scrub }));
       replication = surveyor;
       const isReplaced = async (): Promise<boolean> =>
         (await hasAllLeaders(group, directory, surveyor)) && (opened.space.isLow || hasAllTablets(runtime, opened));
@@ -294,7 +304,7 @@ export class AlthingNode {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, replication, readiness, version, scope: scope.move() });
+    return new AlthingNode({ ...parts, replication, scrub, readiness, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */

@@ -351,7 +351,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
-    metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
+    metrics.addSource(() => scrubMetrics(data.scrub.known, keyspace.rebuiltReplicas));
     metrics.addSource(() => encryptionMetrics(data.objects.encryption.keyring));
     metrics.addSource(() => eventMetrics(data.events.dispatcher));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
@@ -406,8 +406,8 @@ function dataServices(
   { ledger, ...ports }: Ports & { readonly ledger: Ledger },
   options: ServerOptions,
 ): (DataServices & MetricSources) | undefined {
-  const { keyspace, users, files, jobRuns, replication, store } = node;
-  if (replication === undefined) return undefined;
+  const { keyspace, users, files, jobRuns, replication, scrub, store } = node;
+  if (replication === undefined || scrub === undefined) return undefined;
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser({ memory: memoryBudget(options.node.limits.memoryBytesMax) }));
@@ -485,7 +485,7 @@ function dataServices(
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
     replication,
-    scrub: keyspace.scrub,
+    scrub,
     masterKeys: new MasterKeyRotation({
       keyring: files.objects.encryption.keyring,
       calls: keyspace.calls,

@@ -9,16 +9,18 @@ export const replicationMutants: readonly Mutant[] = [
     name: "silence-restarts-with-each-leader",
     engine: "unit",
     invariant: "liveness/survives-leaders",
-    test: `${directory}/node-liveness.test.ts`,
-    edits: [{ file: `${directory}/node-liveness.ts`, find: "(before?.downMs ?? 0) + ", replace: "" }],
+    test: "src/node/placement/node-liveness.test.ts",
+    edits: [{ file: "src/node/placement/node-liveness.ts", find: "(before?.downMs ?? 0) + ", replace: "" }],
     why: "a dead node is never replaced",
   },
   {
     name: "paused-leader-counts-silence",
     engine: "unit",
     invariant: "liveness/observed-silence",
-    test: `${directory}/node-liveness.test.ts`,
-    edits: [{ file: `${directory}/node-liveness.ts`, find: "2 * TICK_MS);", replace: "Number.POSITIVE_INFINITY);" }],
+    test: "src/node/placement/node-liveness.test.ts",
+    edits: [
+      { file: "src/node/placement/node-liveness.ts", find: "2 * TICK_MS);", replace: "Number.POSITIVE_INFINITY);" },
+    ],
     why: "a leader that resumes after a long pause declares nodes dead immediately",
   },
   {

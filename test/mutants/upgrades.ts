@@ -91,9 +91,7 @@ export const upgradeMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "version-floor/only-rises",
     test: "src/node/version/cluster-version.test.ts",
-    edits: [
-      { file: "src/node/version-floor.ts", find: "version <= this.#floor", replace: "version === this.#floor" },
-    ],
+    edits: [{ file: "src/node/version-floor.ts", find: "version <= this.#floor", replace: "version === this.#floor" }],
     why: "the hello of an old node lowers the floor that should keep it out",
   },
   {

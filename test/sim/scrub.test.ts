@@ -17,7 +17,7 @@ import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts"
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import { nodeKeyNumber, segmentKey, segmentListSpan } from "../../src/keyspace/stored-keys.ts";
 import { HostedLog } from "../../src/node/hosted-log.ts";
-import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
+import type { ScrubStatus, TabletScrub } from "../../src/node/scrub/tablet-scrub.ts";
 import type { TabletGroup, TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
@@ -138,11 +138,13 @@ async function call<T>(client: Client, node: number, work: (at: KeyspaceNode) =>
 const checkpoint = (client: Client, node: number): Promise<unknown> =>
   call(client, node, ({ keyspace }) => Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())));
 
+const scrubOf = ({ node }: KeyspaceNode): TabletScrub => node.scrub ?? expect.unreachable();
+
 /** Runs a pass to its end. `meanwhile` runs once, after the first tablet. */
 async function scrub(client: Client, meanwhile?: () => Promise<void>): Promise<ScrubStatus["last"]> {
-  await call(client, 1, ({ keyspace }) => keyspace.scrub.start());
+  await call(client, 1, (at) => scrubOf(at).start());
   for (let pending = meanwhile; ; await client.sleep(50)) {
-    const { running, last } = await call(client, 1, ({ keyspace }) => keyspace.scrub.status());
+    const { running, last } = await call(client, 1, (at) => scrubOf(at).status());
     if (running === null) return last;
     if (running.tablets === 0) continue;
     await pending?.();
@@ -483,7 +485,7 @@ testSeeds(
     const saboteur = async (client: Client): Promise<void> => {
       while (!client.stopping) {
         await client.sleep(client.random.between(200, 900));
-        await client.call(client.anyNode(), ({ keyspace }) => keyspace.scrub.start());
+        await client.call(client.anyNode(), (at) => scrubOf(at).start());
         await client.call(victim, ({ keyspace }) =>
           Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())),
         );

@@ -19,6 +19,7 @@ import { liveSessions, requireSession, sessionCount } from "../../fs/contents/se
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
 import { COPY, tagOfPiece } from "../../fs/erasure/shard-ids.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
+import type { Capacity } from "../../fs/inodes/inode-reads.ts";
 import {
   type ObjectStoreOptions,
   type ObjectStoreTuning,
@@ -39,11 +40,9 @@ import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
-import type { ReplicationReport } from "../replication/replication-report.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
-import { clusterCapacity } from "../replication/cluster-capacity.ts";
 import type { BlobDirectories } from "./disks/blob-disk.ts";
 import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
@@ -76,8 +75,8 @@ export interface NodeFilesOptions {
   readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
   readonly tuning: FilesTuning;
-  /** Surveys the cluster. Undefined: the node is still starting. */
-  readonly replicationReport: () => Promise<ReplicationReport> | undefined;
+  /** The size and the free space of the cluster. */
+  readonly capacity: () => Promise<Capacity>;
 }
 
 export class NodeFiles implements BlobExport {
@@ -191,7 +190,7 @@ export class NodeFiles implements BlobExport {
     });
     objects.beginLifecycle();
     this.objects = scope.own(objects);
-    const capacity = clusterCapacity(ports.clock, options.replicationReport);
+    const { capacity } = options;
     const inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
     this.inodes = new NodeInodes({ store: inodes, database, ports, tuning: tuning.sessions });
     scope.own(this.inodes.sessions);

@@ -5,8 +5,8 @@ import { defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { MapDirectory } from "./testing/map-directory.ts";
 import { downRecord, NodeLiveness } from "./node-liveness.ts";
+import { MapDirectory } from "./testing/map-directory.ts";
 
 const THIRD = nodeId(3);
 const members = [1, 2, 3].map((id): Member => {

@@ -1,9 +1,9 @@
 /** The shares of blobs on a model of a cluster. `test/sim/repair.test.ts` fills the disk of a whole node. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { spaceOf } from "./cluster-capacity.ts";
 import type { DiskStatus } from "../files/disks/disk-status.ts";
 import { blobCapacity, type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
+import { spaceOf } from "./cluster-capacity.ts";
 import { MIB, ModelCluster, type NodeShape } from "./testing/model-cluster.ts";
 
 /** A slot has 100 MiB, and a tenth of each disk must stay free. */

@@ -15,9 +15,9 @@ import { CallService } from "../../group/peers/node-calls.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { NodeFiles } from "../files/node-files.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
-import { inconsistentTablets } from "../scrub/tablet-scrub.ts";
-import type { Keyspace } from "../tablets/keyspace.ts";
 import { NodeLiveness } from "../placement/node-liveness.ts";
+import { inconsistentTablets, type TabletScrub } from "../scrub/tablet-scrub.ts";
+import type { Keyspace } from "../tablets/keyspace.ts";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, reportReplicas } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
 import { PlacementController } from "./placement-controller.ts";
@@ -34,6 +34,7 @@ export interface ReplicationOptions {
   >;
   readonly keyspace: Keyspace;
   readonly files: NodeFiles;
+  readonly scrub: Pick<TabletScrub, "known">;
 }
 
 /** A node that has not responded by then counts as down in this survey. */
@@ -134,7 +135,7 @@ export class Replication {
   }
 
   async #survey(signal?: AbortSignal): Promise<Survey> {
-    const { directory, settings, meta, keyspace, files } = this.#options;
+    const { directory, settings, meta, keyspace, files, scrub } = this.#options;
     const { members } = meta;
     const before = keyspace.map;
     const reports = new Map<NodeId, NodeReport>();
@@ -152,7 +153,7 @@ export class Replication {
     // A tablet that was created or merged away meanwhile may be in no report.
     const descriptors = before.descriptors.filter(({ tablet }) => keyspace.map.descriptorOf(tablet) !== undefined);
     const factor = settings.get("replication.factor");
-    const inconsistent = inconsistentTablets(keyspace.scrub.known);
+    const inconsistent = inconsistentTablets(scrub.known);
     return combineReports({
       factor,
       directory,

@@ -21,8 +21,8 @@ import type { Directory } from "../../coordination/directory.ts";
 import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
 import type { ShardPlacement } from "../../fs/erasure/shard-nodes.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { type NodeRecord, nodeRecord } from "../placement/node-records.ts";
 import { downRecord } from "../placement/node-liveness.ts";
+import { type NodeRecord, nodeRecord } from "../placement/node-records.ts";
 import type { LeaderReport, NodeReport } from "./node-report.ts";
 import { type SurveyedStripes, surveyStripes } from "./stripe-survey.ts";
 

@@ -23,8 +23,9 @@ import {
 } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
-import { AdminService } from "./admin-service.ts";
 import { nodeRecord } from "../placement/node-records.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
+import { AdminService } from "./admin-service.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import {
   BUSY_TABLETS_CALL,
@@ -34,7 +35,6 @@ import {
   encodeTabletLeaderInfo,
   SERVED,
 } from "./tablet-call-wire.ts";
-import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 const LEFT = FIRST_TABLET;
 const RIGHT = groupId(FIRST_TABLET + 1);

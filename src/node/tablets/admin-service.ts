@@ -21,9 +21,9 @@
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
-import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
@@ -37,6 +37,13 @@ import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { compareAges, processOf, startOf } from "../../txn/transaction-id.ts";
 import { isDead } from "../placement/node-liveness.ts";
+import {
+  eligibleNodes,
+  expectNodeRecord,
+  type NodeRecord,
+  nodeRecord,
+  nodeRecordUpdate,
+} from "../placement/node-records.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
 import type {
   DrainOptions,
@@ -47,7 +54,6 @@ import type {
   TransactionInfo,
   TransactionSurvey,
 } from "./keyspace-admin.ts";
-import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "../placement/node-records.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";

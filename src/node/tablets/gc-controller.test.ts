@@ -17,9 +17,9 @@ import { encodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import { intentOn, recordOf } from "../../txn/tablet/transaction-records.ts";
 import { NO_WORK } from "../../txn/testing/tablet-rig.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { GcController } from "./gc-controller.ts";
 import type { TabletCall } from "./tablet-call-wire.ts";
-import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 /** A controller with `historyMs` of one second, whose directory names these tablets. `now` is the oracle's time. */
 class Collecting {

@@ -41,9 +41,8 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { defaultTxnLimits, tabletTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
-import { ReplicaChecker } from "../scrub/replica-checker.ts";
-import { scrubSegments } from "../scrub/segment-scrubber.ts";
-import { TabletScrub } from "../scrub/tablet-scrub.ts";
+import { eligibleNodes, expectNodeRecord } from "../placement/node-records.ts";
+import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "../placement/placement.ts";
 import { AdminService, type AdminServiceOptions } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
@@ -56,10 +55,8 @@ import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
 import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
-import { eligibleNodes, expectNodeRecord } from "../placement/node-records.ts";
 import { OracleDelegations } from "./oracle-delegations.ts";
 import { OracleMover } from "./oracle-mover.ts";
-import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "../placement/placement.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
@@ -123,7 +120,12 @@ export class Keyspace {
   readonly controllerLimits: TabletControllerLimits;
   /** Reads versions from a replica on this node, for a backup. */
   readonly openVersions: (request: VersionRequest) => Promise<VersionSource>;
-  readonly scrub: TabletScrub;
+  /** What this node stores, for the scrubs. */
+  readonly storage: {
+    readonly engine: TabletEngine;
+    readonly replicas: TabletReplicas<TabletService>;
+    readonly holdsOnlyCopy: () => boolean;
+  };
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -282,11 +284,7 @@ export class Keyspace {
         isSpaceNeeded: () => runtime.wal.isSpaceNeeded,
       }),
     );
-    const holdsOnlyCopy = (): boolean => this.#holdsOnlyCopy();
-    scope.own(scrubSegments({ ports: runtime.taskPorts, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
-    const scrubbing = { ports, calls, settings: options.settings };
-    scope.own(new ReplicaChecker({ ...scrubbing, engine, replicas: this.#replicas }));
-    this.scrub = scope.own(new TabletScrub({ ...scrubbing, directory, map, meta }));
+    this.storage = { engine, replicas: this.#replicas, holdsOnlyCopy: () => this.#holdsOnlyCopy() };
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
     const bufferBytesMax = Math.ceil(transactionBytesMax / 4);

@@ -18,9 +18,9 @@ import {
 } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { encodeMergeReport } from "./tablet-call-wire.ts";
 import { TabletController, type TabletControllerOptions } from "./tablet-controller.ts";
-import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 const tablet = FIRST_TABLET;
 const [FAR, NEAR] = [groupId(1_001), groupId(1_002)];

@@ -59,16 +59,16 @@ import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descr
 import { completeSplit, declareMerge, declareSplit, hasSameEpoch } from "../../keyspace/tablet-map.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { verifyReplica } from "./verify-replica.ts";
+import { eligibleNodes, nodeRecord } from "../placement/node-records.ts";
+import { nodesFor, slotTable } from "../placement/placement.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
-import { eligibleNodes, nodeRecord } from "../placement/node-records.ts";
-import { nodesFor, slotTable } from "../placement/placement.ts";
 import { tableBoundary } from "./table-boundary.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
 import type { TabletGroup } from "./tablet-replicas.ts";
+import { verifyReplica } from "./verify-replica.ts";
 
 export interface TabletControllerLimits {
   /** tablet-control/split-to-spread: the number of nodes without a replica from which the next two limits apply. */

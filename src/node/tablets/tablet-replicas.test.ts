@@ -10,13 +10,13 @@ import { bootstrapUpdate, declareSplit, FIRST_TABLET, TabletMap } from "../../ke
 import { FakeDisk, fakePorts } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { memoryEngineOpener } from "../../storage/engine/memory-engine.ts";
+import { MapDirectory } from "../placement/testing/map-directory.ts";
 import {
   type ReplicaService,
   type TabletReplica,
   TabletReplicas,
   type TabletReplicasOptions,
 } from "./tablet-replicas.ts";
-import { MapDirectory } from "../placement/testing/map-directory.ts";
 
 const CHILD = groupId(FIRST_TABLET + 1);
 

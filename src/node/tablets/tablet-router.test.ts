@@ -9,8 +9,8 @@ import { bootstrapUpdate, TabletMap } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
-import { type LocalReplica, TabletRouter } from "./tablet-router.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
+import { type LocalReplica, TabletRouter } from "./tablet-router.ts";
 
 const KEY = utf8("k");
 const READ: TabletRequest = { type: "read", at: timestamp(5), keys: [KEY], transaction: undefined };

@@ -8,8 +8,8 @@ import { FakeObserver } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { checkDataVersion } from "../data-directory.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
-import { ClusterVersion } from "./cluster-version.ts";
 import { VersionFloor } from "../version-floor.ts";
+import { ClusterVersion } from "./cluster-version.ts";
 
 type Handler = (request: Uint8Array) => Promise<Uint8Array>;
 

@@ -31,8 +31,8 @@ import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Peers } from "../../group/peers/peers.ts";
 import { NEXT_NAME } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
-import type { Build } from "./build.ts";
 import type { VersionFloor } from "../version-floor.ts";
+import type { Build } from "./build.ts";
 
 export interface ClusterVersionOptions {
   readonly ports: TaskPorts;

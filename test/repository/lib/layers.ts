@@ -29,7 +29,7 @@ export const layers: readonly (readonly string[])[] = [
   ["cli"],
 ];
 
-/** The subdirectories of the two largest layers, which are one compiler project each. "." stands for the loose files. */
+/** The parts of the largest layers, which are one compiler project each. "." stands for the loose files not named. */
 export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>> = {
   sql: [
     ["."],
@@ -59,6 +59,16 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["routines"],
     ["session"],
   ],
+  node: [
+    ["."],
+    ["placement", "version", "jobs"],
+    ["tablets", "voters"],
+    ["scrub"],
+    ["files"],
+    ["replication"],
+    ["node.ts"],
+    ["events"],
+  ],
   protocols: [["."], ["http2", "aws"], ["http"], ["grpc"], ["etcd", "pg", "s3"], ["api"], ["console"]],
 };
 
@@ -82,7 +92,8 @@ export function upwardImports(sources: ReadonlyMap<string, string>): readonly st
 function sublayerOf(
   path: string,
 ): { readonly layer: string; readonly directory: string; readonly rank: number } | undefined {
-  const [, layer = "", directory = "."] = /^src\/([^/]+)\/(?:([^/]+)\/)?/.exec(path) ?? [];
+  const [, layer = "", name = "", ...below] = path.startsWith("src/") ? path.split("/") : [];
+  const directory = below.length > 0 || sublayers[layer]?.flat().includes(name) === true ? name : ".";
   const rank = sublayers[layer]?.findIndex((line) => line.includes(directory));
   return rank === undefined ? undefined : { layer, directory, rank };
 }
