@@ -60,7 +60,8 @@ async function compare(seed: number): Promise<number> {
 
   // The valid errors: the cast of a word, a conflict with a hidden row, and a MERGE with a repeated source row.
   const failed = before.filter(({ result }) => ERROR.test(result));
-  for (const { result, text } of failed) expect(result, text).toMatch(/^22P02 .*"word |^42501 new row|^21000 MERGE/);
+  for (const { result, text } of failed)
+    expect(result, text).toMatch(/^22P02 .*"word |^22012 |^42501 new row|^21000 MERGE/);
   return 1 - failed.length / before.length;
 }
 

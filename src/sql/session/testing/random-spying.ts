@@ -1,7 +1,7 @@
 /**
  * Random statements of a role that tries to learn about the rows that a policy or a `security_barrier` view hides.
  * They pass values to casts that fail and to functions that raise a notice, wherever the planner might move those.
- * The known gaps of `docs/guide/roles.md` are left out.
+ * The inherent channels of `docs/guide/roles.md` are left out.
  */
 import type { Prng } from "../../../base/prng.ts";
 
@@ -88,6 +88,10 @@ export class SpyingStatements {
   guess(): string {
     const from = `${this.#pick("doc", this.#table())} x`;
     if (this.#random.chance(0.2)) return `SELECT count(*) FROM ${from} WHERE x.id < 100 AND x.k::numeric(2, 0) > 0`;
+    if (this.#random.chance(0.2)) {
+      const failing = `x.k ${this.#pick("<", "=")} 1 / (length(current_date::text) - 10)`;
+      return `SELECT count(*) FROM ${from} WHERE x.id = 7 AND (x.secret <> '7' ${this.#pick("AND", "OR")} ${failing})`;
+    }
     const guess = this.#pick("x.id = 9", "x.secret = '7'", "x.id = 7 AND x.k = 7", "x.k IN (7, 8)");
     const on = this.#pick("w.n = x.org", "w.n = x.org", "w.n = x.k", "w.id = x.id");
     return `SELECT count(*) FROM words w JOIN ${from} ON ${on} AND ${guess} AND w.word::int = 1`;
@@ -148,7 +152,7 @@ export class SpyingStatements {
       `UPDATE words w SET n = 0 FROM ${rows} WHERE ${words} RETURNING x.secret`,
       `DELETE FROM ${target} x USING mine WHERE mine.id = x.id AND ${condition} RETURNING ${secret}`,
       `INSERT INTO acl SELECT x.id + 1000, ${n} FROM ${rows} WHERE ${condition} ON CONFLICT DO NOTHING RETURNING id`,
-      `INSERT INTO doc AS x VALUES (${this.#pick("7", "50")}, 1) ON CONFLICT (id)
+      `INSERT INTO ${target} AS x VALUES (${this.#pick("7", "50")}, 1) ON CONFLICT (id)
         DO UPDATE SET k = 0 WHERE ${condition}`,
       `MERGE INTO doc x USING mine ON mine.id = x.id AND ${condition} WHEN MATCHED AND ${secret} > 0 THEN DELETE`,
       `MERGE INTO mine USING ${rows} ON mine.id = x.id AND ${n} = mine.n WHEN MATCHED THEN DELETE`,
