@@ -5,6 +5,7 @@ import { PassThrough, Readable } from "node:stream";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";
+import type { FileTransaction } from "../fs/files/sql-writes.ts";
 import { StagedFiles } from "../fs/files/staged-files.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
@@ -143,6 +144,17 @@ test("sql-writes/last-call-wins: concurrent writes of a path do not mix their pa
   expect([await stateOf(writeBoth(failing())), await files.exists(path)]).toEqual(["55000", false]);
   expect(await writeBoth(second)).toEqual(["REQUEST_INVALID", "ok"]);
   expect(second.equals(await files.bytes(path))).toBe(true);
+  // Other objects of the same transaction.
+  for (const through of ["with", "pg", "transaction"] as const) {
+    await files.remove(path);
+    const states = await sql.transaction((tx) => {
+      const earlier = stateOf(files.write(path, Buffer.alloc(8_000_000, "a"), { tx }));
+      const write = (other: FileTransaction) => stateOf(files.write(path, second, { tx: other }));
+      const later = through === "transaction" ? tx.transaction(write) : write(through === "pg" ? tx.pg() : tx.with({}));
+      return Promise.all([earlier, later]);
+    });
+    expect([states, second.equals(await files.bytes(path))], through).toEqual([["REQUEST_INVALID", "ok"], true]);
+  }
   await files.remove(path);
   await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
 });

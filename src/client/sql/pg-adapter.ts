@@ -16,6 +16,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { isDate } from "../../base/realm.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
+import { TRANSACTION } from "../../fs/files/sql-writes.ts";
 import { foreignStatementUndone, type SqlBlock, transactionEnded } from "./sql-block.ts";
 import type { SqlResponse } from "./sql-service.ts";
 import { dateText, parameterText } from "./sql-values.ts";
@@ -50,6 +51,7 @@ export class TransactionAsPgPool implements PgAdapter {
     this.#block = block;
     this.#run = run;
     block.hasLibrary = true;
+    Object.assign(this, { [TRANSACTION]: block.transaction });
   }
 
   query(query: string | PgQuery, given?: readonly unknown[], callback?: unknown): Promise<PgResult> {

@@ -57,6 +57,11 @@ export class SqlBlock {
     this.#admitted = parent === undefined ? { count: 0 } : parent.#admitted;
   }
 
+  /** The same object in all blocks of the transaction. */
+  get transaction(): object {
+    return this.#state;
+  }
+
   /** The number of statements of the whole transaction so far. */
   get statements(): number {
     return this.#admitted.count;

@@ -24,6 +24,7 @@ import type {
 } from "../../database/sql-api.ts";
 import { transactionControlIn } from "../../database/transaction-control.ts";
 import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
+import { TRANSACTION } from "../../fs/files/sql-writes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
@@ -147,7 +148,7 @@ function sqlOf(context: Context): Sql {
       return adapter as T; // the caller's claim
     },
   };
-  const sql = Object.assign(tagged, methods);
+  const sql = Object.assign(tagged, methods, { [TRANSACTION]: block?.transaction });
   if (block === undefined) sqlInternals.set(sql, internalsOf(context));
   return sql;
 }

@@ -4,8 +4,8 @@
  *
  * sql-writes/begins-at-once. A write sends `put_file` before its first `await`, without data if that needs a wait.
  *     Otherwise the transaction could commit without the file, or the write could run in autocommit after a ROLLBACK.
- * sql-writes/last-call-wins. A write sends no further part once a later write of its path has begun on the same `tx`.
- *     The node would add that part to the file of the later write.
+ * sql-writes/last-call-wins. A write sends no further part once a later write of its path has begun in its
+ *     transaction. The node would add that part to the file of the later write.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { bufferOf, type FileData, partsOf } from "./file-data.ts";
@@ -15,6 +15,9 @@ import type { UploadOptions } from "./upload.ts";
 export interface FileTransaction {
   query(text: string, parameters: (string | boolean | Uint8Array | null)[]): Promise<unknown>;
 }
+
+/** A property whose value is the same in all objects of one transaction, such as `tx.with(…)` and `tx.pg()`. */
+export const TRANSACTION: unique symbol = Symbol("transaction");
 
 /** A parameter travels as hexadecimal text, and the node decodes it in one step. */
 const PART_BYTES = 1024 * 1024;
@@ -43,11 +46,11 @@ function isPool(tx: FileTransaction & { readonly pg?: () => unknown }): boolean 
 const partBytesOf = (index: number): number => PART_BYTES * 2 ** Math.floor(index / PARTS_PER_SIZE);
 
 /** The last write of each path, while it runs. */
-const writesByTransaction = new WeakMap<FileTransaction, Map<string, symbol>>();
+const writesByTransaction = new WeakMap<object, Map<string, symbol>>();
 
 /** Fails with the errors of `tx`. After a failure of the source or of a part, the file is incomplete. */
 export async function writeIn(
-  tx: FileTransaction,
+  tx: FileTransaction & { readonly [TRANSACTION]?: object },
   path: string,
   data: FileData,
   options: UploadOptions,
@@ -56,8 +59,9 @@ export async function writeIn(
   const attributes = [contentType, metadata === undefined ? null : JSON.stringify(metadata), ifMatch, createNew];
   const buffer = bufferOf(data);
   const parts = partsOf(buffer ?? data, partBytesOf);
-  const writes = writesByTransaction.get(tx) ?? new Map<string, symbol>();
-  writesByTransaction.set(tx, writes);
+  const transaction = tx[TRANSACTION] ?? tx;
+  const writes = writesByTransaction.get(transaction) ?? new Map<string, symbol>();
+  writesByTransaction.set(transaction, writes);
   const own = Symbol(path);
   const checkSignal = (): void => {
     if (signal?.aborted === true) throw new AlthingError("ABORTED", `Cannot write ${path}: its signal was aborted`);
@@ -86,7 +90,7 @@ export async function writeIn(
 }
 
 const replaced = (path: string): AlthingError =>
-  new AlthingError("REQUEST_INVALID", `Cannot write ${path}: a later write with the same tx has replaced it`);
+  new AlthingError("REQUEST_INVALID", `Cannot write ${path}: a later write in its transaction has replaced it`);
 
 function etagOf(result: unknown): string {
   type Rows = readonly [{ readonly etag: string }];
