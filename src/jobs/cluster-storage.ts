@@ -2,6 +2,7 @@
 
 import { openAsBlob } from "node:fs";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { symbolicLinkError } from "../fs/files/file-path.ts";
 import type { FileInfo } from "../fs/files/file-service.ts";
 import type { Files } from "../fs/files/files.ts";
 import {
@@ -120,4 +121,7 @@ function ignoreDenied(error: unknown): undefined {
 
 const folderOf = (path: string): string => (path.endsWith("/") ? path : `${path}/`);
 
-const storedFile = ({ path, size, etag }: FileInfo): StoredFile => ({ path, size, version: etag });
+function storedFile({ path, size, etag, isSymbolicLink }: FileInfo): StoredFile {
+  if (isSymbolicLink === true) throw symbolicLinkError(path);
+  return { path, size, version: etag };
+}

@@ -10,7 +10,7 @@ import { isJobToken } from "../access/principal.ts";
 import { concatBytes } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Compression } from "../formats/compression.ts";
-import { bucketAndPrefix, fileName } from "../fs/files/file-path.ts";
+import { bucketAndPrefix, fileName, symbolicLinkError } from "../fs/files/file-path.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { nodeCompression } from "../host/node-compression.ts";
@@ -108,9 +108,8 @@ export class SessionBuckets implements SqlBuckets {
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const files = await this.#check(["s3:GetObject", path]);
     let unchecked = 0;
-    // A link is stored as an empty object, which would pass for a file without rows.
     if (size === 0 && (await this.#objects.get(fileName("read", path))).posix?.type === "symlink")
-      throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: it is a symbolic link; name its target instead`);
+      throw symbolicLinkError(path);
     for await (const chunk of (await files.open({ path, from, to, ifMatch: etag })).bytes) {
       // A revocation ends a long read.
       if ((unchecked += chunk.length) > RECHECK_BYTES) {

@@ -22,3 +22,7 @@ export function bucketAndPrefix(action: string, path: string): ObjectName {
     `Cannot ${action} ${path === "" ? "an empty path" : path}: it begins with no bucket`,
   );
 }
+
+/** For a reader of records. A link is stored as an empty object, which would pass for a file without any. */
+export const symbolicLinkError = (path: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot read ${path}: it is a symbolic link; name its target instead`);

@@ -24,6 +24,8 @@ export interface FileInfo {
   readonly metadata: Readonly<Record<string, string>>;
   /** The sizes of the parts that were uploaded. Absent: it was written in one piece. */
   readonly partSizes?: readonly number[];
+  /** A symbolic link of a mount, which reads as an empty file. */
+  readonly isSymbolicLink?: true;
 }
 
 /** A part of a file, from `from` up to `to`, and the ids of the nodes that have it on their disks. */

@@ -482,6 +482,7 @@ function infoOf(bucket: string, info: ObjectInfo): FileInfo {
     ...(contentType === undefined ? {} : { contentType }),
     metadata: info.metadata,
     ...(info.partSizes === undefined ? {} : { partSizes: info.partSizes }),
+    ...(info.isSymbolicLink && { isSymbolicLink: true }),
   };
 }
 

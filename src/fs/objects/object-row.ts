@@ -172,6 +172,7 @@ export function infoOf(key: string, row: ObjectRow): ObjectInfo {
   if (checksum !== undefined) info.checksum = checksum;
   if (attributes.encryption !== undefined) info.encryption = attributes.encryption;
   if (partSizes !== undefined) info.partSizes = partSizes;
+  if (row.posix?.type === "symlink") info.isSymbolicLink = true;
   return info;
 }
 

@@ -285,6 +285,7 @@ export interface ObjectInfo extends ObjectAttributes {
   /** The checksums of those parts as `algorithm:base64`, if the upload had a checksum. Not in listings. */
   readonly partChecksums?: readonly string[];
   readonly lock?: VersionLock;
+  readonly isSymbolicLink?: true;
 }
 
 export interface StoredObject {
