@@ -5,7 +5,7 @@ import type { Connection as CallbackConnection } from "mysql2";
 import { createPool, type Pool as MysqlPool, type PoolConnection, type RowDataPacket } from "mysql2/promise";
 import { Pool, type PoolClient } from "pg";
 import Cursor from "pg-cursor";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import type { BranchOp } from "../http/branch-protocol.ts";
@@ -59,6 +59,7 @@ function behaves(service: () => Service): void {
   it("barrier/late-action: has nothing to undo before the action, and rejects the action afterwards", async () => {
     expect(await service().pass("b", "compensate")).toEqual({ type: "empty" });
     expect(await service().pass("b", "action")).toEqual({ type: "late" });
+    expect(await service().pass("b", "compensate")).toEqual({ type: "repeated", value: undefined });
     expect(await service().effects()).toEqual(["action a", "compensate a"]);
   });
   it("barrier/action-once: forgets an action that failed, so that the next attempt does it", async () => {
@@ -198,6 +199,18 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       await expect(lent?.query("select 1")).rejects.toThrow("its handler has ended");
       expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
       expect(await service.effects()).toEqual([...before, "action f"]);
+    });
+    it("barrier/never-half: work that fails after a hidden commit is not reported as done", async () => {
+      const work = vi.fn(async (db: PoolConnection) => {
+        await db.query("analyze table effect");
+        throw new Error("no");
+      });
+      const pass = (op: BranchOp, given: (db: PoolConnection) => unknown): Promise<Passed> =>
+        mysqlBarrier(pool).pass({ run: "r", branch: "half", op }, given);
+      await expect(pass("action", work)).rejects.toThrow("no");
+      await expect(pass("action", work)).rejects.toThrow("has committed a part of its work");
+      expect(work).toHaveBeenCalledOnce();
+      expect(await pass("compensate", () => "undone")).toEqual({ type: "done", value: "undone" });
     });
     it("rejects a prepared statement after its handler has ended", async () => {
       const before = await service.effects();

@@ -8,6 +8,8 @@
  * barrier/action-once. A completed action is not executed again: its first response is returned.
  * barrier/late-action. A compensation without its action has nothing to undo, and inserts the action's row. So the
  *     action is rejected if it arrives later.
+ * barrier/never-half. A row is marked as unfinished until its work has returned. So work that commits where no guard
+ *     sees it, as in a procedure of MySQL, and then fails, is neither reported as done nor executed again.
  *
  *     charge       inserts (run, charge, action)                       new row: executes
  *     charge       inserts the same                                    exists: returns the first response
@@ -23,7 +25,7 @@ import type { Branch, BranchOp } from "../http/branch-protocol.ts";
 /** The barrier rows of one branch, within an open transaction. */
 export interface BarrierRows {
   /** Resolves with whether the row is new, after any transaction that is writing it. `by`: the writing operation. */
-  insert(op: BranchOp, by: BranchOp): Promise<boolean>;
+  insert(op: BranchOp, by: BranchOp, result: string | null): Promise<boolean>;
   find(op: BranchOp): Promise<{ readonly by: string; readonly result: string | null } | undefined>;
   /** Fails if the row no longer exists, which means that the transaction ended prematurely. */
   save(op: BranchOp, result: string | null): Promise<void>;
@@ -41,11 +43,18 @@ export interface Barrier<C> {
   pass(branch: Branch, work: (connection: C) => unknown): Promise<Passed>;
 }
 
+/** barrier/never-half. It is not JSON. */
+const UNFINISHED = "unfinished";
+
 export async function passBarrier(rows: BarrierRows, op: BranchOp, work: () => unknown): Promise<Passed> {
-  const isEmpty = op === "compensate" && (await rows.insert("action", "compensate")); // barrier/late-action
-  if (!(await rows.insert(op, op))) {
+  const isEmpty = op === "compensate" && (await rows.insert("action", "compensate", null)); // barrier/late-action
+  if (!(await rows.insert(op, op, isEmpty ? null : UNFINISHED))) {
     const before = await rows.find(op);
     if (before?.by !== op) return { type: "late" };
+    if (before.result === UNFINISHED) {
+      const next = "complete it, and set the result of its row in the barrier's table to null";
+      throw new Error(`Cannot repeat the ${op}: an earlier attempt has committed a part of its work; ${next}`);
+    }
     // barrier/action-once
     return { type: "repeated", value: before.result === null ? undefined : JSON.parse(before.result) };
   }

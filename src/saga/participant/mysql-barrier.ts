@@ -96,7 +96,7 @@ const failPromise: Fail = (error) => Promise.reject(error);
 
 /**
  * Rejects transaction control and DDL, which would commit the barrier's row before the work is complete. It does not
- * see the statements of a stored procedure, or those after the first one of a script.
+ * see the statements of a stored procedure, or those after the first one of a script (barrier/never-half).
  */
 async function guarded<C extends MysqlConnection>(
   connection: C,
@@ -185,10 +185,10 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
   /** mysql-barrier/no-autocommit. After a deadlock, a duplicate request may have inserted a row with the same key. */
   let ownId: unknown;
   return {
-    insert: async (op, by) => {
-      const columns = "(trans_type, gid, branch_id, op, barrier_id, reason)";
-      const text = `insert ignore into ${table} ${columns} values ('saga', ?, ?, ?, '01', ?)`;
-      const { affectedRows, insertId } = await write(text, [...ids, op, by]);
+    insert: async (op, by, result) => {
+      const columns = "(trans_type, gid, branch_id, op, barrier_id, reason, result)";
+      const text = `insert ignore into ${table} ${columns} values ('saga', ?, ?, ?, '01', ?, ?)`;
+      const { affectedRows, insertId } = await write(text, [...ids, op, by, result]);
       ownId = insertId;
       return affectedRows === 1;
     },

@@ -43,11 +43,11 @@ export function pgBarrier<P extends SqlPool>(pool: P, options: PgBarrierOptions 
 function rowsIn(connection: SqlClient, table: string, ids: readonly string[]): BarrierRows {
   const one = "gid = $1 and branch_id = $2 and op = $3 and barrier_id = '01'";
   return {
-    insert: async (op, by) => {
-      const values = "('saga', $1, $2, $3, '01', $4)";
-      const columns = "(trans_type, gid, branch_id, op, barrier_id, reason)";
+    insert: async (op, by, result) => {
+      const values = "('saga', $1, $2, $3, '01', $4, $5)";
+      const columns = "(trans_type, gid, branch_id, op, barrier_id, reason, result)";
       const text = `insert into ${table} ${columns} values ${values} on conflict do nothing returning 1`;
-      return (await connection.query(text, [...ids, op, by])).rows.length === 1;
+      return (await connection.query(text, [...ids, op, by, result])).rows.length === 1;
     },
     find: async (op) => {
       const { rows } = await connection.query(`select reason as by, result from ${table} where ${one}`, [...ids, op]);

@@ -18,9 +18,9 @@ export class MemoryBarrier implements Barrier<string[]> {
     const keyOf = (of: BranchOp): string => `${run} ${branch} ${of}`;
     const passed = await passBarrier(
       {
-        insert: (of, by) => {
+        insert: (of, by, result) => {
           const isNew = !rows.has(keyOf(of));
-          if (isNew) rows.set(keyOf(of), { by, result: null });
+          if (isNew) rows.set(keyOf(of), { by, result });
           return Promise.resolve(isNew);
         },
         find: (of) => Promise.resolve(rows.get(keyOf(of))),
