@@ -6,13 +6,17 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { freePorts } from "../cli/dev/port-check.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { type ConsensusEngine, type InitialMember, nodeDefaults } from "../config/node-config.ts";
 import { Store } from "../coordination/store/store.ts";
 import type { Database } from "../database/database.ts";
 import type { Key } from "../database/database-key.ts";
+import { collected } from "../database/testing/memory-database.ts";
+import { TransactionCalls, valuesIn } from "../database/transaction-calls.ts";
+import { byteValues, jsonValues } from "../database/value-codec.ts";
+import { stagingName } from "../fs/objects/bucket-names.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import type { TabletDescriptor } from "../keyspace/tablet-descriptor.ts";
@@ -22,6 +26,8 @@ import { noopObserver } from "../ports/observer.ts";
 import { openServer, type Server } from "../server/server.ts";
 import { upperLayerEngines } from "../sim/testing/engines.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { encodeCatalogValue } from "../sql/catalog/catalog-store.ts";
+import { type Loading, stateIn, stateKey } from "../sql/restore/staged-rows.ts";
 import { BackupCollection } from "./format/backup-collection.ts";
 import { nodeCodec, openTarget } from "./format/node-backends.ts";
 import { measureKeyspace } from "./keyspace-rows.ts";
@@ -216,3 +222,55 @@ describe("the keyspace of a backup", () => {
     LIMIT_MS,
   );
 });
+
+test(
+  "restore/no-orphans: the new cluster removes what a running restore had staged",
+  async () => {
+    const directory = await mkdtemp(path.join(tmpdir(), "althing-orphans-"));
+    onTestFinished(() => rm(directory, { recursive: true, force: true }));
+    const [url, dir] = [path.join(directory, "backup"), path.join(directory, "new")];
+    const member = { id: 1, name: "node-1", address: "127.0.0.1:0", clientUrls: [] };
+    const callsOf = ({ node }: Server): TransactionCalls =>
+      new TransactionCalls(node.keyspace?.service ?? expect.unreachable(), {
+        level: "read-committed",
+        run: 1,
+        readOnly: false,
+      });
+    const old = await openNode(1, { dir: path.join(directory, "old"), cluster: "old", members: [member] });
+    try {
+      const objects = old.node.files?.objects ?? expect.unreachable();
+      await objects.createBucket("restore", { owner: "" });
+      for (const bucket of [stagingName("files"), stagingName("canceled/discarded")]) {
+        await objects.stageBucket(bucket, "copy");
+        const content = { type: "inline", bytes: Uint8Array.of(1) } as const;
+        await objects.put({ bucket, key: "a/b", content, etag: "etag", headers: {}, metadata: {}, tags: {} });
+      }
+      const calls = callsOf(old);
+      const loading: Loading = { type: "loading", storages: [[40, 41]], next: "", rows: 0, bytes: 0 };
+      calls.write("stage", stateKey("rows"), encodeCatalogValue(loading));
+      calls.write("stage", stateKey("ended"), encodeCatalogValue({ type: "abandoned" }));
+      await calls.commit();
+      expect((await runInProcess(["backup", "create", url, "--endpoints", old.address])).code).toBe(0);
+    } finally {
+      await old.close();
+    }
+    const collection = await BackupCollection.open({ target: openTarget({ url }), codec: nodeCodec });
+    const { content, summary } = await chainContent(await collection.chainFor({}), () => undefined);
+    const members = [{ ...member, directory: dir }];
+    await createCluster({ ...summary, content, cluster: "new", consensus: "raft", members });
+    const restored = await openNode(1, { dir, cluster: "new", members: [member] });
+    onTestFinished(() => restored.close());
+    const reserved = databaseOf(restored).withValues(byteValues, "reserved");
+    await vi.waitFor(async () => {
+      const jobs = await collected(reserved.scan({ prefix: ["althing backup", "job"] }));
+      const ends = ["canceled", "files", "rows"].map((id) => ({ id, state: "failed", error: { code: "ABORTED" } }));
+      expect(jobs.map(([, row]) => jsonValues.decode(row))).toMatchObject(ends);
+    }, 30_000);
+    expect((await collected(reserved.scan({ prefix: ["fs", "b"] }))).map(([key]) => key.at(-1))).toEqual(["restore"]);
+    const calls = callsOf(restored);
+    const [state] = await calls.call("read", () => ({ type: "read", keys: [stateKey("rows")] }), valuesIn);
+    calls.abort();
+    expect(stateIn(state)).toEqual({ type: "abandoned" });
+  },
+  LIMIT_MS,
+);

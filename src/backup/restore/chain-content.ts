@@ -7,11 +7,12 @@ import { blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BackupChain } from "../format/backup-chain.ts";
 import { BlobTable } from "../format/blob-table.ts";
 import { damaged } from "../format/frames.ts";
-import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "../keyspace-rows.ts";
+import { type KeyspaceRows, type KeyspaceSize, measureKeyspace, withChanges } from "../keyspace-rows.ts";
 import { eachReferencedBlob } from "../referenced-blobs.ts";
 import type { SavedBlobs } from "../restored-blobs.ts";
 import type { ClusterContent } from "../restored-node.ts";
 import { ChainRows } from "./chain-rows.ts";
+import { cleanUpJobs } from "./interrupted-restores.ts";
 
 /** What a restore will contain. `bytes` and `digest` cover all of it. */
 export interface ContentSummary extends SnapshotSummary {
@@ -40,7 +41,8 @@ export async function chainContent(chain: BackupChain, onProgress: (bytes: numbe
       await visit({ id, body });
     });
   };
-  const rows: KeyspaceRows = (visitor) => source.visit(EVERY_KEY, visitor);
+  const saved: KeyspaceRows = (visitor) => source.visit(EVERY_KEY, visitor);
+  const rows = withChanges(saved, await cleanUpJobs(source, Math.floor(chain.at / 1_000)));
   const snapshot = await describeSnapshotFile(chain.metaSnapshot(), nodeKernels);
   const keyspace = await measureKeyspace(rows, { onProgress: ({ bytes }) => onProgress(bytes) });
   const files = { blobs: 0, bytes: 0 };
