@@ -83,10 +83,14 @@ test("S3 reads, copies and lists them", { timeout: LIMIT_MS }, async () => {
   expect(sizes).toEqual([FAR + 3, 0, TEXT.length, TEXT.length, 0, FAR + 3]);
 });
 
-test("a job reads each hard link, and follows no symbolic link", { timeout: LIMIT_MS }, async () => {
+test("a job reads each hard link, and rejects a symbolic link", { timeout: LIMIT_MS }, async () => {
   const job = fileURLToPath(new URL("../jobs/testing/chain-job.ts", import.meta.url));
   const output = join(directory, "counts");
-  await runJobFile(job, { input: "books/in", output, endpoints: [server.address], executors: 1 });
+  const run = (input: string) => runJobFile(job, { input, output, endpoints: [server.address], executors: 1 });
+  await expect(run("books/in")).rejects.toThrow("books/in/symlink: it is a symbolic link");
+  const paths = pathsOf(server, "books");
+  await paths.rename("in/symlink", "symlink");
+  await run("books/in").finally(() => paths.rename("symlink", "in/symlink"));
   // How many words have each count: "b" and "a".
   expect(await readFile(join(output, "part-00000"), "utf8")).toBe("4\t1\n9998\t1\n");
 });
