@@ -1,4 +1,5 @@
 /** Starts the servers that `npm run bench sql` compares, and splits Althing's keyspace. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -7,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { root } from "../../scripts/lib/repository.ts";
-import { splitResponse, type TabletJson, tabletsResponse } from "../../src/cli/keyspace/responses.ts";
+import { type TabletJson, tabletRoutes } from "../../src/api/tablets.ts";
 import { ApiClient } from "../../src/client/http/api-client.ts";
 import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
 import { freePorts } from "../../test/e2e/lib/free-ports.ts";
@@ -119,7 +120,7 @@ export const apiOf = ({ port }: System): ApiClient =>
 
 /** The node that leads each tablet. Tablets without a reachable leader are missing. */
 export async function leadersOf(system: System): Promise<ReadonlyMap<number, number>> {
-  const { tablets } = await apiOf(system).get("tablets", tabletsResponse);
+  const { tablets } = await apiOf(system).call(tabletRoutes.list);
   return new Map(tablets.flatMap(({ tablet, leader }) => (leader === null ? [] : [[tablet, leader.node]])));
 }
 
@@ -136,12 +137,12 @@ export async function splitInto(system: System, count: number): Promise<void> {
   const sizeOf = ({ leader }: TabletJson): number => leader?.sizeBytes ?? 0;
   for (;;) {
     const tablets = await until("every tablet has a leader", SPLIT_MS, async () => {
-      const { tablets } = await api.get("tablets", tabletsResponse);
+      const { tablets } = await api.call(tabletRoutes.list);
       return tablets.every(({ leader, change }) => leader !== null && change === null) ? tablets : undefined;
     });
     if (tablets.length >= count) return;
     const [largest] = tablets.toSorted((a, b) => sizeOf(b) - sizeOf(a));
-    await api.post(`tablets/${largest?.tablet}/split`, {}, splitResponse);
+    await api.call(tabletRoutes.split, { tablet: String(largest?.tablet) });
   }
 }
 

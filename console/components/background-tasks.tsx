@@ -6,7 +6,7 @@ import { usePolling } from "../data/hooks.ts";
 import { Alert, State, type Tone } from "./basics.tsx";
 
 export function BackgroundTasks(): JSX.Element {
-  const { value, error } = usePolling<{ readonly nowMs: number; readonly tasks: readonly TaskStatus[] }>("tasks");
+  const { value, error } = usePolling("GET tasks", {});
   if (error !== undefined) return <Alert>{error}</Alert>;
   if (value === undefined) return <p class="empty">Loading…</p>;
   const ago = (atMs: number): string => `${formatDuration(Math.max(0, value.nowMs - atMs))} ago`;

@@ -1,6 +1,6 @@
 /** Backup schedules and recent jobs, as in `althing backup list`. It is empty in a cluster that has neither. */
 import type { JSX } from "preact";
-import type { JobView, ScheduleView } from "../../src/backup/jobs/job-views.ts";
+import type { JobView } from "../../src/api/backups.ts";
 import { formatBytes, formatDuration, formatTime } from "../data/format.ts";
 import { usePolling } from "../data/hooks.ts";
 import { State, type Tone } from "./basics.tsx";
@@ -16,9 +16,8 @@ const tones: Readonly<Record<JobView["state"], Tone>> = {
 };
 
 export function Backups(): JSX.Element | null {
-  const all = usePolling<{ readonly jobs: readonly JobView[] }>("backups/jobs", POLLING).value?.jobs ?? [];
-  const { schedules = [] } =
-    usePolling<{ readonly schedules: readonly ScheduleView[] }>("backups/schedules", POLLING).value ?? {};
+  const all = usePolling("GET backups/jobs", {}, POLLING).value?.jobs ?? [];
+  const { schedules = [] } = usePolling("GET backups/schedules", {}, POLLING).value ?? {};
   const jobs = all.filter(({ finishedAtMs }, i) => finishedAtMs === null || i < ENDED_JOBS_SHOWN);
   if (jobs.length + schedules.length === 0) return null;
   return (

@@ -3,12 +3,12 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import "uplot/dist/uPlot.min.css";
-import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
+import type { ClusterEvent } from "../../src/api/node.ts";
 import { formatClock } from "../data/format.ts";
 import { useObservable } from "../data/observable.ts";
 import { theme } from "../data/theme.ts";
 import { isGood } from "./event-list.tsx";
+import "uplot/dist/uPlot.min.css";
 
 export interface Series {
   readonly name: string;

@@ -1,7 +1,8 @@
 /** A link that downloads a file. A link cannot send a header, so it gets a token for this file that expires soon. */
+
 import type { ComponentChildren, JSX } from "preact";
 import { useAction } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hasToken } from "../data/session.ts";
 import { fileUrl } from "../data/uploads.ts";
 
@@ -25,7 +26,7 @@ export function DownloadLink({ path, version, name, children }: DownloadLinkProp
     if (!hasToken()) return;
     event.preventDefault();
     run(async () => {
-      const { token } = await request<{ readonly token: string }>("files/link", { body: { path, ttlMs: LINK_TTL_MS } });
+      const { token } = await call("POST files/link", { path, ttlMs: LINK_TTL_MS });
       Object.assign(document.createElement("a"), { href: urlWith({ access_token: token }), download: name }).click();
     });
   };

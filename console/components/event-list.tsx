@@ -1,6 +1,6 @@
 /** The list of recent cluster events. */
 import type { JSX } from "preact";
-import type { ClusterEvent, ClusterEventType } from "../../src/protocols/console/recent-events.ts";
+import type { ClusterEvent, ClusterEventType } from "../../src/api/node.ts";
 import type { NodeView } from "../data/cluster.ts";
 import { formatTime } from "../data/format.ts";
 

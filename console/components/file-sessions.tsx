@@ -1,10 +1,10 @@
 /** The sessions of mounts and file handles with their locks, as in `althing fs session`. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { ListedLock, ListedSession } from "../../src/fs/sessions/session-table.ts";
 import { formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { mayAdminister } from "../data/session.ts";
 import { Alert, ConfirmButton } from "./basics.tsx";
 
@@ -13,15 +13,13 @@ const COLUMNS = 7;
 
 /** Shows nothing if there are no sessions. */
 export function FileSessions(): JSX.Element | null {
-  const { value, refresh } = usePolling<{ readonly sessions: readonly ListedSession[] }>("file-sessions", {
-    intervalMs: POLL_MS,
-  });
+  const { value, refresh } = usePolling("GET file-sessions", {}, { intervalMs: POLL_MS });
   const { isBusy, error, run } = useAction();
   const [open, setOpen] = useState<string>();
   if (value === undefined || value.sessions.length === 0) return null;
   const terminate = (id: string): void =>
     run(async () => {
-      await request(`file-sessions/${id}/terminate`, { body: {} });
+      await call("POST file-sessions/{session}/terminate", { session: id });
       refresh();
     });
   return (
@@ -73,12 +71,8 @@ export function FileSessions(): JSX.Element | null {
   );
 }
 
-type Lock = Omit<ListedLock, "path"> & { readonly path: string | null };
-
 function Locks({ session }: { readonly session: string }): JSX.Element {
-  const { value, error } = usePolling<{ readonly locks: readonly Lock[] }>(`file-sessions/${session}/locks`, {
-    intervalMs: POLL_MS,
-  });
+  const { value, error } = usePolling("GET file-sessions/{session}/locks", { session }, { intervalMs: POLL_MS });
   const lines = value?.locks.map(
     ({ path, inode, kind, type, from, to, pid }) =>
       `${path ?? `inode ${inode}`}: ${kind} ${type} lock, bytes ${from} to ${to === undefined ? "end" : to - 1}, pid ${pid}`,

@@ -1,6 +1,6 @@
 /** The rows of a SQL result, and SQL errors. */
 import type { JSX } from "preact";
-import type { SqlFailure, SqlTable } from "../../src/protocols/console/sql-routes.ts";
+import type { SqlFailure, SqlTable } from "../../src/api/console-pages.ts";
 import type { Sort } from "../data/sql-text.ts";
 import { Alert } from "./basics.tsx";
 

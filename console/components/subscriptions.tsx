@@ -1,9 +1,10 @@
 /** The subscriptions of sagas and webhooks, and the replication slots, as in `althing events list`. */
+
 import type { JSX } from "preact";
-import type { ListedSubscription } from "../../src/protocols/api/event-routes.ts";
+import type { ListedSubscription } from "../../src/api/events.ts";
 import { formatBytes } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { Alert, ConfirmButton, State, type Tone } from "./basics.tsx";
 
 const POLL_MS = 4_000;
@@ -16,15 +17,12 @@ const OVERFLOWED = "Its events were discarded. Remove it, and subscribe again.";
 
 /** Shows nothing if there are no subscriptions. */
 export function Subscriptions(): JSX.Element | null {
-  const { value, refresh } = usePolling<{ readonly subscriptions: readonly ListedSubscription[] }>(
-    "events/subscriptions",
-    { intervalMs: POLL_MS },
-  );
+  const { value, refresh } = usePolling("GET events/subscriptions", {}, { intervalMs: POLL_MS });
   const { isBusy, error, run } = useAction();
   if (value === undefined || value.subscriptions.length === 0) return null;
   const remove = (name: string): void =>
     run(async () => {
-      await request("events/unsubscribe", { body: { name } });
+      await call("POST events/unsubscribe", { name });
       refresh();
     });
   return (

@@ -7,51 +7,13 @@
  * console-poll/hung-node. A hung node does not delay the reports of the others, and has at most one request in flight.
  */
 
-import type { TlsReport } from "../../src/client/health/tls-advice.ts";
-import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
-import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
-import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
+import type { ClusterEvent, NodeJson, Plain } from "../../src/api/node.ts";
+import type { Member } from "../../src/coordination/messages.ts";
 import { logInAt } from "./login.ts";
 import { Observable } from "./observable.ts";
 import { API, onUnauthenticated, parseError } from "./request.ts";
 import { afterRestart, authorization, hasToken, linkTo, mayAdminister, tokensByOrigin } from "./session.ts";
 import type { Seconds } from "./timeline.ts";
-
-/** The JSON form of a type: 64-bit integers become strings. */
-type Plain<T> = T extends bigint
-  ? string
-  : T extends readonly (infer E)[]
-    ? readonly Plain<E>[]
-    : T extends object
-      ? { readonly [K in keyof T]: Plain<T[K]> }
-      : T;
-
-/** The response of `GET /_althing/v1/node` (`src/protocols/console/node-report.ts`). */
-export interface NodeReport {
-  readonly id: number;
-  readonly name: string;
-  readonly cluster: string;
-  readonly version: string;
-  readonly build?: { readonly commit: string };
-  readonly clusterVersion?: number;
-  readonly invocation: string;
-  readonly status: Plain<StatusResponse>;
-  readonly members: readonly Plain<Member>[];
-  readonly connected: readonly number[];
-  readonly keys: number;
-  readonly rowBytes: number;
-  readonly fileBytes: number;
-  readonly tls?: TlsReport;
-  readonly memoryBytes: number;
-  readonly cpu: number;
-  readonly upMs: number;
-  readonly diskFreeBytes?: number;
-  readonly second: number;
-  readonly traffic: readonly TrafficRow[];
-  readonly events: readonly ClusterEvent[];
-  /** Process states by node id. Null unless the cluster was started by `althing dev`. */
-  readonly dev: Readonly<Record<string, string>> | null;
-}
 
 export interface NodeView {
   readonly id: number;
@@ -59,7 +21,7 @@ export interface NodeView {
   /** The origin of the node's console. */
   readonly origin: string;
   /** The last report received. It is stale if `isUp` is false. */
-  readonly report: NodeReport | undefined;
+  readonly report: NodeJson | undefined;
   readonly isUp: boolean;
   readonly seconds: Seconds;
 }
@@ -70,7 +32,7 @@ export interface ClusterView {
   readonly here: number;
   readonly events: readonly ClusterEvent[];
   /** The report of the reachable node with the highest term. */
-  readonly latest: NodeReport | undefined;
+  readonly latest: NodeJson | undefined;
   /** True if all nodes are unreachable. */
   readonly isLost: boolean;
   /** The node that the page is failing over to. */
@@ -80,7 +42,7 @@ export interface ClusterView {
 interface NodeState {
   member: Plain<Member>;
   origin: string;
-  report: NodeReport | undefined;
+  report: NodeJson | undefined;
   failures: number;
   isPending: boolean;
   event: number;
@@ -182,7 +144,7 @@ async function fetchReport(
   second: number,
   event: number,
   mayHaveRestarted = false,
-): Promise<NodeReport | undefined> {
+): Promise<NodeJson | undefined> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const isOwn = origin === location.origin;
@@ -190,13 +152,13 @@ async function fetchReport(
     const headers = authorization(origin);
     const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal, headers });
     if (response.status === 401 && isOwn) onUnauthenticated(headers, parseError(await response.json(), 401));
-    return response.ok ? ((await response.json()) as NodeReport) : undefined; // same version as this page
+    return response.ok ? ((await response.json()) as NodeJson) : undefined; // same version as this page
   } catch {
     return undefined;
   }
 }
 
-function updateMembers({ members, status }: NodeReport): void {
+function updateMembers({ members, status }: NodeJson): void {
   if (status.removedAsOf > 0) return; // a removed node has a stale member list
   const ids = new Set(members.map(({ id }) => Number(id)));
   for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
@@ -217,7 +179,7 @@ function originOf(url: string | undefined): string {
   return location.hostname === "localhost" ? origin.replace("//127.0.0.1", "//localhost") : origin;
 }
 
-function applyReport(report: NodeReport): void {
+function applyReport(report: NodeJson): void {
   const node = known.get(report.id);
   if (node === undefined) return;
   node.report = report;

@@ -1,6 +1,7 @@
 /** Hooks for API requests: periodic polling while the tab is visible, and actions started by the user. */
+
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { errorMessage, request } from "./request.ts";
+import { call, errorMessage, type InputAt, type Line, type ResponseAt } from "./request.ts";
 
 export interface Polled<T> {
   /** The last successful response, retained while later polls fail. Undefined until the first response. */
@@ -19,17 +20,17 @@ interface PollResult<T> {
 export interface PollingOptions<T = unknown> {
   /** A function receives the response, or undefined after a failure. It must not change between renders. */
   readonly intervalMs?: number | ((response: T | undefined) => number);
-  /** If set, the request is a POST with this JSON body. */
-  readonly body?: unknown;
   /** Shows the previous path's response until the new one arrives, so that a list does not flicker while paging. */
   readonly keepPrevious?: boolean;
 }
 
-export function usePolling<T>(
-  path: string,
-  { intervalMs = 2_000, body, keepPrevious = false }: PollingOptions<T> = {},
-): Polled<T> {
-  const key = body === undefined ? path : `${path} ${JSON.stringify(body)}`;
+export function usePolling<L extends Line>(
+  line: L,
+  input: InputAt<L>,
+  { intervalMs = 2_000, keepPrevious = false }: PollingOptions<ResponseAt<L>> = {},
+): Polled<ResponseAt<L>> {
+  type T = ResponseAt<L>;
+  const key = `${line} ${JSON.stringify(input)}`;
   const [result, setResult] = useState<PollResult<T>>({ path: key, value: undefined, error: undefined });
   const wake = useRef<() => void>(() => undefined);
   useEffect(() => {
@@ -40,7 +41,7 @@ export function usePolling<T>(
       let value: T | undefined;
       if (!document.hidden) {
         try {
-          value = await request<T>(path, { signal: abort.signal, ...(body === undefined ? {} : { body }) });
+          value = await call(line, input, { signal: abort.signal });
           if (!abort.signal.aborted) setResult({ path: key, value, error: undefined });
         } catch (error) {
           if (!abort.signal.aborted)

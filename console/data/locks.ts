@@ -2,7 +2,7 @@
  * Derives locks from leases. An etcd lock or election consists of keys `NAME/LEASE`: the oldest key holds the lock, and
  * the others wait.
  */
-import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
+import type { LeasePage } from "../../src/api/console-pages.ts";
 
 export interface LockEntry {
   readonly lease: string;

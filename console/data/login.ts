@@ -1,16 +1,13 @@
 /** Starts and ends the console's session (`session.ts`). */
-import type { Identity } from "../../src/protocols/api/login-routes.ts";
-import { API, RequestError, request } from "./request.ts";
+
+import type { Identity } from "../../src/api/users.ts";
+import { API, call, RequestError } from "./request.ts";
 import { hasToken, restoreToken, session, setToken, takeTokenFromFragment, tokensByOrigin } from "./session.ts";
 import { deleteStoredHistory } from "./sql-history.ts";
 
 const RETRY_MS = 1_000;
 /** Any user of the machine can listen at such an origin after its node has exited. */
 const UNAUTHENTICATED_ORIGIN = /^http:\/\/(?:127\.[\d.]+|\[::1\]|(?:.+\.)?localhost)(?::\d+)?$/;
-
-interface Issued {
-  readonly token: string;
-}
 
 /** Call it once, before anything reads the route. */
 export function startSession(): void {
@@ -36,9 +33,9 @@ async function identify(): Promise<void> {
 }
 
 async function activate(): Promise<Identity> {
-  const identity = await request<Identity>("whoami");
+  const identity = await call("GET whoami", {});
   if (hasToken() && UNAUTHENTICATED_ORIGIN.test(location.origin))
-    setToken((await request<Issued>("console/token", { body: {} })).token); // console/token-ends-with-node
+    setToken((await call("POST console/token", {})).token); // console/token-ends-with-node
   session.set({ type: "active", identity });
   return identity;
 }
@@ -48,14 +45,13 @@ export async function logInAt(origin: string, signal: AbortSignal): Promise<void
   const response = await fetch(`${origin}${API}node/instance`, { signal });
   const { instance } = (await response.json()) as { readonly instance: string }; // the own node validates it
   if (tokensByOrigin.get(origin)?.instance === instance) return;
-  const { token } = await request<Issued>("console/token", { body: { node: { origin, instance } }, signal });
+  const { token } = await call("POST console/token", { node: { origin, instance } }, { signal });
   tokensByOrigin.set(origin, { instance, token });
 }
 
 /** Without a name, `secret` is a token. Fails with `RequestError`. */
 export async function logIn(name: string, secret: string): Promise<void> {
-  const body = { name, password: secret };
-  setToken(name === "" ? secret.trim() : (await request<Issued>("login", { body })).token);
+  setToken(name === "" ? secret.trim() : (await call("POST login", { name, password: secret })).token);
   try {
     await activate();
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Formats etcd keys and database keys for display. */
 
-import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
+import type { KeyJson } from "../../src/api/keys-json.ts";
 import type { KeyName } from "../../src/sql/contract/activity.ts";
 
 const strict = new TextDecoder("utf-8", { fatal: true });

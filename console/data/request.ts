@@ -1,4 +1,8 @@
 /** API requests to the node that served this page. */
+
+import { type EncodedRequest, encodeRequest } from "../../src/api/request-line.ts";
+import type { InputOf, ResponseOf } from "../../src/api/route.ts";
+import type { RouteAt } from "../../src/api/routes.ts";
 import { authorization, requireLogin } from "./session.ts";
 
 export const API = "/_althing/v1/";
@@ -15,30 +19,41 @@ export class RequestError extends Error {
   }
 }
 
-export interface RequestOptions {
-  /** If set, the request is a POST with this JSON body. */
-  readonly body?: unknown;
+export type Line = keyof RouteAt;
+export type InputAt<L extends Line> = InputOf<RouteAt[L]>;
+export type ResponseAt<L extends Line> = ResponseOf<RouteAt[L]>;
+
+interface RequestOptions {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
 }
 
 const TIMEOUT_MS = 10_000;
 
-/** Sends a request and parses the JSON response. A `path` without a leading `/` is relative to `API`. */
-export async function request<T>(
-  path: string,
-  { body, signal, timeoutMs = TIMEOUT_MS }: RequestOptions = {},
+/** Calls a route of `src/api/`. Only its types are in this page, so it is named by its method and path. */
+export function call<L extends Line>(line: L, input: InputAt<L>, options?: RequestOptions): Promise<ResponseAt<L>> {
+  const request = encodeRequest(line, input);
+  return send({ ...request, path: API + request.path }, options);
+}
+
+/** Calls etcd's JSON gateway. */
+export const callEtcd = <T>(path: string, body: object): Promise<T> =>
+  send({ method: "POST", path: `/v3/${path}`, body: JSON.stringify(body) });
+
+async function send<T>(
+  { method, path, body }: EncodedRequest,
+  { signal, timeoutMs = TIMEOUT_MS }: RequestOptions = {},
 ): Promise<T> {
   const limit = AbortSignal.timeout(timeoutMs);
   const sent = authorization();
   let response: Response;
   let json: unknown;
   try {
-    response = await fetch(path.startsWith("/") ? path : API + path, {
-      method: body === undefined ? "GET" : "POST",
+    response = await fetch(path, {
+      method,
       signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
       headers: { ...sent, ...(body === undefined ? {} : { "content-type": "application/json" }) },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+      body: body ?? null,
     });
     json = await response.json();
   } catch (cause) {
@@ -51,7 +66,7 @@ export async function request<T>(
   }
   if (response.ok) return json as T; // the node and this page have the same version
   const error = parseError(json, response.status);
-  if (response.status === 401 && path !== "login") onUnauthenticated(sent, error);
+  if (response.status === 401 && path !== `${API}login`) onUnauthenticated(sent, error);
   throw error;
 }
 

@@ -9,7 +9,7 @@
  *     accepts (design/security.md#browsers). Those are not stored, because the next program on this port can read the
  *     storage.
  */
-import type { Identity } from "../../src/protocols/api/login-routes.ts";
+import type { Identity } from "../../src/api/users.ts";
 import { Observable } from "./observable.ts";
 
 export type Session =

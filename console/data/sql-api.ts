@@ -1,7 +1,8 @@
 /** The client of the console's SQL routes (`src/protocols/console/sql-routes.ts`). */
+
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { SqlOutcome } from "../../src/protocols/console/sql-routes.ts";
-import { errorMessage, request } from "./request.ts";
+import type { SqlOutcome } from "../../src/api/console-pages.ts";
+import { call, errorMessage } from "./request.ts";
 
 export const DEFAULT_DATABASE = "althing";
 /** Effectively no timeout: the user cancels a statement that runs too long. */
@@ -35,8 +36,8 @@ export function useSqlRun(): SqlRun {
     setState(({ outcome }) => ({ isBusy: true, outcome }));
     let next: RunState;
     try {
-      const options = { body: { database, text }, signal, timeoutMs: TIMEOUT_MS };
-      next = { isBusy: false, outcome: await request<SqlOutcome>("console/sql", options) };
+      const options = { signal, timeoutMs: TIMEOUT_MS };
+      next = { isBusy: false, outcome: await call("POST console/sql", { database, text }, options) };
     } catch (error) {
       const message = signal.aborted ? "Canceled. Uncommitted changes were rolled back." : errorMessage(error);
       next = { isBusy: false, error: message };

@@ -1,25 +1,15 @@
 /** The Audit page: the newest records of all nodes, as in `althing audit list`, and the verification of their chains. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { ChainReport } from "../../src/access/audit/audit-chain.ts";
 import { type AuditOutcome, auditCategories, auditOutcomes } from "../../src/access/audit/audit-log.ts";
-import type { ChainRecord } from "../../src/access/audit/node-audit.ts";
 import { Alert, State, type Tone } from "../components/basics.tsx";
 import { formatCount, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call, type ResponseAt } from "../data/request.ts";
 
-interface Unavailable {
-  readonly unavailable: readonly { readonly node: number; readonly reason: string }[];
-}
-
-interface Listing extends Unavailable {
-  readonly records: readonly (ChainRecord & { readonly node: number })[];
-}
-
-interface Verification extends Unavailable {
-  readonly chains: readonly (ChainReport & { readonly node: number })[];
-}
+type Listing = ResponseAt<"GET audit">;
+type Verification = ResponseAt<"GET audit/verify">;
 
 /** A filter that matches few records makes each node read its whole log. */
 const POLL_MS = 10_000;
@@ -31,12 +21,10 @@ export function Audit(): JSX.Element {
   const [outcome, setOutcome] = useState("");
   const [user, setUser] = useState("");
   const [verification, setVerification] = useState<Verification>();
-  const query = new URLSearchParams(Object.entries({ category, outcome, user }).filter(([, value]) => value !== ""));
-  const { value, error } = usePolling<Listing>(`audit?limit=${RECORDS_MAX}&${query.toString()}`, {
-    intervalMs: POLL_MS,
-  });
+  const filter = Object.fromEntries(Object.entries({ category, outcome, user }).filter(([, value]) => value !== ""));
+  const { value, error } = usePolling("GET audit", { ...filter, limit: RECORDS_MAX }, { intervalMs: POLL_MS });
   const { isBusy, error: failure, run } = useAction();
-  const verify = (): void => run(async () => setVerification(await request<Verification>("audit/verify")));
+  const verify = (): void => run(async () => setVerification(await call("GET audit/verify", {})));
   return (
     <section aria-label="Audit log">
       <header>
@@ -67,7 +55,7 @@ export function Audit(): JSX.Element {
   );
 }
 
-const problemsOf = ({ unavailable }: Unavailable): readonly string[] =>
+const problemsOf = ({ unavailable }: Listing | Verification): readonly string[] =>
   unavailable.map(({ node, reason }) => `The log of node ${node} is unavailable: ${reason}`);
 
 function Verdict({ verification }: { readonly verification: Verification }): JSX.Element {

@@ -3,8 +3,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { layoutText } from "../../src/fs/erasure/shard-layout.ts";
-import type { BucketEntry, FileInfo, ObjectLock } from "../../src/fs/files/file-service.ts";
-import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
+import type { FileInfo } from "../../src/fs/files/file-service.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
 import { DownloadLink } from "../components/download-link.tsx";
 import { FileSessions } from "../components/file-sessions.tsx";
@@ -12,7 +11,7 @@ import { Icon } from "../components/icon.tsx";
 import { formatBytes, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
 import { mayAdminister } from "../data/session.ts";
 import { clearFailures, filesIn, upload, uploads } from "../data/uploads.ts";
@@ -29,22 +28,20 @@ export function Files(): JSX.Element {
 }
 
 function Buckets(): JSX.Element {
-  const { value, error, refresh } = usePolling<{ readonly buckets: readonly BucketEntry[] }>("files/buckets", {
-    body: {},
-  });
+  const { value, error, refresh } = usePolling("POST files/buckets", {});
   const { isBusy, error: failure, run } = useAction();
   const [name, setName] = useState("");
   const create = (event: Event): void => {
     event.preventDefault();
     run(async () => {
-      await request("files/create-bucket", { body: { bucket: name } });
+      await call("POST files/create-bucket", { bucket: name });
       setName("");
       refresh();
     });
   };
   const remove = (bucket: string): void =>
     run(async () => {
-      await request("files/remove-bucket", { body: { bucket } });
+      await call("POST files/remove-bucket", { bucket });
       refresh();
     });
   return (
@@ -103,12 +100,6 @@ function Buckets(): JSX.Element {
   );
 }
 
-interface Listing {
-  readonly files: readonly FileInfo[];
-  readonly folders: readonly string[];
-  readonly next?: string;
-}
-
 const ROWS = 100;
 
 /** Lists one folder. `path` starts with the bucket name and ends in `/`. */
@@ -118,7 +109,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
   const [open, setOpen] = useState<string>();
   const from = starts.at(-1) ?? "";
   const body = { path, delimiter: "/", limit: ROWS, ...(from === "" ? {} : { next: from }) };
-  const { value, error, refresh } = usePolling<Listing>("files/list", { body, intervalMs: 4_000 });
+  const { value, error, refresh } = usePolling("POST files/list", body, { intervalMs: 4_000 });
   const { isBusy, error: failure, run } = useAction();
   const send = (files: readonly { readonly name: string; readonly file: File }[]): void => {
     for (const { name, file } of files) upload(`${path}${name}`, file, refresh);
@@ -131,7 +122,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
   };
   const remove = (file: string): void =>
     run(async () => {
-      await request("files/remove", { body: { paths: [file] } });
+      await call("POST files/remove", { paths: [file] });
       refresh();
     });
   const { files = [], folders = [], next } = value ?? {};
@@ -211,7 +202,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
 }
 
 function LockBadge({ bucket }: { readonly bucket: string }): JSX.Element | null {
-  const { value } = usePolling<ObjectLock>("files/object-lock", { body: { bucket }, intervalMs: 60_000 });
+  const { value } = usePolling("POST files/object-lock", { bucket }, { intervalMs: 60_000 });
   if (value?.enabled !== true) return null;
   const { defaultRetention: rule } = value;
   const unit = rule?.count === 1 ? rule.unit.slice(0, -1) : rule?.unit;
@@ -269,9 +260,7 @@ function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProp
 }
 
 function Versions({ path, name }: { readonly path: string; readonly name: string }): JSX.Element {
-  const { value, error } = usePolling<{ readonly versions: readonly VersionRow[] }>("console/versions", {
-    body: { path },
-  });
+  const { value, error } = usePolling("POST console/versions", { path });
   return (
     <>
       {error !== undefined && (

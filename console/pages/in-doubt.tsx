@@ -1,22 +1,22 @@
 /** The transactions of transaction managers that are in doubt, their managers, and the prepared transactions of SQL. */
+
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
+import type { InDoubtJson } from "../../src/api/two-phase-commit.ts";
 import { inDoubtAdvice, nextSafeAction, preparedAction } from "../../src/client/health/in-doubt-advice.ts";
-import type { InDoubtJson } from "../../src/tm/in-doubt-json.ts";
-import type { ScanResult, TransactionReport } from "../../src/tm/log/operator-reports.ts";
+import type { TransactionReport } from "../../src/tm/log/operator-reports.ts";
 import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
 import { cluster } from "../data/cluster.ts";
 import { formatDuration, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
 const POLL_MS = 4_000;
 const PAGE_ROWS = 50;
 /** A node waits up to 30 s for the managers. */
 const SCAN_TIMEOUT_MS = 40_000;
-const PATH = "two-phase-commit/transactions";
 
 /** `rest` is empty, or `NAMESPACE/ID`. */
 export function InDoubt({ rest }: { readonly rest: string }): JSX.Element {
@@ -31,8 +31,8 @@ function useCommand(): (words: string) => string {
 
 /** Returns one sentence about the result. */
 async function scan(namespace: string, dryRun: boolean): Promise<string> {
-  const options = { body: { namespace, dryRun }, timeoutMs: SCAN_TIMEOUT_MS };
-  const { managers, resources, branches } = await request<ScanResult>("two-phase-commit/scan", options);
+  const options = { timeoutMs: SCAN_TIMEOUT_MS };
+  const { managers, resources, branches } = await call("POST two-phase-commit/scan", { namespace, dryRun }, options);
   if (managers === 0) return "No manager is live, so no resource was scanned.";
   const finished = branches.filter((branch) => branch.finished).length;
   const failed = resources.filter(({ error }) => error !== null).length;
@@ -79,7 +79,11 @@ function Table({ label, titles, rows }: TableProps): JSX.Element | null {
 function InDoubtList(): JSX.Element {
   const [offset, setOffset] = useState(0);
   const polling = { intervalMs: POLL_MS, keepPrevious: true };
-  const { value, error, refresh } = usePolling<InDoubtJson>(`${PATH}?offset=${offset}&limit=${PAGE_ROWS}`, polling);
+  const { value, error, refresh } = usePolling(
+    "GET two-phase-commit/transactions",
+    { offset, limit: PAGE_ROWS },
+    polling,
+  );
   const command = useCommand();
   const { logs = [], transactions = [], prepared = [], total = 0, preparedTotal = 0 } = value ?? {};
   return (
@@ -181,16 +185,17 @@ function Managers({ log, onScanned }: ManagersProps): JSX.Element {
 }
 
 function Explanation({ namespace, id }: { readonly namespace: string; readonly id: string }): JSX.Element {
-  const path = `${PATH}/${encodeURIComponent(id)}`;
-  const query = new URLSearchParams({ namespace }).toString();
-  const { value, error, refresh } = usePolling<TransactionReport>(`${path}?${query}`, { intervalMs: POLL_MS });
+  const named = { txid: id, namespace };
+  const { value, error, refresh } = usePolling("GET two-phase-commit/transactions/{txid}", named, {
+    intervalMs: POLL_MS,
+  });
   const { isBusy, error: failure, run } = useAction();
   const [reason, setReason] = useState("");
   const [result, setResult] = useState<string | undefined>(undefined);
   const command = useCommand();
-  const resolve = (label: string, decision: string): JSX.Element => {
+  const resolve = (label: string, decision: "commit" | "abort"): JSX.Element => {
     const work = async (): Promise<void> => {
-      await request(`${path}/resolve`, { body: { namespace, decision, reason } });
+      await call("POST two-phase-commit/transactions/{txid}/resolve", { ...named, decision, reason });
       setResult(`The decision is stored. ${await scan(namespace, false)}`);
     };
     const isDisabled = isBusy || reason.trim() === "";
@@ -203,7 +208,7 @@ function Explanation({ namespace, id }: { readonly namespace: string; readonly i
       />
     );
   };
-  const forget = (): void => run(() => request(`${path}/forget`, { body: { namespace } }).then(refresh));
+  const forget = (): void => run(() => call("POST two-phase-commit/transactions/{txid}/forget", named).then(refresh));
   return (
     <section aria-label="Transaction">
       <h2>

@@ -1,13 +1,14 @@
 /** The Jobs page: progress, stragglers, counters and logs of MapReduce jobs. */
+
 import type { JSX } from "preact";
+import type { JobRow } from "../../src/api/console-pages.ts";
 import type { TaskView } from "../../src/mapreduce/cluster/job-store.ts";
-import type { JobRow } from "../../src/protocols/console/run-routes.ts";
 import { Alert, Command, ConfirmButton, ProgressBar, State, type Tone } from "../components/basics.tsx";
 import { cluster } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
 import { isStraggler } from "../data/stragglers.ts";
 
@@ -24,7 +25,7 @@ export function Jobs(): JSX.Element {
 }
 
 function JobList(): JSX.Element {
-  const { value, error } = usePolling<{ readonly jobs: readonly JobRow[] }>("console/jobs");
+  const { value, error } = usePolling("GET console/jobs", {});
   const { latest } = useObservable(cluster);
   return (
     <section aria-label="Jobs">
@@ -87,24 +88,15 @@ function progressOf({ status, summary, stages }: JobRow): number {
   return (stage + inStage) / Math.max(1, stages.length);
 }
 
-interface JobResponse {
-  readonly job: JobRow;
-  readonly tasks: readonly TaskView[];
-  readonly lines: readonly string[];
-  readonly isTruncated: boolean;
-}
-
 function Job({ id }: { readonly id: string }): JSX.Element {
-  const { value, error, refresh } = usePolling<JobResponse>(`console/jobs/${encodeURIComponent(id)}`, {
-    intervalMs: 1_000,
-  });
+  const { value, error, refresh } = usePolling("GET console/jobs/{shown}", { shown: id }, { intervalMs: 1_000 });
   const { isBusy, error: failure, run } = useAction();
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { job, tasks, lines, isTruncated } = value;
   const { summary, stages, counters } = job;
   const cancel = (): void =>
     run(async () => {
-      await request(`jobs/${encodeURIComponent(id)}/cancel`, { body: {} });
+      await call("POST jobs/{job}/cancel", { job: id });
       refresh();
     });
   return (

@@ -1,13 +1,14 @@
 /** The etcd key browser. It shows one level of the `/` hierarchy and highlights rows that change. */
+
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { KeyPage, KeyRow } from "../../src/protocols/console/key-routes.ts";
+import type { KeyPage, KeyRow } from "../../src/api/console-pages.ts";
 import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
 import { Icon } from "../components/icon.tsx";
 import { formatBytes, formatCount } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatName, keyIn, nameOf } from "../data/names.ts";
-import { request } from "../data/request.ts";
+import { callEtcd } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
 const ROWS = 100;
@@ -17,14 +18,9 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
   /** The first key of each page visited, ending with the current page. */
   const [starts, setStarts] = useState<readonly string[]>([""]);
   const [selected, setSelected] = useState<string>();
-  const query = new URLSearchParams({ prefix, limit: String(ROWS) });
   const from = starts.at(-1) ?? "";
-  if (from !== "") query.set("from", from);
-  const {
-    value: page,
-    error,
-    refresh,
-  } = usePolling<KeyPage>(`console/keys?${query.toString()}`, { keepPrevious: true });
+  const query = { prefix, limit: ROWS, from: from === "" ? undefined : from };
+  const { value: page, error, refresh } = usePolling("GET console/keys", query, { keepPrevious: true });
   const changed = useChanged(page);
   const { next } = page ?? {};
   return (
@@ -199,7 +195,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
   useEffect(() => {
     if (isNew) return;
     run(async () => {
-      const { kvs = [] } = await request<FoundKey>("/v3/kv/range", { body: { key: btoa(name) } });
+      const { kvs = [] } = await callEtcd<FoundKey>("kv/range", { key: btoa(name) });
       if (kvs[0] === undefined) throw new Error("Cannot read the key: it was deleted");
       revision.current = kvs[0].mod_revision;
       const value = atob(kvs[0].value ?? "");
@@ -211,7 +207,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
   const key = isNew ? keyIn(prefix, newName) : name;
   const writeIfUnchanged = async (verb: string, operation: object): Promise<void> => {
     const compare = [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: revision.current }];
-    const { succeeded, header } = await request<TxnResult>("/v3/kv/txn", { body: { compare, success: [operation] } });
+    const { succeeded, header } = await callEtcd<TxnResult>("kv/txn", { compare, success: [operation] });
     onChanged();
     if (succeeded !== true) {
       const reason = isNew ? "it already exists" : "it was changed or deleted after it was opened";

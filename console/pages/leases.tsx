@@ -1,20 +1,20 @@
 /** etcd leases with their keys, and the locks and elections built on them. */
+
 import type { JSX } from "preact";
-import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
 import { Alert, ConfirmButton, State } from "../components/basics.tsx";
 import { formatCount, formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { hexOf, type LockEntry, locksIn } from "../data/locks.ts";
 import { formatName } from "../data/names.ts";
-import { request } from "../data/request.ts";
+import { callEtcd } from "../data/request.ts";
 
 export function Leases(): JSX.Element {
-  const { value: page, error, refresh } = usePolling<LeasePage>("console/leases");
+  const { value: page, error, refresh } = usePolling("GET console/leases", {});
   const { isBusy, error: failure, run } = useAction();
   const locks = page === undefined ? new Map<string, readonly LockEntry[]>() : locksIn(page);
   const revoke = (id: string): void =>
     run(async () => {
-      await request("/v3/lease/revoke", { body: { ID: id } });
+      await callEtcd("lease/revoke", { ID: id });
       refresh();
     });
   return (

@@ -1,7 +1,7 @@
 /** The Overview page: cluster health, request metrics, nodes and events. */
 
 import type { JSX } from "preact";
-import type { DevAction } from "../../src/protocols/console/dev-control.ts";
+import type { DevAction } from "../../src/api/dev-actions.ts";
 import { Backups } from "../components/backups.tsx";
 import { State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
@@ -12,7 +12,7 @@ import { formatBytes, formatCount, formatDuration, formatMs, formatPercent } fro
 import { useAction } from "../data/hooks.ts";
 import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 import { linkTo, mayAdminister } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
@@ -173,7 +173,7 @@ function NodeButtons({
   const { isBusy, error, run } = useAction();
   const act = (action: DevAction): void =>
     run(async () => {
-      await request("console/dev", { body: { action, node: id } });
+      await call("POST console/dev", { action, node: id });
       pollSoon();
     });
   return (

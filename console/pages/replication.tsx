@@ -2,7 +2,6 @@
 import type { JSX } from "preact";
 import { replicationAdvice, replicationWarnings } from "../../src/client/health/replication-advice.ts";
 import type { NodeReplication, ReplicationReport } from "../../src/node/replication/replication-report.ts";
-import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
 import { Alert, State, Stats } from "../components/basics.tsx";
 import { cluster } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatTime } from "../data/format.ts";
@@ -12,7 +11,7 @@ import { useObservable } from "../data/observable.ts";
 /** For each request, all nodes inspect all their replicas. So a viewer asks less often if there are many tablets. */
 const intervalMs = (report: ReplicationReport | undefined): number => Math.max(5_000, 5 * (report?.tablets.total ?? 0));
 
-export const useReplication = (): Polled<ReplicationReport> => usePolling("replication", { intervalMs });
+export const useReplication = (): Polled<ReplicationReport> => usePolling("GET replication", {}, { intervalMs });
 
 export function Replication(): JSX.Element {
   const { latest } = useObservable(cluster);
@@ -153,7 +152,7 @@ function Disks({ nodes }: Pick<ReplicationReport, "nodes">): JSX.Element {
 }
 
 function Scrub({ run }: { readonly run: string }): JSX.Element {
-  const { value, error } = usePolling<ScrubStatus>("scrub", { intervalMs: 5_000 });
+  const { value, error } = usePolling("GET scrub", {}, { intervalMs: 5_000 });
   const passes = [
     ...(value?.running ? [{ ...value.running, name: "Running since", atMs: value.running.startedAtMs }] : []),
     ...(value?.last ? [{ ...value.last, name: "Finished", atMs: value.last.finishedAtMs }] : []),

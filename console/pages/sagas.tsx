@@ -1,8 +1,9 @@
 /** The Sagas page: the list of runs, and each run's timeline with operator actions. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import type { SagaRun } from "../../src/api/console-pages.ts";
 import { shellWord } from "../../src/base/shell-word.ts";
-import type { SagaPage, SagaRun } from "../../src/protocols/console/run-routes.ts";
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
 import { Alert, ConfirmButton, Pager, State, type Tone } from "../components/basics.tsx";
@@ -10,7 +11,7 @@ import { Subscriptions } from "../components/subscriptions.tsx";
 import { formatMs, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf, navigate, route } from "../data/route.ts";
 import { ScheduleList } from "./schedules.tsx";
 
@@ -53,13 +54,10 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
   const [saga, setSaga] = useState("");
   const [attribute, setAttribute] = useState("");
   const [starts, setStarts] = useState<readonly string[]>([""]);
-  const query = new URLSearchParams(scope);
-  const from = starts.at(-1) ?? "";
-  if (from !== "") query.set("from", from);
-  if (status !== "") query.set("status", status);
-  if (saga !== "") query.set("saga", saga);
+  const given = Object.entries({ from: starts.at(-1) ?? "", status, saga }).filter(([, text]) => text !== "");
   const [, name, wanted = ""] = /^([^=]+)=?(.*)$/.exec(attribute) ?? [];
-  if (name !== undefined) query.set(`attributes.${name}`, wanted);
+  if (name !== undefined) given.push([`attributes.${name}`, wanted]);
+  const query = { ...scope, ...Object.fromEntries(given) };
   const textFilter = (label: string, text: string, set: (text: string) => void, placeholder: string): JSX.Element => (
     <label>
       {label}{" "}
@@ -73,7 +71,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
       />
     </label>
   );
-  const { value, error } = usePolling<SagaPage>(`console/sagas?${query.toString()}`, { intervalMs: LIST_POLL_MS });
+  const { value, error } = usePolling("GET console/sagas", query, { intervalMs: LIST_POLL_MS });
   const { runs = [], next = null } = value ?? {};
   return (
     <section aria-label="Runs">
@@ -164,18 +162,14 @@ const attributesOf = ({ attributes = {} }: SagaRun["run"]): string =>
 
 function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }): JSX.Element {
   // A browser would resolve `.` and `..`, even if they are escaped. The node removes the slash.
-  const path = `console/sagas/${encodeURIComponent(id === "." || id === ".." ? `/${id}` : id)}`;
-  const { value, error, refresh } = usePolling<SagaRun>(`${path}?${new URLSearchParams(scope).toString()}`, {
-    intervalMs: 1_000,
-  });
+  const named = { ...scope, shown: id === "." || id === ".." ? `/${id}` : id };
+  const { value, error, refresh } = usePolling("GET console/sagas/{shown}", named, { intervalMs: 1_000 });
   const { isBusy, error: failure, run: runAction } = useAction();
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { run, state, timeline, isTruncated, waiting, stack } = value;
-  const act = (what: string, body: object = {}): void =>
-    runAction(async () => {
-      await request(`${path}/${what}`, { body: { ...body, ...scope } });
-      refresh();
-    });
+  const act = (verb: "retry" | "resume" | "pause" | "compensate"): void =>
+    change(call(`POST console/sagas/{shown}/${verb}`, named));
+  const change = (sent: Promise<void>): void => runAction(() => sent.then(refresh));
   const isSuspended = run.status === "paused" || run.status === "parked";
   return (
     <>
@@ -232,8 +226,8 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             rows={timeline}
             isOver={hasEnded(run.status)}
             isBusy={isBusy}
-            onSkip={(step) => act("skip", { path: step })}
-            onDecide={(step, ok) => act("decide", { path: step, ok })}
+            onSkip={(step) => change(call("POST console/sagas/{shown}/skip", { ...named, path: step }))}
+            onDecide={(step, ok) => change(call("POST console/sagas/{shown}/decide", { ...named, path: step, ok }))}
           />
         )}
       </section>

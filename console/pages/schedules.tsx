@@ -1,14 +1,14 @@
 /** The schedules of sagas: their next times and missed starts, and a form that creates or changes one. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { parseJsonWith } from "../../src/formats/text/json-lines.ts";
-import type { SchedulePage } from "../../src/protocols/console/schedule-routes.ts";
 import { containsTagged } from "../../src/saga/payload.ts";
 import type { OverlapPolicy, ScheduleView } from "../../src/saga/schedules/schedule-rows.ts";
 import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
 import { formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
 const POLL_MS = 4_000;
@@ -21,17 +21,15 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
   const [starts, setStarts] = useState<readonly string[]>([]);
   const [edited, setEdited] = useState<ScheduleView | undefined>(undefined);
   const [draft, setDraft] = useState(blank);
-  const from = starts.at(-1);
-  const query = new URLSearchParams(from === undefined ? scope : { ...scope, from });
-  const { value, error, refresh } = usePolling<SchedulePage>(`console/schedules?${query.toString()}`, {
-    intervalMs: POLL_MS,
-  });
+
+  const { value, error, refresh } = usePolling(
+    "GET console/schedules",
+    { ...scope, from: starts.at(-1) },
+    { intervalMs: POLL_MS },
+  );
   const { isBusy, error: failure, run } = useAction();
   const { schedules = [], next = null } = value ?? {};
-  const post = async (verb: string, body: object): Promise<void> => {
-    await request(`console/schedules/${verb}`, { body: { ...body, ...scope } });
-    refresh();
-  };
+
   const edit = (schedule: ScheduleView | undefined): void => {
     const { id, cron, timeZone, saga, input = "", overlap } = schedule ?? blank;
     setEdited(schedule);
@@ -49,7 +47,10 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
         const reason = "an object with $type and value is the stored form of a type that JSON lacks, such as bigint";
         throw new Error(`Cannot use the input: ${reason}; nothing was changed. Write plain JSON, or use a program`);
       }
-      await post(edited === undefined ? "create" : "update", { id: draft.id, ...changes, input });
+      const given = { ...scope, id: draft.id, ...changes, input };
+      if (edited === undefined) await call("POST console/schedules/create", { ...given, cron: draft.cron });
+      else await call("POST console/schedules/update", given);
+      refresh();
       edit(undefined);
     });
   };
@@ -108,7 +109,8 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
             <tbody>
               {schedules.map((schedule) => {
                 const { id, paused, declared, nextMs, lastRun, missed, lastMissedMs } = schedule;
-                const act = (verb: string) => (): void => run(() => post(verb, { id }));
+                const act = (verb: "pause" | "resume" | "delete") => (): void =>
+                  run(() => call(`POST console/schedules/${verb}`, { ...scope, id }).then(refresh));
                 return (
                   <tr key={id}>
                     <th scope="row">

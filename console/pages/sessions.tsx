@@ -1,17 +1,13 @@
 /** The Sessions page: the SQL sessions and top statements of all nodes, as in `althing session`. */
+
 import type { JSX } from "preact";
-import type { PartialResult, SessionJson, StatementJson } from "../../src/services/cluster-sessions.ts";
+import type { SessionJson } from "../../src/api/sessions.ts";
 import { Alert, ConfirmButton, State, type Tone } from "../components/basics.tsx";
 import { formatCount, formatDuration, formatMs, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatKeyName } from "../data/names.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 import { mayAdminister } from "../data/session.ts";
-
-interface SessionList extends PartialResult {
-  readonly sessions: readonly SessionJson[];
-  readonly total: number;
-}
 
 /** Each poll calls every node. */
 const POLL_MS = 3_000;
@@ -19,11 +15,11 @@ const SESSIONS_MAX = 100;
 const STATEMENTS_MAX = 20;
 
 export function Sessions(): JSX.Element {
-  const { value, error, refresh } = usePolling<SessionList>(`sessions?limit=${SESSIONS_MAX}`, { intervalMs: POLL_MS });
+  const { value, error, refresh } = usePolling("GET sessions", { limit: SESSIONS_MAX }, { intervalMs: POLL_MS });
   const { isBusy, error: failure, run } = useAction();
-  const signal = (pid: number, action: string): void =>
+  const signal = (pid: number, action: "cancel" | "terminate"): void =>
     run(async () => {
-      await request(`sessions/${pid}/${action}`, { body: {} });
+      await call(`POST sessions/{pid}/${action}`, { pid });
       refresh();
     });
   const { sessions = [], total = 0, silentNodes = [] } = value ?? {};
@@ -78,15 +74,15 @@ function toneOf({ blocks, waitsFor, state }: SessionJson): Tone {
 function Row(props: {
   readonly session: SessionJson;
   readonly isBusy: boolean;
-  readonly signal: (pid: number, action: string) => void;
+  readonly signal: (pid: number, action: "cancel" | "terminate") => void;
 }): JSX.Element {
   const { pid, node, user, database, client, application, state, stateMs, waitsFor, blockedBy, blocks } = props.session;
-  const button = (label: string): JSX.Element => (
+  const button = (label: "Cancel" | "Terminate"): JSX.Element => (
     <ConfirmButton
       label={label}
       of={`session ${pid}`}
       isDisabled={props.isBusy}
-      onConfirm={() => props.signal(pid, label.toLowerCase())}
+      onConfirm={() => props.signal(pid, label === "Cancel" ? "cancel" : "terminate")}
     />
   );
   const holders = blockedBy.length === 0 ? "" : `, held by ${blockedBy.join(", ")}`;
@@ -122,10 +118,7 @@ function Row(props: {
 }
 
 function Statements(): JSX.Element {
-  const { value, error } = usePolling<{ readonly statements: readonly StatementJson[] }>(
-    `statements?limit=${STATEMENTS_MAX}`,
-    { intervalMs: POLL_MS },
-  );
+  const { value, error } = usePolling("GET statements", { limit: STATEMENTS_MAX }, { intervalMs: POLL_MS });
   const { statements = [] } = value ?? {};
   return (
     <section aria-label="Top statements">

@@ -1,7 +1,7 @@
 /** The query editor of the SQL page, with its history and results. */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { SqlOutcome, SqlTable } from "../../src/protocols/console/sql-routes.ts";
+import type { SqlOutcome, SqlTable } from "../../src/api/console-pages.ts";
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
 import { Alert } from "../components/basics.tsx";
 import { ResultGrid, SqlAlert } from "../components/result-grid.tsx";

@@ -6,7 +6,6 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { SqlOutline } from "../../src/protocols/console/sql-routes.ts";
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
 import { Alert } from "../components/basics.tsx";
 import { Icon } from "../components/icon.tsx";
@@ -21,9 +20,7 @@ import { TableBrowser } from "./sql-table.tsx";
 export function Sql(): JSX.Element {
   const { rest: view, query } = useObservable(route);
   const database = query.get("database") ?? DEFAULT_DATABASE;
-  const { value, error, refresh } = usePolling<SqlOutline>(`console/sql?${new URLSearchParams({ database })}`, {
-    intervalMs: 10_000,
-  });
+  const { value, error, refresh } = usePolling("GET console/sql", { database }, { intervalMs: 10_000 });
   const [filter, setFilter] = useState("");
   const { relations = [], databases = [], total = 0 } = value ?? {};
   const current = relations.find(({ schema, name }) => schema === query.get("schema") && name === query.get("table"));

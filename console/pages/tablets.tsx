@@ -1,7 +1,8 @@
 /** The database's tablets in key order. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
+import type { TabletJson } from "../../src/api/tablets.ts";
 import { Alert, Pager, State } from "../components/basics.tsx";
 import { cluster, type NodeView } from "../data/cluster.ts";
 import { formatBytes, formatCount, plural } from "../data/format.ts";
@@ -9,32 +10,12 @@ import { usePolling } from "../data/hooks.ts";
 import { formatKey } from "../data/names.ts";
 import { useObservable } from "../data/observable.ts";
 
-/** A row of `GET /_althing/v1/tablets`. */
-interface TabletRow {
-  readonly tablet: number;
-  readonly from: KeyJson | null;
-  readonly to: KeyJson | null;
-  readonly replicas: readonly number[];
-  readonly pinned: boolean;
-  readonly change: { readonly type: string } | null;
-  readonly leader: {
-    readonly node: number;
-    readonly sizeBytes: number;
-    readonly requestsPerSecond: number;
-    readonly locks: number;
-    readonly waiting: number;
-  } | null;
-}
-
 const ROWS = 50;
 
 export function Tablets(): JSX.Element {
   const [offset, setOffset] = useState(0);
   const { nodes } = useObservable(cluster);
-  const { value, error } = usePolling<{ readonly tablets: readonly TabletRow[]; readonly total: number }>(
-    `tablets?offset=${offset}&limit=${ROWS}`,
-    { keepPrevious: true },
-  );
+  const { value, error } = usePolling("GET tablets", { offset, limit: ROWS }, { keepPrevious: true });
   const { tablets = [], total = 0 } = value ?? {};
   const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
   const loadMax = Math.max(1, ...tablets.map(({ leader }) => leader?.requestsPerSecond ?? 0));
@@ -111,7 +92,7 @@ export function Tablets(): JSX.Element {
   );
 }
 
-const rangeOf = ({ from, to }: Pick<TabletRow, "from" | "to">): string =>
+const rangeOf = ({ from, to }: Pick<TabletJson, "from" | "to">): string =>
   `from ${from === null ? "min" : formatKey(from)} to ${to === null ? "max" : formatKey(to)}`;
 
 /** The replica map: one column per tablet and one row per node. The table contains the same information. */
@@ -119,10 +100,10 @@ function Ranges({
   tablets,
   nodes,
 }: {
-  readonly tablets: readonly TabletRow[];
+  readonly tablets: readonly TabletJson[];
   readonly nodes: readonly NodeView[];
 }): JSX.Element {
-  const partOf = ({ leader, replicas }: TabletRow, node: number): string =>
+  const partOf = ({ leader, replicas }: TabletJson, node: number): string =>
     leader?.node === node ? "leads" : replicas.includes(node) ? "follows" : "";
   return (
     <figure class="ranges">

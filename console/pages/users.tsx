@@ -1,36 +1,23 @@
 /** Users and roles with their permissions, equivalent to `althing user` and `althing role`. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { PermissionJson } from "../../src/protocols/api/permission-json.ts";
+import type { RoleJson, UserJson } from "../../src/api/users.ts";
 import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
+import { call, type InputAt } from "../data/request.ts";
 
-interface Holder {
-  readonly name: string;
-  readonly permissions: readonly PermissionJson[];
-}
-
-interface UserRow extends Holder {
-  readonly admin: boolean;
-  readonly roles: readonly string[];
-  readonly password: boolean;
-  readonly accessKeys: readonly unknown[];
-  readonly tokens: readonly unknown[];
-}
-
-/** Sends a POST, and calls `then` if it succeeds. A string is a change of permissions, for `changeOf`. */
-type Post = (path: string, body: object | string, then?: () => void) => void;
+/** Sends a change, and calls `then` if it succeeds. */
+type Post = (send: () => Promise<unknown>, then?: () => void) => void;
 
 export function Users(): JSX.Element {
   const [starts, setStarts] = useState<readonly string[]>([""]);
-  const after = encodeURIComponent(starts.at(-1) ?? "");
-  const users = usePolling<{ readonly users: readonly UserRow[]; readonly more: boolean }>(`users?after=${after}`);
-  const roles = usePolling<{ readonly roles: readonly Holder[] }>("roles");
+  const users = usePolling("GET users", { after: starts.at(-1) });
+  const roles = usePolling("GET roles", {});
   const { error: failure, run } = useAction();
-  const post: Post = (path, body, then) =>
+  const post: Post = (send, then) =>
     run(async () => {
-      await request(path, { body: typeof body === "string" ? changeOf(body) : body });
+      await send();
       then?.();
       users.refresh();
       roles.refresh();
@@ -81,7 +68,8 @@ function CreateForm({ kind, post }: Props): JSX.Element {
   const [password, setPassword] = useState("");
   const create = (event: Event): void => {
     event.preventDefault();
-    post(`${kind}s`, password === "" ? { name } : { name, password }, () => {
+    const send = () => call(`POST ${kind}s`, password === "" ? { name } : { name, password });
+    post(send, () => {
       setName("");
       setPassword("");
     });
@@ -115,7 +103,7 @@ function HolderTable({
   kind,
   rows,
   post,
-}: Props & { readonly rows: readonly (Holder | UserRow)[] }): JSX.Element | null {
+}: Props & { readonly rows: readonly (RoleJson | UserJson)[] }): JSX.Element | null {
   if (rows.length === 0) return null;
   return (
     <div class="scroll">
@@ -139,9 +127,10 @@ function HolderTable({
   );
 }
 
-function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow }): JSX.Element {
+function HolderRow({ kind, row, post }: Props & { readonly row: RoleJson | UserJson }): JSX.Element {
   const [text, setText] = useState("");
-  const path = `${kind}s/${encodeURIComponent(row.name)}`;
+  const change = (verb: "grant" | "revoke", given: string) => () =>
+    call(`POST ${kind}s/{name}/${verb}`, { name: row.name, ...changeOf(given) });
   const grants = [
     ...("admin" in row && row.admin ? ["admin"] : []),
     ...("roles" in row ? row.roles.map((role) => `role ${role}`) : []),
@@ -149,7 +138,7 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
   ];
   const grant = (event: Event): void => {
     event.preventDefault();
-    post(`${path}/grant`, text.trim(), () => setText(""));
+    post(change("grant", text.trim()), () => setText(""));
   };
   return (
     <tr>
@@ -162,7 +151,7 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
             <ConfirmButton
               label="Revoke"
               of={`${one} from ${row.name}`}
-              onConfirm={() => post(`${path}/revoke`, one)}
+              onConfirm={() => post(change("revoke", one))}
             />
           </div>
         ))}
@@ -182,14 +171,18 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
         </form>
       </td>
       <td class="number">
-        <ConfirmButton label="Delete" of={row.name} onConfirm={() => post(`${path}/remove`, {})} />
+        <ConfirmButton
+          label="Delete"
+          of={row.name}
+          onConfirm={() => post(() => call(`POST ${kind}s/{name}/remove`, { name: row.name }))}
+        />
       </td>
     </tr>
   );
 }
 
 /** The request for `admin`, `role NAME` or `ACTIONS RESOURCE`. The node validates it. */
-function changeOf(text: string): object {
+function changeOf(text: string): Omit<InputAt<"POST users/{name}/grant">, "name"> {
   const [, first = "", rest = ""] = /^\s*(\S*) *(.*)$/s.exec(text) ?? [];
   if (first === "admin") {
     if (rest === "") return { admin: true };
@@ -199,7 +192,7 @@ function changeOf(text: string): object {
   return first === "role" ? { roles: [rest] } : { permissions: [{ actions: first.split(","), resource: rest }] };
 }
 
-function credentialsOf({ password, accessKeys, tokens }: UserRow): string {
+function credentialsOf({ password, accessKeys, tokens }: UserJson): string {
   const counted = (count: number, noun: string): readonly string[] =>
     count === 0 ? [] : [`${count} ${noun}${count === 1 ? "" : "s"}`];
   const all = [

@@ -1,11 +1,12 @@
 /** Transactions that are blocked on a lock or unresolved. */
+
 import type { JSX } from "preact";
-import type { TransactionJson, WaitJson } from "../../src/protocols/api/transaction-json.ts";
+import type { WaitJson } from "../../src/api/tablets.ts";
 import { Alert, ConfirmButton } from "../components/basics.tsx";
 import { formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatKey, formatKeyName } from "../data/names.ts";
-import { request } from "../data/request.ts";
+import { call } from "../data/request.ts";
 
 /** Longer than the default interval, because each poll scans every tablet leader. */
 const POLL_MS = 4_000;
@@ -20,14 +21,11 @@ function formatWait({ transaction, session, key, name }: WaitJson): string {
 }
 
 export function Transactions(): JSX.Element {
-  const { value, error, refresh } = usePolling<{
-    readonly transactions: readonly TransactionJson[];
-    readonly silentNodes: readonly number[];
-  }>("transactions?limit=100", { intervalMs: POLL_MS });
+  const { value, error, refresh } = usePolling("GET transactions", { limit: 100 }, { intervalMs: POLL_MS });
   const { isBusy, error: failure, run } = useAction();
   const resolve = (id: string): void =>
     run(async () => {
-      await request(`transactions/${id}/resolve`, { body: {} });
+      await call("POST transactions/{transaction}/resolve", { transaction: id });
       refresh();
     });
   const { transactions = [], silentNodes = [] } = value ?? {};

@@ -19,3 +19,5 @@ export const OPERATE: Requirement = ["operate", CLUSTER];
 export const BACKUP: Requirement = ["backup", CLUSTER];
 
 export const AUDIT: Requirement = ["audit", CLUSTER];
+
+export const MANAGE_USERS: Requirement = ["users", CLUSTER];

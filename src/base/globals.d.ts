@@ -28,6 +28,7 @@ declare class TextDecoder {
 }
 
 declare class URL {
+  static parse(url: string): URL | null;
   constructor(url: string, base?: string);
   readonly href: string;
   readonly origin: string;

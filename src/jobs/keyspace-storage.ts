@@ -2,7 +2,7 @@
  * Rows of the transactional keyspace. As input, each is a JSON line: `{"key":…,"value":…}`, or the columns of an SQL
  * table or query. All come from one snapshot (`database/held-snapshot.ts`), which tasks read in one range per tablet.
  */
-import * as v from "valibot";
+import { snapshotRoutes } from "../api/jobs.ts";
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
@@ -33,12 +33,8 @@ import { QueryInput } from "./query-input.ts";
 const PAGE_CHARACTERS = 256 * 1024;
 /** `renewHold` repeats a call that fails, and a hold that is not released expires. So a job ends without waiting. */
 const RENEWAL_TIMEOUT_MS = 5_000;
-const IDEMPOTENT = { idempotent: true };
 /** The range of a query that is not split. */
 const WHOLE: KeyRange = { from: new Uint8Array(0), to: undefined };
-const nothing = v.object({});
-const holdResponse = v.object({ at: v.number() });
-const partsResponse = v.object({ parts: v.array(v.object({ from: v.string(), to: v.string(), bytes: v.number() })) });
 
 export class KeyspaceStorage implements JobStorage {
   readonly #urls: readonly string[];
@@ -93,7 +89,7 @@ export class KeyspaceStorage implements JobStorage {
     const { from, to = from } = requested; // both kinds of input are bounded
     // Tablets that split meanwhile are read through the same ranges.
     const request = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at: snapshot.at };
-    const { parts } = await this.#api.post("snapshots/parts", request, partsResponse, { reads: true });
+    const { parts } = await this.#api.call(snapshotRoutes.parts, request);
     const files = parts.map((part) => {
       const range = { from: fromBase64(part.from), to: fromBase64(part.to) };
       return { path, size: part.bytes, version: versionOf(snapshot, range) };
@@ -103,7 +99,7 @@ export class KeyspaceStorage implements JobStorage {
 
   async #newHold(input: string): Promise<HeldSnapshot> {
     const id = newSessionId(this.#random);
-    return { id, at: timestamp((await this.#api.post("snapshots/hold", { id, input }, holdResponse, IDEMPOTENT)).at) };
+    return { id, at: timestamp((await this.#api.call(snapshotRoutes.hold, { id, input })).at) };
   }
 
   hold({ path, version }: StoredFile): Holding {
@@ -128,13 +124,11 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   #holds(input: string): HoldStore {
-    const call = async (name: string, request: object): Promise<void> => {
-      await this.#renewals.post(`snapshots/${name}`, request, nothing, IDEMPOTENT);
-    };
+    const api = this.#renewals;
     return {
-      create: (id, { at }) => call("hold", { id, input, at }),
-      heartbeat: (id, beat) => call("heartbeat", { id, beat }),
-      end: (id) => call("release", { id }).then(() => true),
+      create: async (id, { at }) => void (await api.call(snapshotRoutes.hold, { id, input, at })),
+      heartbeat: (id, beat) => api.call(snapshotRoutes.heartbeat, { id, beat }),
+      end: (id) => api.call(snapshotRoutes.release, { id }).then(() => true),
     };
   }
 

@@ -1,5 +1,5 @@
 /** A view or a query as the input of a job. A node runs it (`protocols/api/job-sql.ts`), and sends JSON lines. */
-import * as v from "valibot";
+import { jobSqlRoutes } from "../api/jobs.ts";
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
@@ -13,7 +13,6 @@ import { QUERY_SUCCEEDED, ROWS_END } from "../mapreduce/sql-locations.ts";
 import { apiOf, type NodeEndpoints } from "./cluster/job-client.ts";
 
 const RETRY_MS = 10_000;
-const rangesResponse = v.object({ ranges: v.nullable(v.array(v.object({ from: v.string(), to: v.string() }))) });
 
 export class QueryInput {
   readonly #api: ApiClient;
@@ -28,7 +27,7 @@ export class QueryInput {
 
   /** As `JobSession.ranges`. */
   async ranges(input: string, at: number): Promise<readonly KeyRange[] | undefined> {
-    const { ranges } = await this.#api.post("job-sql/ranges", { input, at }, rangesResponse, { reads: true });
+    const { ranges } = await this.#api.call(jobSqlRoutes.ranges, { input, at });
     return ranges?.map(({ from, to }) => ({ from: fromBase64(from), to: fromBase64(to) }));
   }
 

@@ -24,7 +24,16 @@ export function plainOf(payload: JsonValue): unknown {
 export const plainJson = (payload: JsonValue): string => JSON.stringify(plainOf(payload) ?? null);
 
 /** A field that the run does not have is absent. */
-export function runJson(run: RunView): object {
+export type RunJson = Pick<RunView, "id" | "saga" | "version" | "status" | "createdMs"> & {
+  readonly [K in OptionalField]: RunView[K] | undefined;
+} & {
+  readonly input?: unknown;
+  readonly result?: unknown;
+  readonly error?: object | undefined;
+};
+type OptionalField = "note" | "startMs" | "queue" | "key" | "priority" | "startedBy" | "attributes";
+
+export function runJson(run: RunView): RunJson {
   const { id, saga, version, status, note, createdMs, startMs, queue, key, priority, startedBy, input, data } = run;
   return {
     ...{ id, saga, version, status, note, createdMs, startMs, queue, key, priority, startedBy },

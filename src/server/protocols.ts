@@ -1,9 +1,8 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
-import { backupRoutes } from "../backup/backup-routes.ts";
+
+import { backupHandlers } from "../backup/backup-routes.ts";
 import type { NodeBackups } from "../backup/node-backups.ts";
-import { restoreRoute } from "../backup/restore/restore-routes.ts";
 import { defaultTimings } from "../config/limits.ts";
-import type { ReplicatedSettings } from "../coordination/replicated-settings.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
@@ -18,38 +17,46 @@ import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { NodeEvents } from "../node/events/node-events.ts";
 import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
-import type { MasterKeyRotation } from "../node/master-key-rotation.ts";
-import type { Replication } from "../node/replication/replication.ts";
-import type { TabletScrub } from "../node/scrub/tablet-scrub.ts";
-import type { ClusterVersion } from "../node/version/cluster-version.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
-import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
-import { auditRoutes } from "../protocols/api/audit-routes.ts";
+import { tabletHandlers } from "../protocols/api/admin-routes.ts";
+import { type ApiHandlers, JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
-import { encryptionRoutes } from "../protocols/api/encryption-routes.ts";
-import { eventRoutes } from "../protocols/api/event-routes.ts";
+import {
+  auditHandlers,
+  type ClusterServices,
+  clusterHandlers,
+  STOP_PROBE_PATH,
+  serveStopProbe,
+  sessionHandlers,
+} from "../protocols/api/cluster-routes.ts";
+import { eventHandlers } from "../protocols/api/event-routes.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
+import { fileHandlers, linkHandlers } from "../protocols/api/file-routes.ts";
 import { InodeContents } from "../protocols/api/inode-contents.ts";
-import { inodeRoutes } from "../protocols/api/inode-routes.ts";
-import { jobRoutes } from "../protocols/api/job-routes.ts";
+import { fileSessionHandlers, inodeHandlers } from "../protocols/api/inode-routes.ts";
+import { jobHandlers } from "../protocols/api/job-routes.ts";
 import { JobSql, LOAD_PATH, ROWS_PATH } from "../protocols/api/job-sql.ts";
-import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
+import { joinHandlers } from "../protocols/api/join-routes.ts";
+import { loginHandlers } from "../protocols/api/login-routes.ts";
+import { roleHandlers } from "../protocols/api/role-routes.ts";
 import { RunRoutes } from "../protocols/api/run-routes.ts";
-import { sagaRoutes } from "../protocols/api/saga-routes.ts";
-import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
-import { settingRoutes } from "../protocols/api/setting-routes.ts";
+import { sagaHandlers } from "../protocols/api/saga-routes.ts";
 import { serveShuffleCopy } from "../protocols/api/shuffle-copy.ts";
-import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
-import { twoPhaseCommitRoutes } from "../protocols/api/two-phase-commit-routes.ts";
-import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
+import { snapshotHandlers } from "../protocols/api/snapshot-routes.ts";
+import { TransactionRoutes } from "../protocols/api/transaction-routes.ts";
+import { twoPhaseCommitHandlers } from "../protocols/api/two-phase-commit-routes.ts";
+import { userHandlers } from "../protocols/api/user-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
-import { consoleRoutes } from "../protocols/console/console-routes.ts";
-import { consoleTokenRoute } from "../protocols/console/console-token.ts";
+import { devHandlers, filePageHandlers } from "../protocols/console/console-routes.ts";
+import { consoleTokenHandlers } from "../protocols/console/console-token.ts";
+import { keyPageHandlers } from "../protocols/console/key-routes.ts";
 import { INSTANCE_PATH, NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
-import { jobPageRoutes, sagaPageRoutes } from "../protocols/console/run-routes.ts";
-import { schedulePageRoutes } from "../protocols/console/schedule-routes.ts";
+import { jobPageHandlers, sagaPageHandlers } from "../protocols/console/run-routes.ts";
+import { schedulePageHandlers } from "../protocols/console/schedule-routes.ts";
+import { sqlPageHandlers } from "../protocols/console/sql-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
+import { HttpAccess } from "../protocols/http/http-access.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
@@ -63,24 +70,20 @@ import { TableAccess } from "../services/table-access.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
 import type { JobSessions } from "../sql/contract/job-session.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
+import type { TransactionService } from "../txn/transaction-service.ts";
 import { READ_PATH, WRITE_PATH } from "../wire/inode-wire.ts";
 import { TrustedProxies } from "../wire/trusted-proxies.ts";
-import { debugRoute } from "./monitoring/debug-route.ts";
+import { debugHandlers } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
 /** The region that S3 reports. Clients may sign with any region. */
 const REGION = "us-east-1";
 
 /** The services of a node that stores data. */
-export interface DataServices {
+export interface DataServices extends ClusterServices {
   readonly keyspace: KeyspaceSource;
   readonly auditLogs: ClusterAudit;
-  readonly settings: ReplicatedSettings;
-  readonly replication: Replication;
   readonly backups: NodeBackups;
-  readonly clusterVersion: ClusterVersion;
-  readonly scrub: TabletScrub;
-  readonly masterKeys: MasterKeyRotation;
   readonly objects: ObjectStore;
   readonly inodes: NodeInodes;
   readonly events: NodeEvents;
@@ -152,77 +155,125 @@ function consolePages(port: Port): Protocol {
   };
 }
 
-/** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
-export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
-  const {
-    keyspace,
-    objects,
-    inodes,
-    store,
-    sql,
-    querySqlNodes,
-    auditLogs,
-    clusterVersion,
-    scrub,
-    settings,
-    replication,
-    backups,
-  } = services;
-  const { limits, observer, jobSlots, tasks } = port;
-  const { service } = keyspace;
+/** What the handlers of the JSON API share with each other, and with the calls of `althing/client`. */
+export interface ApiParts extends Pick<Port, "limits" | "budget" | "observer"> {
+  readonly keyspace: KeyspaceSource;
+  readonly service: TransactionService;
+  readonly http: HttpAccess;
+  readonly transactions: OpenTransactions;
+  readonly tables: TableAccess;
+}
+
+export function apiParts(port: Port, keyspace: KeyspaceSource): ApiParts {
+  const { limits, budget, observer } = port;
+  const [{ service }, http] = [keyspace, httpAccessOf(port)];
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
   port.ledger.add(transactions.resource);
-  const http = httpAccessOf(port);
-  const files = objects && { service: new StoredFiles(objects, nodeKernels), guard: new FileGuard(http, objects) };
-  const { access } = http;
-  const tables = new TableAccess(service, access, port.authenticator.users?.sqlRoles);
-  const shared = { transactions, limits, budget: port.budget, observer, http };
-  const calls = new ClientCalls({ service, tables, ...shared });
+  const tables = new TableAccess(service, http.access, port.authenticator.users?.sqlRoles);
+  return { keyspace, service, http, transactions, tables, limits, budget, observer };
+}
+
+interface KeyspaceExtras {
+  readonly sessions?: ClusterSessions;
+  readonly guard?: FileGuard | undefined;
+  readonly jobSql?: JobSql;
+  readonly runWaiters?: RunWaiters;
+}
+
+type DataFamily =
+  | "cluster"
+  | "audit"
+  | "sessions"
+  | "backups"
+  | "events"
+  | "jobSql"
+  | "keyPage"
+  | "sqlPage"
+  | "inodes"
+  | "fileSessions"
+  | "files"
+  | "links"
+  | "filePage";
+
+/** The handlers that need no service but the keyspace. */
+export function keyspaceHandlers(port: Port, parts: ApiParts, extras: KeyspaceExtras): Omit<ApiHandlers, DataFamily> {
+  const { keyspace, service, transactions, tables } = parts;
+  const { authenticator, tasks, report } = port;
+  const { access, users } = authenticator;
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const db = openDatabase(service, ports);
-  const jobs = jobAccess(port, db);
-  const sagas = new SagaAccess(db, access);
+  const [jobs, sagas] = [jobAccess(port, db), new SagaAccess(db, access)];
   const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
-  const jobSql = sql && new JobSql({ sql, service, ...shared });
   const hasKeyspace = (): boolean => keyspace.admin.nodes().some(({ tablets }) => tablets > 0);
-  const api = new JsonApi({
-    ...{ keyspace, files, jobSlots, tasks, ...shared },
-    join: port.join,
-    isRemoved: port.isRemoved,
-    sessions: querySqlNodes && new ClusterSessions(querySqlNodes),
-    extraRoutes: [
-      ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
-      ...(jobSql?.routes() ?? []),
-      ...snapshotRoutes({ keyspace, db, access, tables, jobSql, ageMsMax }),
-      ...[
-        ...sagaRoutes(sagas, ports),
-        ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
-        ...sagaPageRoutes(sagas, ports),
-        ...schedulePageRoutes(sagas, ports),
-      ],
-      ...twoPhaseCommitRoutes({ db, service, ports, access, hasKeyspace }),
-      ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
-      ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
-      ...(services.events === undefined || files === undefined || sql === undefined
-        ? []
-        : eventRoutes({ subscriptions: services.events.subscriptions, guard: files.guard, sql, access })),
-      ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
-      ...(scrub === undefined ? [] : scrubRoutes(scrub)),
-      ...(services.masterKeys === undefined ? [] : encryptionRoutes(services.masterKeys)),
-      ...(settings === undefined ? [] : settingRoutes(settings)),
-      ...(replication === undefined ? [] : replicationRoutes(replication)),
-      ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),
-      ...(port.debug === undefined ? [] : [debugRoute(port.debug, port.metrics)]),
-      ...consoleRoutes({ store, sql, access, proxies: http.proxies, guard: files?.guard, dev: port.report?.dev }),
-      ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
-    ],
-  });
   return {
-    routes: api.routes,
+    transactions: new TransactionRoutes(service, transactions, access, port.budget.running).handlers(port.jobSlots),
+    tablets: tabletHandlers(keyspace.admin, extras.sessions),
+    jobs: jobHandlers(jobs, extras.guard),
+    jobPage: jobPageHandlers(jobs),
+    snapshots: snapshotHandlers({ keyspace, db, access, tables, jobSql: extras.jobSql, ageMsMax }),
+    sagas: sagaHandlers(sagas, ports),
+    runs: new RunRoutes(sagas, ports, extras.runWaiters).handlers(),
+    sagaPage: sagaPageHandlers(sagas, ports),
+    schedulePage: schedulePageHandlers(sagas, ports),
+    twoPhaseCommit: twoPhaseCommitHandlers({ db, service, ports, access, hasKeyspace }),
+    login: users && loginHandlers(authenticator, users),
+    users: users && userHandlers(users, authenticator),
+    roles: users && roleHandlers(users, access),
+    join: port.join && joinHandlers(port.join, access),
+    tasks: tasks && { list: () => ({ nowMs: Date.now(), tasks: tasks.list() }) },
+    debug: port.debug && debugHandlers(port.debug, port.metrics),
+    dev: report?.dev && devHandlers(report.dev),
+    consoleToken: report && consoleTokenHandlers(authenticator, report.members),
+  };
+}
+
+export const objectHandlers = (guard: FileGuard): Pick<ApiHandlers, "files" | "links" | "filePage"> => ({
+  files: fileHandlers(new StoredFiles(guard.objects, nodeKernels), guard),
+  links: linkHandlers(guard),
+  filePage: filePageHandlers(guard),
+});
+
+/** The JSON API, and the calls of `althing/client`. */
+export function keyspaceApi(port: Port, services: DataServices): Protocol {
+  const { sql, inodes, runWaiters } = services;
+  const parts = apiParts(port, services.keyspace);
+  const { access, proxies } = parts.http;
+  const guard = new FileGuard(parts.http, services.objects);
+  const [jobSql, sessions] = [new JobSql({ sql, ...parts }), new ClusterSessions(services.querySqlNodes)];
+  const handlers: ApiHandlers = {
+    ...keyspaceHandlers(port, parts, { sessions, guard, jobSql, runWaiters }),
+    ...objectHandlers(guard),
+    inodes: inodeHandlers(inodes, guard),
+    fileSessions: fileSessionHandlers(inodes, guard),
+    cluster: clusterHandlers(services),
+    audit: auditHandlers(services.auditLogs),
+    sessions: sessionHandlers(sessions),
+    backups: backupHandlers(services.backups, access),
+    events: eventHandlers({ subscriptions: services.events.subscriptions, guard, sql, access }),
+    jobSql: jobSql.handlers(),
+    keyPage: keyPageHandlers(services.store, access),
+    sqlPage: sqlPageHandlers({ sql, access, proxies }),
+  };
+  const api = jsonApi(port, parts, handlers);
+  return {
+    ...api,
     uploads: [LOAD_PATH],
     mounts: {
-      [LOAD_PATH]: (path, request, response) => path === LOAD_PATH && jobSql?.serveLoad(request, response) === true,
-      [ROWS_PATH]: (path, request, response) => path === ROWS_PATH && jobSql?.serveRows(request, response) === true,
+      [LOAD_PATH]: (path, request, response) => path === LOAD_PATH && jobSql.serveLoad(request, response),
+      [ROWS_PATH]: (path, request, response) => path === ROWS_PATH && jobSql.serveRows(request, response),
+      ...api.mounts,
+    },
+  };
+}
+
+/** Tests pass only the handlers that they need. */
+export function jsonApi(port: Port, parts: ApiParts, handlers: Partial<ApiHandlers>): Protocol {
+  const { transactions } = parts;
+  const calls = new ClientCalls(parts);
+  const api = new JsonApi({ ...parts, handlers, isRemoved: port.isRemoved });
+  return {
+    routes: api.routes,
+    mounts: {
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },

@@ -6,45 +6,14 @@
  *     does not include reading data or passwords.
  * sessions-api/partial-results. A result names the nodes that have not responded.
  */
+
 import { setImmediate } from "node:timers/promises";
+import type { SessionJson, StatementJson } from "../api/sessions.ts";
 import { toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { ActivityReports, ActivityRequest, KeyName, QueryPeers, SessionReport } from "../sql/contract/activity.ts";
 import { sumStatements } from "../sql/services/statement-sums.ts";
 import { redactedStatement } from "../sql/syntax/statement-text.ts";
-
-export interface SessionJson {
-  readonly pid: number;
-  readonly node: number;
-  readonly database: string;
-  readonly user: string;
-  readonly application: string;
-  /** `address:port`. Null: the client is in the node's process. */
-  readonly client: string | null;
-  readonly state: SessionReport["state"];
-  /** The running statement, or the last one. */
-  readonly statement: string;
-  /** The time in the current state. */
-  readonly stateMs: number;
-  readonly transactionMs: number | null;
-  readonly transaction: string | null;
-  /** The lock that it waits for, and the pids of the sessions that hold it. */
-  readonly waitsFor: KeyName | null;
-  readonly blockedBy: readonly number[];
-  /** The number of sessions that wait for it. */
-  readonly blocks: number;
-}
-
-export interface StatementJson {
-  readonly queryId: string;
-  readonly database: string;
-  readonly user: string;
-  readonly statement: string;
-  readonly calls: number;
-  readonly rows: number;
-  readonly totalMs: number;
-  readonly maxMs: number;
-}
 
 /** sessions-api/partial-results */
 export interface PartialResult {

@@ -4,6 +4,7 @@
  * of these snapshots.
  */
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import type { JobView } from "../../src/api/backups.ts";
 import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
 import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
 import { MARKER_FILE } from "../../src/backup/format/manifest.ts";
@@ -12,7 +13,6 @@ import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { BackupRows, jobKey } from "../../src/backup/jobs/job-rows.ts";
 import { PARKED } from "../../src/backup/jobs/job-run.ts";
-import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { scheduleOwner } from "../../src/backup/jobs/schedule-owners.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
@@ -50,8 +50,8 @@ import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
-import { lead } from "./lib/tablet-stories.ts";
 import { openSession, rowsOf as query } from "./lib/sql-load.ts";
+import { lead } from "./lib/tablet-stories.ts";
 
 beforeAll(loadParser);
 

@@ -1,11 +1,12 @@
 /** Distributes the work of one backup over the nodes, with about one request per node at a time. */
+
+import type { JobError } from "../../api/backups.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { CallService } from "../../group/peers/node-calls.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
 import { isTransient, type RunningJob } from "../jobs/job-run.ts";
-import type { JobError } from "../jobs/job-views.ts";
 import type { WorkRequest, WorkResult } from "./backup-worker.ts";
 
 /** Enough for a file over a link of 2 Mbit/s. A node that has crashed fails its calls immediately. */

@@ -5,6 +5,13 @@
  *     removes a backup that a job of this cluster reads. A directory may have several paths, through symbolic links.
  */
 import * as v from "valibot";
+import {
+  type JobError,
+  type JobView,
+  jobViewSchema,
+  type ScheduleView,
+  scheduleViewSchema,
+} from "../../api/backups.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
@@ -28,7 +35,6 @@ import {
   scheduleSchema,
 } from "./job-rows.ts";
 import { PARKED } from "./job-run.ts";
-import { type JobError, type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "./job-views.ts";
 import type { ScheduleOwner } from "./schedule-owners.ts";
 
 export interface BackupRequest {

@@ -12,6 +12,7 @@
  */
 import * as v from "valibot";
 import { SecretBox } from "../../access/secret-box.ts";
+import { type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "../../api/backups.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -22,8 +23,9 @@ import type { KeyRange } from "../../keyspace/key-range.ts";
 import { type Tuple, tupleRange } from "../../keyspace/tuple.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { backupError, type TargetSpec } from "../format/target.ts";
-import { type JobView, jobViewSchema, type ScheduleView, type Schema, scheduleViewSchema } from "./job-views.ts";
 import type { ScheduleOwner } from "./schedule-owners.ts";
+
+type Schema<T> = v.GenericSchema<unknown, T>;
 
 const SPACE = "althing backup";
 export const BACKUP_ROWS: KeyRange = tupleRange([SPACE]);

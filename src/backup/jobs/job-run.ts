@@ -17,6 +17,8 @@
  * backup-job/true-outcome. A job succeeds if it has published its work, even if a later step or attempt has failed. If
  *     that cannot be determined, its error says so.
  */
+
+import type { JobError, JobProgress, JobView } from "../../api/backups.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
@@ -39,7 +41,6 @@ import {
   scheduleSchema,
   stepsKey,
 } from "./job-rows.ts";
-import type { JobError, JobProgress, JobView } from "./job-views.ts";
 
 /** What a kind of job sees. Its methods fail with ABORTED once the job is canceled or runs elsewhere. */
 export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | "createdAtMs" | "request"> {

@@ -6,7 +6,7 @@
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER, isUser, type Principal } from "../../access/principal.ts";
-import type { JobError } from "./job-views.ts";
+import type { JobError } from "../../api/backups.ts";
 
 export interface ScheduleOwner {
   readonly user: string;

@@ -1,5 +1,5 @@
 /** Shows the progress of a backup or restore job until it ends. */
-import { type JobView, jobViewSchema } from "../../backup/jobs/job-views.ts";
+import { backupRoutes, type JobView } from "../../api/backups.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
@@ -34,7 +34,7 @@ export async function awaitJob({ output, signal }: CommandContext, api: ApiClien
       output.progress(progressText(job));
       await sleep(clock, POLL_MS, signal);
       job = await retry({ clock }, { ...OUTAGE, signal, retryIf }, () =>
-        api.get(`backups/jobs/${first.id}`, jobViewSchema),
+        api.call(backupRoutes.job, { backup: first.id }),
       );
     }
     return job;

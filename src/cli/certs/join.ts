@@ -6,6 +6,7 @@
  * join/pinned-ca. The new node presents its claim only to a server that the CA in the token has certified, or a public
  *     CA for that host. It accepts only a response that is encrypted with the token's key.
  */
+
 import { createHash, randomBytes, type X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { get } from "node:https";
@@ -13,6 +14,7 @@ import path from "node:path";
 import { rootCertificates } from "node:tls";
 import * as v from "valibot";
 import { JOIN_TOKEN_MS_MAX } from "../../access/join-tokens.ts";
+import { joinRoutes } from "../../api/join.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf, jsonOf } from "../../client/http/response-error.ts";
@@ -101,8 +103,7 @@ export async function createJoinToken(
   const { claim, cipher } = derive(secret);
   const files = JSON.stringify({ ca: pemOf(directory.trusted()), ...pair });
   const content = Buffer.from(nodeKernels.encrypt(cipher, utf8(files))).toString("base64");
-  const response = v.object({ expiresAtMs: v.number() });
-  const { expiresAtMs } = await client.post("join-tokens", { claim, node, content, ttlMs }, response);
+  const { expiresAtMs } = await client.call(joinRoutes.deposit, { claim, node, content, ttlMs });
   directory.store(subject, pair);
   const endpoints = client.endpoints.map((url) => url.replace(/^http:/, "https:"));
   const token: JoinToken = { cluster, node, endpoints, ca: directory.trusted().map(hashOf), secret };
@@ -127,7 +128,7 @@ export async function fetchCertificates({ signal }: CommandContext, settings: No
   const { claim, cipher } = derive(token.secret);
   const credentials = { ca: [ca, ...rootCertificates].join("\n") };
   const client = new ApiClient(token.endpoints, { timeoutMs: TIMEOUT_MS, signal, credentials });
-  const { content } = await client.post("join", { claim }, v.object({ content: v.string() }));
+  const { content } = await client.call(joinRoutes.claim, { claim });
   const plain = nodeKernels.decrypt(cipher, Buffer.from(content, "base64")); // join/pinned-ca
   if (plain === undefined)
     throw new CliFailure("permission", "Cannot join: the response was not made for this token", { next: NEW_TOKEN });

@@ -1,10 +1,11 @@
 /** `althing audit list` and `verify`. The exit code is 3 if a node does not respond, or a chain is not intact. */
+
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import * as v from "valibot";
-import { AUDIT_DIRECTORY } from "../../access/audit/audit-chain.ts";
-import { type AuditRecord, isAuditRecord } from "../../access/audit/audit-record.ts";
-import { type AuditQuery, NodeAudit } from "../../access/audit/node-audit.ts";
+import { AUDIT_DIRECTORY, type ChainReport } from "../../access/audit/audit-chain.ts";
+import { type AuditQuery, type ChainRecord, NodeAudit } from "../../access/audit/node-audit.ts";
+import { auditRoutes } from "../../api/audit.ts";
+import type { ResponseOf } from "../../api/route.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -26,32 +27,19 @@ interface ListOptions extends AuditOptions, Omit<AuditQuery, "sinceMs" | "untilM
   readonly until?: number;
 }
 
-const TIMEOUT_MS = 60_000;
+/** The log in a directory names no node. */
+type OfNode<T> = T & { readonly node?: number };
+type Unavailable = ResponseOf<typeof auditRoutes.list>["unavailable"];
 
-const origin = { node: v.optional(v.number()), chain: v.string() };
-const unavailable = v.array(v.object({ node: v.number(), reason: v.string() }));
-const listedRecord = v.intersect([v.custom<AuditRecord>(isAuditRecord), v.object(origin)]);
-const listResponse = v.object({ records: v.array(listedRecord), unavailable });
-const verifyResponse = v.object({
-  chains: v.array(
-    v.object({
-      ...origin,
-      records: v.number(),
-      head: v.object({ seq: v.number(), hash: v.string() }),
-      hasExpected: v.boolean(),
-      problem: v.nullable(v.string()),
-    }),
-  ),
-  unavailable,
-});
+const TIMEOUT_MS = 60_000;
 
 export async function list(context: CommandContext, options: ListOptions): Promise<ExitName> {
   const { output } = context;
   const { since: sinceMs, until: untilMs, user, category, outcome, limit, dir } = options;
   const query = { sinceMs, untilMs, user, category, outcome, limit };
-  const result: v.InferOutput<typeof listResponse> =
+  const result: { readonly records: readonly OfNode<ChainRecord>[]; readonly unavailable: Unavailable } =
     dir === undefined
-      ? await (await apiClient(context, options, TIMEOUT_MS)).get(`audit?${queryString(query)}`, listResponse)
+      ? await (await apiClient(context, options, TIMEOUT_MS)).call(auditRoutes.list, query)
       : { records: [...(await logIn(dir).list(query))], unavailable: [] };
   for (const record of result.records) output.record({ ...record });
   const titles = ["TIME (UTC)", "NODE", "USER", "ADDRESS", "ACTION", "TARGET", "OUTCOME"];
@@ -73,10 +61,9 @@ export async function verify(
 ): Promise<ExitName> {
   const { output } = context;
   const { expect, dir } = options;
-  const path = `audit/verify?${queryString({ expect })}`;
-  const result: v.InferOutput<typeof verifyResponse> =
+  const result: { readonly chains: readonly OfNode<ChainReport>[]; readonly unavailable: Unavailable } =
     dir === undefined
-      ? await (await apiClient(context, options, TIMEOUT_MS)).get(path, verifyResponse)
+      ? await (await apiClient(context, options, TIMEOUT_MS)).call(auditRoutes.verify, { expect })
       : { chains: [...(await logIn(dir).verify(expect))], unavailable: [] };
   const { chains } = result;
   const problems = [
@@ -115,12 +102,7 @@ function logIn(dir: string): NodeAudit {
   return new NodeAudit(ports, defaultLimits);
 }
 
-const queryString = (query: Readonly<Record<string, string | number | undefined>>): string =>
-  Object.entries(query)
-    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]))
-    .join("&");
-
-const problemsOf = (nodes: v.InferOutput<typeof unavailable>): readonly string[] =>
+const problemsOf = (nodes: Unavailable): readonly string[] =>
   nodes.map(({ node, reason }) => `the log of node ${node} is unavailable: ${reason}`);
 
 function conclude({ output }: CommandContext, problems: readonly string[]): ExitName {

@@ -1,14 +1,7 @@
 /** `althing auth status | enable | disable`: who the caller is, and whether clients need credentials on loopback. */
-import * as v from "valibot";
+import { loginRoutes } from "../../api/users.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { anyResponse } from "../keyspace/responses.ts";
-
-const identityResponse = v.looseObject({
-  user: v.string(),
-  admin: v.boolean(),
-  guests: v.picklist(["none", "data", "all"]),
-});
 
 const guestTexts = {
   none: "Every client of this node needs credentials",
@@ -18,7 +11,7 @@ const guestTexts = {
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const identity = await (await apiClient(context, options)).get("whoami", identityResponse);
+  const identity = await (await apiClient(context, options)).call(loginRoutes.whoami);
   output.record({ ...identity });
   output.line(`You are ${identity.user}${identity.admin ? ", an administrator" : ""}`);
   output.line(guestTexts[identity.guests]);
@@ -30,7 +23,7 @@ export async function set(
   options: ClientOptions,
 ): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).post(`auth/${change}`, {}, anyResponse);
+  await (await apiClient(context, options)).call(loginRoutes[change]);
   output.record({ enabled: change === "enable" });
   output.line(
     change === "enable" ? "every client needs credentials now" : "nodes that listen on loopback admit guests again",

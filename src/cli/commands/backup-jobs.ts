@@ -1,7 +1,8 @@
 /** `althing backup create`, `list`, `show`, `verify`, `cancel` and `schedule`. */
+
 import * as v from "valibot";
+import { backupRoutes, type JobView } from "../../api/backups.ts";
 import { type Manifest, manifestSchema } from "../../backup/format/manifest.ts";
-import { type JobView, jobViewSchema, scheduleViewSchema } from "../../backup/jobs/job-views.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
@@ -43,7 +44,7 @@ export async function create(context: CommandContext, location: string, options:
   const { incremental, keepHistory: keepHistoryMs } = options;
   const target = await targetFrom(context, location, options);
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const job = await api.post("backups/jobs", { target, incremental, keepHistoryMs }, jobViewSchema);
+  const job = await api.call(backupRoutes.create, { target, incremental, keepHistoryMs });
   if (options.detach !== true) return report(context, await followJob(context, api, job), options);
   output.record({ ...job });
   output.line(job.id);
@@ -56,13 +57,13 @@ export async function show(
   options: ClientOptions & { readonly wait?: boolean },
 ): Promise<void> {
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const job = await api.get(`backups/jobs/${encodeURIComponent(id)}`, jobViewSchema);
+  const job = await api.call(backupRoutes.job, { backup: id });
   report(context, options.wait === true ? await followJob(context, api, job) : job);
 }
 
 export async function cancel(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const job = await api.post(`backups/jobs/${encodeURIComponent(id)}/cancel`, {}, jobViewSchema, { idempotent: true });
+  const job = await api.call(backupRoutes.cancel, { backup: id });
   report(context, await awaitJob(context, api, job));
 }
 
@@ -98,7 +99,7 @@ export async function list(
   }
   const { output } = context;
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const { jobs } = await api.get("backups/jobs", v.object({ jobs: v.array(jobViewSchema) }));
+  const { jobs } = await api.call(backupRoutes.jobs);
   for (const job of jobs) output.record({ ...job });
   output.table(
     [...titles("ID", "KIND", "STATE", "SCHEDULE", "TARGET"), { title: "DETAILS", shrink: true }],
@@ -161,7 +162,7 @@ export async function createSchedule(
   const target = await targetFrom(context, location, options, { isSchedule: true });
   const api = await apiClient(context, options, TIMEOUT_MS);
   const request = { name, target, cron, fullEveryMs, retainMs, keepHistoryMs, replace };
-  const schedule = await api.post("backups/schedules", request, scheduleViewSchema);
+  const schedule = await api.call(backupRoutes.createSchedule, request);
   output.record({ ...schedule });
   output.line(`schedule ${name} writes to ${printable(schedule.target)}; a backup starts now`);
   output.line(`backups that a restore of the last ${formatDuration(schedule.retainMs)} does not need are deleted`);
@@ -171,7 +172,7 @@ export async function createSchedule(
 export async function listSchedules(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const { schedules } = await api.get("backups/schedules", v.object({ schedules: v.array(scheduleViewSchema) }));
+  const { schedules } = await api.call(backupRoutes.schedules);
   for (const schedule of schedules) output.record({ ...schedule });
   output.table(
     [
@@ -187,7 +188,7 @@ export async function listSchedules(context: CommandContext, options: ClientOpti
 
 export async function deleteSchedule(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const api = await apiClient(context, options, TIMEOUT_MS);
-  await api.post(`backups/schedules/${encodeURIComponent(name)}/delete`, {}, v.object({}));
+  await api.call(backupRoutes.deleteSchedule, { schedule: name });
   context.output.record({ name, deleted: true });
   context.output.line(`deleted schedule ${name}; its backups remain`);
 }

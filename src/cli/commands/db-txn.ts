@@ -8,9 +8,12 @@
  *     get stock
  */
 
+import type { KeyJson } from "../../api/keys-json.ts";
+import { asRead } from "../../api/route.ts";
+import { type ResultJson, type StatementInput, transactionRoutes } from "../../api/transactions.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { KeyJson } from "../../protocols/api/keys-json.ts";
+import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { apiClient } from "../api-client.ts";
 import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -19,7 +22,6 @@ import { CliFailure, toFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import { parseJsonString } from "../json.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
-import { type ResultJson, resultsResponse } from "../keyspace/responses.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { plural } from "../show.ts";
 import { readStdinText } from "../stdin.ts";
@@ -28,15 +30,7 @@ import { rowColumns } from "./db.ts";
 
 interface DbTxnOptions extends ClientOptions {
   readonly as: ValueForm;
-  readonly isolation?: string;
-}
-
-interface ParsedStatement {
-  readonly type: string;
-  readonly key?: KeyJson;
-  readonly prefix?: KeyJson;
-  readonly value?: ValueInput;
-  readonly exists?: boolean;
+  readonly isolation?: IsolationLevel;
 }
 
 export async function dbTxn(context: CommandContext, options: DbTxnOptions): Promise<void> {
@@ -46,18 +40,17 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
   const lines = linesOf(await readStdinText(signal));
   const statements = lines.map((line) => parseStatement(line, options.as));
   const client = await apiClient(context, options);
-  const isolation = options.isolation === undefined ? {} : { isolation: options.isolation };
   const unlimited = statements.map((one) => (one.type === "scan" ? { ...one, limit: Number.MAX_SAFE_INTEGER } : one));
-  const request = { ...isolation, statements: unlimited, timeoutMs: client.transactionMs };
+  const request = { isolation: options.isolation, statements: unlimited, timeoutMs: client.transactionMs };
   const reads = statements.every(({ type }) => type === "get" || type === "scan" || type === "check");
   let results: readonly ResultJson[];
   try {
-    ({ results } = await client.post("transactions/run", request, resultsResponse, { reads }));
+    ({ results } = await client.call(reads ? asRead(transactionRoutes.run) : transactionRoutes.run, request));
   } catch (error) {
     throw withLine(error, lines);
   }
   output.record({ committed: true, results });
-  const found = statements.flatMap(({ key }, i) => rowsOf(key, results[i], options.as));
+  const found = statements.flatMap((one, i) => rowsOf("key" in one ? one.key : undefined, results[i], options.as));
   if (found.length > 0) output.table(rowColumns, found);
   output.note(`${plural(statements.length, "statement")} committed`);
   for (const line of lines.filter((_, i) => results[i]?.more === true)) {
@@ -90,7 +83,7 @@ function linesOf(text: string): readonly string[] {
 const FORMS =
   "get KEY, scan PREFIX, put KEY VALUE, insert KEY VALUE, delete KEY, check KEY VALUE, exists KEY or absent KEY";
 
-export function parseStatement(line: string, form: ValueForm): ParsedStatement {
+export function parseStatement(line: string, form: ValueForm): StatementInput {
   const [, verb = "", rest = ""] = /^(\S+)\s*(.*)$/s.exec(line) ?? [];
   const [arg, remainder] = splitKey(rest);
   const value = (): { readonly value: ValueInput } => {
@@ -102,20 +95,21 @@ export function parseStatement(line: string, form: ValueForm): ParsedStatement {
     throw syntaxError(line, `has text after the key`);
   };
   if (arg === "" && verb !== "scan") throw syntaxError(line, "has no key");
-  const key = arg === "" ? {} : { key: parseKey(arg) };
+  if (arg === "") return { type: "scan", ...keyOnly() };
+  const key = parseKey(arg);
   switch (verb) {
     case "get":
     case "delete":
-      return { type: verb, ...key, ...keyOnly() };
+      return { type: verb, key, ...keyOnly() };
     case "scan":
-      return { type: verb, ...(key.key === undefined ? {} : { prefix: key.key }), ...keyOnly() };
+      return { type: verb, prefix: key, ...keyOnly() };
     case "put":
     case "insert":
     case "check":
-      return { type: verb, ...key, ...value() };
+      return { type: verb, key, ...value() };
     case "exists":
     case "absent":
-      return { type: "check", ...key, exists: verb === "exists", ...keyOnly() };
+      return { type: "check", key, exists: verb === "exists", ...keyOnly() };
     default:
       throw syntaxError(line, "is not a statement");
   }

@@ -1,14 +1,16 @@
 /** `althing db get | put | delete | scan`: the transactional keyspace. Each command is one transaction. */
 
+import { asRead } from "../../api/route.ts";
+import { type ResultJson, type RowJson, type StatementInput, transactionRoutes } from "../../api/transactions.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
+import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { apiClient } from "../api-client.ts";
 import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure, emptyPrefix, emptyStart } from "../failure.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
-import { anyResponse, beginResponse, type ResultJson, type RowJson, resultsResponse } from "../keyspace/responses.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readValue } from "../stdin.ts";
 import { type Column, renderTable } from "../table.ts";
@@ -63,8 +65,8 @@ export async function put(
   const expected = options.if === undefined ? undefined : valueInput(utf8(options.if), options.as);
   const written = valueInput(await readValue(value, context.signal), options.as);
   const client = await apiClient(context, options);
-  const check = expected === undefined ? [] : [{ type: "check", key, value: expected }];
-  const write = { type: options.create === true ? "insert" : "put", key, value: written };
+  const check = expected === undefined ? [] : [{ type: "check", key, value: expected } as const];
+  const write = { type: options.create === true ? "insert" : "put", key, value: written } as const;
   await runAutocommit(client, [...check, write], false);
   context.output.record({ key, put: true });
   context.output.line(`put ${showKey(key)}`);
@@ -129,14 +131,14 @@ export const rowColumns: readonly Column[] = [
 
 async function runAutocommit(
   client: ApiClient,
-  statements: readonly object[],
+  statements: readonly StatementInput[],
   reads: boolean,
 ): Promise<readonly ResultJson[]> {
   const request = { statements, timeoutMs: client.transactionMs };
-  return (await client.post("transactions/run", request, resultsResponse, { reads })).results;
+  return (await client.call(reads ? asRead(transactionRoutes.run) : transactionRoutes.run, request)).results;
 }
 
-type Run = (statements: readonly object[]) => Promise<readonly ResultJson[]>;
+type Run = (statements: readonly StatementInput[]) => Promise<readonly ResultJson[]>;
 
 /** undefined: a single key. */
 function rangeOf(arg: string, end: string | undefined, { prefix }: RangeOptions): object | undefined {
@@ -160,8 +162,8 @@ async function* pages(
   let remaining = limit;
   let after = {};
   for (let more = true; more && remaining > 0; ) {
-    const statement = { type: "scan", ...range, ...after, limit: Math.min(PAGE_ROWS, remaining), reverse: descend };
-    const [result] = await run([statement]);
+    const page = { limit: Math.min(PAGE_ROWS, remaining), reverse: descend };
+    const [result] = await run([{ type: "scan", ...range, ...after, ...page }]);
     const rows = result?.rows ?? [];
     const last = rows.at(-1);
     if (last === undefined) return;
@@ -173,20 +175,22 @@ async function* pages(
 }
 
 /** Sends all requests to one node, because an open transaction exists only on the node where it began. */
-async function inTransaction(client: ApiClient, isolation: string, work: (run: Run) => Promise<void>): Promise<void> {
-  const { handle } = await client.post("transactions/begin", { isolation }, beginResponse, { reads: true });
+async function inTransaction(
+  client: ApiClient,
+  isolation: IsolationLevel,
+  work: (run: Run) => Promise<void>,
+): Promise<void> {
+  const { handle } = await client.call(transactionRoutes.begin, { isolation });
   const pinned = client.here();
   const reads = isolation !== "serializable"; // at a lower isolation level, this command only reads
-  const path = `transactions/${handle}`;
+  const step = reads ? asRead(transactionRoutes.step) : transactionRoutes.step;
   // A failed rollback is ignored, because the transaction times out anyway.
-  const rollBack = () => pinned.post(`${path}/rollback`, {}, anyResponse).catch(() => undefined);
+  const rollBack = () => pinned.call(transactionRoutes.rollBack, { handle }).catch(() => undefined);
   try {
-    await work(
-      async (statements) => (await pinned.post(`${path}/run`, { statements }, resultsResponse, { reads })).results,
-    );
+    await work(async (statements) => (await pinned.call(step, { handle, statements })).results);
   } catch (error) {
     await rollBack();
     throw error;
   }
-  await (reads ? rollBack() : pinned.post(`${path}/commit`, {}, anyResponse, { idempotent: true }));
+  await (reads ? rollBack() : pinned.call(transactionRoutes.commit, { handle }));
 }

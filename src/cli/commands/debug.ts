@@ -3,13 +3,21 @@
  *
  * bundle/best-effort. A node or request that fails does not prevent the rest. The manifest says what is missing.
  */
+
 import { writeFile } from "node:fs/promises";
 import { gzipSync } from "node:zlib";
-import * as v from "valibot";
+import { backupRoutes } from "../../api/backups.ts";
+import { clusterRoutes } from "../../api/cluster.ts";
+import { typed } from "../../api/fields.ts";
+import { debugRoutes, nodeReport, taskRoutes } from "../../api/node.ts";
+import type { Route } from "../../api/route.ts";
+import { sessionRoutes } from "../../api/sessions.ts";
+import { tabletRoutes } from "../../api/tablets.ts";
+import { twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
-import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { redacted } from "../debug/redaction.ts";
 import { tarOf } from "../debug/tar.ts";
@@ -22,24 +30,17 @@ import { printable } from "../text-width.ts";
 import { VERSION } from "../version.ts";
 
 const TIMEOUT_MS = 10_000;
-/** The paths of the JSON API that describe the whole cluster. */
-const CLUSTER_PATHS = [
-  "nodes",
-  "tablets",
-  "transactions",
-  "two-phase-commit/transactions",
-  "sessions",
-  "statements",
-  "settings",
-  "replication",
-  "upgrade",
-  "scrub",
-  "backups/jobs",
-  "backups/schedules",
+/** The routes that describe the whole cluster. */
+const CLUSTER_ROUTES = [
+  ...[tabletRoutes.nodes, tabletRoutes.list, tabletRoutes.transactions, twoPhaseCommitRoutes.list],
+  ...[sessionRoutes.list, sessionRoutes.statements, backupRoutes.jobs, backupRoutes.schedules],
+  ...[clusterRoutes.settings, clusterRoutes.replication, clusterRoutes.upgrade, clusterRoutes.scrub],
 ];
 
-const anyObject = v.looseObject({});
-const debugResponse = v.object({ process: anyObject, config: anyObject, log: v.array(anyObject), metrics: v.string() });
+/** A GET without names or required fields. */
+type Report<Response> = Route<`GET ${string}`, object, unknown, Response>;
+
+const pathOf = ({ line }: Route): string => line.slice("GET ".length);
 
 class Bundle {
   readonly files = new Map<string, string>();
@@ -60,8 +61,8 @@ class Bundle {
     if (status === undefined) return void this.missing.push({ part: directory, reason: unreachableReason });
     if (member.isAcceptor) return; // users have no permissions there, and its status is in the list of members
     const [debug] = await Promise.all([
-      this.#get(member.clientUrls, directory, "debug", debugResponse),
-      this.addPaths(member.clientUrls, directory, ["node", "tasks"]),
+      this.#get(member.clientUrls, directory, debugRoutes.collect),
+      this.addReports(member.clientUrls, directory, [nodeReport, taskRoutes.list]),
     ]);
     if (debug === undefined) return;
     this.addJson(`${directory}/process`, debug.process);
@@ -70,26 +71,21 @@ class Bundle {
     this.files.set(`${directory}/metrics.txt`, debug.metrics);
   }
 
-  async addPaths(urls: readonly string[], directory: string, paths: readonly string[]): Promise<void> {
-    const add = async (path: string): Promise<void> => {
-      const json = await this.#get(urls, directory, path, anyObject);
-      if (json !== undefined) this.addJson(`${directory}/${path}`, json);
+  async addReports(urls: readonly string[], directory: string, routes: readonly Report<unknown>[]): Promise<void> {
+    const add = async (route: Report<unknown>): Promise<void> => {
+      const json = await this.#get(urls, directory, { ...route, response: typed() }); // of any version
+      if (json !== undefined) this.addJson(`${directory}/${pathOf(route)}`, json);
     };
-    await Promise.all(paths.map(add));
+    await Promise.all(routes.map(add));
   }
 
   /** bundle/best-effort */
-  async #get<T>(
-    urls: readonly string[],
-    directory: string,
-    path: string,
-    schema: ResponseSchema<T>,
-  ): Promise<T | undefined> {
+  async #get<T>(urls: readonly string[], directory: string, route: Report<T>): Promise<T | undefined> {
     try {
-      return await new ApiClient(urls, this.#limits).get(path, schema);
+      return await new ApiClient(urls, this.#limits).call(route);
     } catch (error) {
       if (!(error instanceof AlthingError) || this.#limits.signal.aborted) throw error;
-      this.missing.push({ part: `${directory}/${path}`, reason: error.message });
+      this.missing.push({ part: `${directory}/${pathOf(route)}`, reason: error.message });
       return undefined;
     }
   }
@@ -118,7 +114,7 @@ export async function bundle(
   // The leader is the most likely to reach the others.
   const asked = serving.find(({ status, member }) => status?.leader === member.id) ?? serving[0];
   await Promise.all([
-    collected.addPaths(asked?.member.clientUrls ?? client.endpoints, "cluster", CLUSTER_PATHS),
+    collected.addReports(asked?.member.clientUrls ?? client.endpoints, "cluster", CLUSTER_ROUTES),
     ...reports.map((report) => collected.addNode(report)),
   ]);
   const { files, missing } = collected;

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chown, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
+import { clusterRoutes } from "../../api/cluster.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -17,7 +18,6 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint, hint } from "../invocation.ts";
 import { ifMissing } from "../local-files.ts";
-import { encryptionResponse } from "../status/master-keys.ts";
 
 const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
 
@@ -41,7 +41,7 @@ export async function addKey({ output }: CommandContext, file: string, _: Global
 }
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
-  return show(context, await (await apiClient(context, options)).get("encryption", encryptionResponse));
+  return show(context, await (await apiClient(context, options)).call(clusterRoutes.encryption));
 }
 
 export async function rotate(
@@ -49,9 +49,8 @@ export async function rotate(
   options: ClientOptions & { readonly force?: boolean },
 ): Promise<ExitName> {
   const client = await apiClient(context, options);
-  const before = await client.get("encryption", encryptionResponse);
-  const request = { force: options.force === true };
-  const after = await client.post("encryption/rotate", request, encryptionResponse, { idempotent: true });
+  const before = await client.call(clusterRoutes.encryption);
+  const after = await client.call(clusterRoutes.rotateMasterKey, { force: options.force });
   show(context, after);
   context.output.note(
     after.masterKey === before.masterKey
@@ -63,7 +62,7 @@ export async function rotate(
 }
 
 export async function retireKeys(context: CommandContext, file: string, options: ClientOptions): Promise<ExitName> {
-  const { masterKey } = await (await apiClient(context, options)).get("encryption", encryptionResponse);
+  const { masterKey } = await (await apiClient(context, options)).call(clusterRoutes.encryption);
   await using _lock = await lockFile(file);
   const lines = await readMasterKeyLines(file);
   const ids = idsOn(file, lines);

@@ -1,31 +1,17 @@
 /** `althing events list | remove | webhook …`. */
 
 import { readFile } from "node:fs/promises";
-import * as v from "valibot";
+import { eventRoutes } from "../../api/events.ts";
 import { messageOf } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 
-const subscriptionsResponse = v.looseObject({
-  subscriptions: v.array(
-    v.looseObject({
-      ...{ name: v.string(), source: v.string(), target: v.string(), state: v.string() },
-      ...{ backlogBytes: v.number(), failure: v.nullable(v.string()) },
-    }),
-  ),
-});
-const webhooksResponse = v.looseObject({ webhooks: v.array(v.looseObject({ name: v.string(), url: v.string() })) });
-const nothing = v.looseObject({});
-
 const arnOf = (name: string): string => `arn:althing:sqs::${name}:webhook`;
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const { subscriptions } = await (await apiClient(context, options)).get(
-    "events/subscriptions",
-    subscriptionsResponse,
-  );
+  const { subscriptions } = await (await apiClient(context, options)).call(eventRoutes.subscriptions);
   output.record({ subscriptions });
   if (subscriptions.length === 0) return output.line("There are no subscriptions.");
   output.table(
@@ -45,13 +31,13 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 }
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  await (await apiClient(context, options)).post("events/unsubscribe", { name }, nothing, {});
+  await (await apiClient(context, options)).call(eventRoutes.unsubscribe, { name });
   context.output.record({ removed: name });
   context.output.line(`Removed the subscription ${name}.`);
 }
 
 export async function listWebhooks(context: CommandContext, options: ClientOptions): Promise<void> {
-  const found = await (await apiClient(context, options)).get("events/webhooks", webhooksResponse);
+  const found = await (await apiClient(context, options)).call(eventRoutes.webhooks);
   const webhooks = found.webhooks.map((webhook) => ({ ...webhook, arn: arnOf(webhook.name) }));
   context.output.record({ webhooks });
   context.output.table(
@@ -68,7 +54,7 @@ export async function setWebhook(
 ): Promise<void> {
   const token = options.bearerFile === undefined ? undefined : await readToken(options.bearerFile);
   const client = await apiClient(context, options);
-  await client.post("events/set-webhook", { name, url, token }, nothing, {}); // subscription/no-retry
+  await client.call(eventRoutes.setWebhook, { name, url, token }); // subscription/no-retry
   context.output.record({ name, arn: arnOf(name) });
   context.output.line(arnOf(name));
   if (token === undefined)
@@ -76,7 +62,7 @@ export async function setWebhook(
 }
 
 export async function removeWebhook(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  await (await apiClient(context, options)).post("events/remove-webhook", { name }, nothing, {});
+  await (await apiClient(context, options)).call(eventRoutes.removeWebhook, { name });
   context.output.record({ removed: name });
   context.output.line(`Removed the webhook ${name}.`);
 }

@@ -1,34 +1,14 @@
 /** `althing fs session list | locks | terminate`: the sessions of mounts and file handles. */
-import * as v from "valibot";
+import { fileSessionRoutes } from "../../api/file-sessions.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 
-const sessionsResponse = v.object({
-  sessions: v.array(
-    v.object({
-      ...{ id: v.string(), bucket: v.string(), user: v.string(), client: v.string(), address: v.string() },
-      ...{ openedMs: v.number(), lockedFiles: v.number() },
-    }),
-  ),
-});
-
-const locksResponse = v.object({
-  locks: v.array(
-    v.object({
-      ...{ path: v.nullable(v.string()), inode: v.string(), kind: v.string(), type: v.string() },
-      ...{ from: v.number(), to: v.exactOptional(v.number()), pid: v.number() },
-    }),
-  ),
-});
-
-const pathOf = (id: string, action: string): string => `file-sessions/${encodeURIComponent(id)}/${action}`;
-
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const { sessions } = await (await apiClient(context, options)).get("file-sessions", sessionsResponse);
-  for (const session of sessions) output.record(session);
+  const { sessions } = await (await apiClient(context, options)).call(fileSessionRoutes.list);
+  for (const session of sessions) output.record({ ...session });
   if (sessions.length === 0) return output.note("There are no sessions of mounts or file handles");
   output.table(
     [
@@ -46,7 +26,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 
 export async function locks(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const result = await (await apiClient(context, options)).get(pathOf(id, "locks"), locksResponse);
+  const result = await (await apiClient(context, options)).call(fileSessionRoutes.locks, { session: id });
   for (const lock of result.locks) output.record(lock);
   if (result.locks.length === 0) return output.note("The session has no locks");
   output.table(
@@ -59,7 +39,7 @@ export async function locks(context: CommandContext, id: string, options: Client
 }
 
 export async function terminate(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
-  await (await apiClient(context, options)).post(pathOf(id, "terminate"), {}, v.object({}));
+  await (await apiClient(context, options)).call(fileSessionRoutes.terminate, { session: id });
   context.output.record({ id, terminated: true });
   context.output.line(`terminated the session ${id}, and released its locks`);
 }

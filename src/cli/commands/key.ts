@@ -1,12 +1,11 @@
 /** `althing key create | list | delete`: the access keys with which S3 clients sign their requests. */
+import { userRoutes } from "../../api/users.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
-import { keyResponse, userResponse } from "../users/user-responses.ts";
-import { allUsers, pathOf } from "./user.ts";
+import { allUsers } from "./user.ts";
 
 interface KeyCreateOptions extends ClientOptions {
   readonly id?: string;
@@ -19,8 +18,7 @@ export async function create(context: CommandContext, user: string, options: Key
   const { output } = context;
   const { id } = options;
   const given = id === undefined ? {} : { id, secret: await readSecret(context, `secret of ${id}`) };
-  const path = `${pathOf(user)}/access-keys`;
-  const key = await changeCredentials(context, options, { path, body: given, schema: keyResponse });
+  const key = await changeCredentials(context, options, userRoutes.createKey, { name: user, ...given });
   output.record({ ...key });
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
   output.line(`AWS_SECRET_ACCESS_KEY=${key.secret}`);
@@ -30,7 +28,7 @@ export async function create(context: CommandContext, user: string, options: Key
 export async function list(context: CommandContext, user: string | undefined, options: ClientOptions): Promise<void> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userResponse)];
+  const users = user === undefined ? await allUsers(client) : [await client.call(userRoutes.show, { name: user })];
   const keys = users.flatMap(({ name, accessKeys }) =>
     accessKeys.map(({ id, usable }) => ({ id, user: name, usable })),
   );
@@ -49,7 +47,7 @@ export async function list(context: CommandContext, user: string | undefined, op
 export async function remove(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
   const client = await apiClient(context, options);
-  await client.post(`access-keys/${encodeURIComponent(id)}/remove`, {}, anyResponse);
+  await client.call(userRoutes.removeKey, { id });
   output.record({ id, deleted: true });
   output.line(`deleted ${id}`);
 }

@@ -2,6 +2,8 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
+import { clusterRoutes } from "../../api/cluster.ts";
+import { tabletRoutes } from "../../api/tablets.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
@@ -25,8 +27,6 @@ import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { clusterHint, hint, hintDirectory } from "../invocation.ts";
-import { nodesResponse } from "../keyspace/responses.ts";
-import { encryptionResponse } from "../status/master-keys.ts";
 
 interface TokenOptions extends ClientOptions {
   readonly altNames?: readonly string[];
@@ -134,8 +134,8 @@ const NO_SETTINGS: SharedSettings = { zones: [], hasMasterKey: false };
 async function sharedSettings(context: CommandContext, options: ClientOptions): Promise<SharedSettings | undefined> {
   const client = await apiClient(context, options);
   try {
-    const { nodes } = await client.get("nodes", nodesResponse);
-    const encryption = await client.get("encryption", encryptionResponse);
+    const { nodes } = await client.call(tabletRoutes.nodes);
+    const encryption = await client.call(clusterRoutes.encryption);
     return {
       zones: [...new Set(nodes.map(({ zone }) => zone))].filter((zone) => zone !== "").sort(),
       hasMasterKey: encryption.masterKey !== null || encryption.nodes.some(({ keys }) => keys.length > 0),

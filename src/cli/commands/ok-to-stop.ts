@@ -1,7 +1,7 @@
 /** `althing member ok-to-stop`: whether nodes can be stopped without making anything unavailable. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
@@ -13,7 +13,6 @@ interface OkToStopOptions extends ClientOptions {
   readonly retryFor?: number;
 }
 
-const verdictResponse = v.object({ reasons: v.array(v.string()) });
 const POLL_MS = 1_000;
 /** A node that is restarting, or an election, must not end the wait. */
 const TRANSIENT = ["GROUP_NO_LEADER", "TIMEOUT", "UNREACHABLE", "CLOSED"] as const;
@@ -28,7 +27,7 @@ export async function okToStop(
   const untilMs = performance.now() + (options.retryFor ?? 0);
   const check = async (): Promise<readonly string[]> => {
     try {
-      return (await client.get(`ok-to-stop?nodes=${ids.join()}`, verdictResponse)).reasons;
+      return (await client.call(clusterRoutes.okToStop, { nodes: ids.join() })).reasons;
     } catch (error) {
       const isTransient = error instanceof AlthingError && TRANSIENT.some((code) => hasCode(error, code));
       if (!isTransient || performance.now() >= untilMs) throw error;

@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, readdir } from "node:fs/promises";
 import path from "node:path";
+import { keyToJson } from "../../api/keys-json.ts";
 import { blobBytesIn, blobDirsOf, copyBlobs, copySynced } from "../../backup/recovered-blobs.ts";
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { openSurvivingNode, type SurvivingGroup, type SurvivingNode } from "../../backup/survivor/surviving-node.ts";
@@ -22,7 +23,6 @@ import { syncDirectory } from "../../host/sync-directory.ts";
 import { CA_FILE, CERT_FILE, KEY_FILE } from "../../host/tls/node-certificates.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { noopObserver } from "../../ports/observer.ts";
-import { keyToJson } from "../../protocols/api/keys-json.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 import { parseNodeConfig } from "../../server/config/node-config.ts";
 import { requireComplete } from "../../server/foreign-directory.ts";

@@ -1,6 +1,7 @@
 /** `althing restore table`, `database` and `bucket`: start a job in the cluster, and wait for it. */
+
 import * as v from "valibot";
-import { jobViewSchema } from "../../backup/jobs/job-views.ts";
+import { backupRoutes } from "../../api/backups.ts";
 import { apiClient } from "../api-client.ts";
 import { followJob } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
@@ -57,7 +58,7 @@ async function run(
   const target = await targetFrom(context, location, options);
   const api = await apiClient(context, options, TIMEOUT_MS);
   const request = { target, atMs: options.at, backup: options.backup, newName: options.newName, ...object };
-  const started = await api.post("backups/restores", request, jobViewSchema);
+  const started = await api.call(backupRoutes.restore, request);
   const job = options.detach === true ? started : await followJob(context, api, started);
   output.record({ ...job });
   if (options.detach === true) {

@@ -1,11 +1,11 @@
 /** `althing ring list | place` and `althing member drain`: the nodes, and how many tablets they hold. */
 
+import { tabletRoutes } from "../../api/tablets.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
-import { anyResponse, nodesResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 
 interface DrainOptions extends ClientOptions {
@@ -29,7 +29,7 @@ const columns: readonly Column[] = [
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options);
-  const { nodes } = await client.get("nodes", nodesResponse);
+  const { nodes } = await client.call(tabletRoutes.nodes);
   context.output.record({ nodes });
   const { style } = context.output;
   context.output.table(
@@ -51,7 +51,7 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   const { output } = context;
   const drained = options.undo !== true;
   const client = await apiClient(context, options);
-  await client.post(`nodes/${id}/drain`, { drained, force: options.force === true }, anyResponse, { idempotent: true });
+  await client.call(tabletRoutes.drain, { node: id, drained, force: options.force });
   output.record({ id: formatMemberId(id), drained });
   output.line(drained ? `draining ${formatMemberId(id)}` : `${formatMemberId(id)} can hold tablets again`);
   if (drained)
@@ -67,7 +67,7 @@ export async function place(context: CommandContext, id: bigint, options: PlaceO
   }
   const change = { ...(zone === undefined ? {} : { zone }), ...(weight === undefined ? {} : { weight }) };
   const client = await apiClient(context, options);
-  await client.post(`nodes/${id}/place`, change, anyResponse, { idempotent: true });
+  await client.call(tabletRoutes.place, { node: id, ...change });
   context.output.record({ id: formatMemberId(id), ...change });
   context.output.line(`placed ${formatMemberId(id)}`);
 }

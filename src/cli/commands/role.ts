@@ -1,19 +1,16 @@
 /** `althing role create | list | show | delete | grant | revoke`: named sets of permissions. */
+import { roleRoutes } from "../../api/users.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { clusterHint } from "../invocation.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { permissionOf, showPermission } from "../users/permission-text.ts";
-import { roleResponse, rolesResponse } from "../users/user-responses.ts";
 
 const columns: readonly Column[] = [{ title: "NAME" }, { title: "PERMISSIONS", shrink: true }];
 
-const pathOf = (name: string): string => `roles/${encodeURIComponent(name)}`;
-
 export async function create(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).post("roles", { name }, anyResponse);
+  await (await apiClient(context, options)).call(roleRoutes.create, { name });
   output.record({ name });
   output.line(`created the role ${name}`);
   output.note(`Grant it permissions: ${clusterHint(`role grant ${name} all database:althing`)}`);
@@ -22,7 +19,7 @@ export async function create(context: CommandContext, name: string, options: Cli
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const { roles } = await (await apiClient(context, options)).get("roles", rolesResponse);
+  const { roles } = await (await apiClient(context, options)).call(roleRoutes.list);
   output.record({ roles });
   if (roles.length === 0) return output.note(`No roles yet: ${clusterHint("role create NAME")}`);
   output.table(
@@ -33,7 +30,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 
 export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const role = await (await apiClient(context, options)).get(pathOf(name), roleResponse);
+  const role = await (await apiClient(context, options)).call(roleRoutes.show, { name });
   output.record({ ...role });
   output.line(role.name);
   for (const permission of role.permissions) output.line(`  allow ${showPermission(permission)}`);
@@ -41,7 +38,7 @@ export async function show(context: CommandContext, name: string, options: Clien
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, anyResponse);
+  await (await apiClient(context, options)).call(roleRoutes.remove, { name });
   output.record({ name, deleted: true });
   output.line(`deleted the role ${name}, and revoked it from all users`);
 }
@@ -55,8 +52,8 @@ export async function changePermissions(
   options: ClientOptions,
 ): Promise<void> {
   const { output } = context;
-  const request = { permissions: [permissionOf(actions, resource)] };
-  const role = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, roleResponse);
+  const request = { name, permissions: [permissionOf(actions, resource)] };
+  const role = await (await apiClient(context, options)).call(roleRoutes[change], request);
   output.record({ ...role });
   const permissions = role.permissions.map(showPermission);
   output.line(`${name} has ${permissions.length === 0 ? "no permissions" : `permissions: ${permissions.join("; ")}`}`);

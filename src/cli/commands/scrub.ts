@@ -1,32 +1,20 @@
 /** `althing scrub status | run`. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
+import type { ScrubStatus } from "../../node/scrub/tablet-scrub.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { clusterHint } from "../invocation.ts";
 import { plural } from "../show.ts";
 
-const counts = {
-  startedAtMs: v.number(),
-  tablets: v.number(),
-  incomplete: v.number(),
-  rebuilt: v.number(),
-  inconsistent: v.array(v.number()),
-};
-const statusResponse = v.looseObject({
-  running: v.nullable(v.looseObject(counts)),
-  last: v.nullable(v.looseObject({ ...counts, finishedAtMs: v.number() })),
-});
-type Status = v.InferOutput<typeof statusResponse>;
-
 const POLL_MS = 500;
 const columns = ["PASS", "TIME", "TABLETS", "INCOMPLETE", "REBUILT", "INCONSISTENT"].map((title) => ({ title }));
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const client = await apiClient(context, options);
-  return show(context, await client.get("scrub", statusResponse));
+  return show(context, await client.call(clusterRoutes.scrub));
 }
 
 export async function run(
@@ -35,9 +23,9 @@ export async function run(
 ): Promise<ExitName> {
   const { output, signal } = context;
   const client = await apiClient(context, options);
-  let current = await client.post("scrub/run", {}, statusResponse, { idempotent: true });
+  let current = await client.call(clusterRoutes.startScrub);
   if (options.wait !== true) {
-    output.record(current);
+    output.record({ ...current });
     output.line(`started; ${clusterHint("scrub status")} shows the progress`);
     return "success";
   }
@@ -46,15 +34,15 @@ export async function run(
     if (current.running.tablets > shown) output.note(`Tablets checked: ${current.running.tablets}`);
     shown = current.running.tablets;
     await sleep(POLL_MS, undefined, { signal });
-    current = await client.get("scrub", statusResponse);
+    current = await client.call(clusterRoutes.scrub);
   }
   const exit = show(context, current);
   return (current.last?.incomplete ?? 0) > 0 ? "unhealthy" : exit;
 }
 
-function show({ output }: CommandContext, { running, last }: Status): ExitName {
+function show({ output }: CommandContext, { running, last }: ScrubStatus): ExitName {
   output.record({ running, last });
-  const row = (name: string, atMs: number, pass: NonNullable<Status["running"]>): string[] => {
+  const row = (name: string, atMs: number, pass: NonNullable<ScrubStatus["running" | "last"]>): string[] => {
     const numbers = [pass.tablets, pass.incomplete, pass.rebuilt, pass.inconsistent.length];
     return [name, `${new Date(atMs).toISOString().slice(0, 19)}Z`, ...numbers.map(String)];
   };

@@ -4,7 +4,6 @@ import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { SecuredNode } from "../../server/testing/secured-node.ts";
-import type { SessionJson } from "../../services/cluster-sessions.ts";
 import type { CliResult } from "../testing/run-cli.ts";
 import { runInProcess } from "../testing/run-in-process.ts";
 

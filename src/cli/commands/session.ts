@@ -1,29 +1,16 @@
 /** `althing session list | cancel | terminate | top`: the SQL sessions and statements of all nodes. */
-import * as v from "valibot";
+import { type SessionJson, sessionRoutes } from "../../api/sessions.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
-import type { SessionJson } from "../../services/cluster-sessions.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { clusterHint } from "../invocation.ts";
-import { noteSilentNodes, sessionResponse, showKeyName, showSession } from "../sessions/session-text.ts";
+import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import { plural, showDuration } from "../show.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 type ListOptions = ClientOptions & { readonly limit: number };
-
-const silentNodes = v.array(v.number());
-const sessionsResponse = v.object({ sessions: v.array(sessionResponse), total: v.number(), silentNodes });
-const statementsResponse = v.object({
-  statements: v.array(
-    v.object({
-      ...{ queryId: v.string(), database: v.string(), user: v.string(), statement: v.string() },
-      ...{ calls: v.number(), rows: v.number(), totalMs: v.number(), maxMs: v.number() },
-    }),
-  ),
-  silentNodes,
-});
 
 const sessionColumns: readonly Column[] = [
   { title: "PID" },
@@ -40,7 +27,7 @@ const sessionColumns: readonly Column[] = [
 export async function list(context: CommandContext, options: ListOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const result = await client.get(`sessions?limit=${options.limit}`, sessionsResponse);
+  const result = await client.call(sessionRoutes.list, { limit: options.limit });
   const { sessions, total } = result;
   output.record(result);
   if (total === 0) output.note("There are no SQL sessions");
@@ -66,18 +53,23 @@ function rowOf(session: SessionJson): readonly string[] {
 }
 
 export async function cancel(context: CommandContext, pid: number, options: ClientOptions): Promise<void> {
-  const session = await signal(context, `${pid}/cancel`, options);
+  const session = await signal(context, pid, "cancel", options);
   if (session.state === "active") return context.output.line(`Cancelled the statement of ${showSession(session)}`);
   context.output.line(`There is no statement to cancel in ${showSession(session)}`);
   if (session.transaction !== null) context.output.note(`It keeps its locks. To release them: ${terminateHint(pid)}`);
 }
 
 export async function terminate(context: CommandContext, pid: number, options: ClientOptions): Promise<void> {
-  context.output.line(`Terminated ${showSession(await signal(context, `${pid}/terminate`, options))}`);
+  context.output.line(`Terminated ${showSession(await signal(context, pid, "terminate", options))}`);
 }
 
-async function signal(context: CommandContext, path: string, options: ClientOptions): Promise<SessionJson> {
-  const session = await (await apiClient(context, options)).post(`sessions/${path}`, {}, sessionResponse);
+async function signal(
+  context: CommandContext,
+  pid: number,
+  action: "cancel" | "terminate",
+  options: ClientOptions,
+): Promise<SessionJson> {
+  const session = await (await apiClient(context, options)).call(sessionRoutes[action], { pid });
   context.output.record({ ...session });
   return session;
 }
@@ -85,7 +77,7 @@ async function signal(context: CommandContext, path: string, options: ClientOpti
 export async function top(context: CommandContext, options: ListOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const result = await client.get(`statements?limit=${options.limit}`, statementsResponse);
+  const result = await client.call(sessionRoutes.statements, { limit: options.limit });
   output.record(result);
   if (result.statements.length === 0)
     output.note("No statements have been counted. Run CREATE EXTENSION pg_stat_statements in each database");

@@ -1,17 +1,10 @@
 /** `althing setting list | get | set | reset`: the cluster settings. */
 
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
+import type { SettingInfo } from "../../coordination/replicated-settings.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { Column } from "../table.ts";
-
-const settingResponse = v.looseObject({
-  name: v.string(),
-  value: v.string(),
-  default: v.string(),
-  description: v.string(),
-});
-const settingsResponse = v.looseObject({ settings: v.array(settingResponse) });
 
 const columns: readonly Column[] = [
   { title: "NAME" },
@@ -20,11 +13,9 @@ const columns: readonly Column[] = [
   { title: "DESCRIPTION", shrink: true },
 ];
 
-const pathOf = (name: string): string => `settings/${encodeURIComponent(name)}`;
-
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options);
-  const { settings } = await client.get("settings", settingsResponse);
+  const { settings } = await client.call(clusterRoutes.settings);
   context.output.record({ settings });
   context.output.table(
     columns,
@@ -34,22 +25,20 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 
 export async function get(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options);
-  const setting = await client.get(pathOf(name), settingResponse);
-  context.output.record(setting);
+  const setting = await client.call(clusterRoutes.setting, { setting: name });
+  context.output.record({ ...setting });
   context.output.line(setting.value);
 }
 
 export async function set(context: CommandContext, name: string, value: string, options: ClientOptions): Promise<void> {
-  await change(context, `${pathOf(name)}/set`, { value }, options);
+  show(context, await (await apiClient(context, options)).call(clusterRoutes.setSetting, { setting: name, value }));
 }
 
 export async function reset(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  await change(context, `${pathOf(name)}/reset`, {}, options);
+  show(context, await (await apiClient(context, options)).call(clusterRoutes.resetSetting, { setting: name }));
 }
 
-async function change(context: CommandContext, path: string, body: object, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options);
-  const setting = await client.post(path, body, settingResponse, { idempotent: true });
-  context.output.record(setting);
-  context.output.line(`${setting.name} = ${setting.value}`);
+function show({ output }: CommandContext, setting: SettingInfo): void {
+  output.record({ ...setting });
+  output.line(`${setting.name} = ${setting.value}`);
 }

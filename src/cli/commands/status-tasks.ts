@@ -2,7 +2,7 @@
  * `althing status --tasks`: lists the background tasks of every member that stores data.
  * The exit code is 3 if a member does not respond, or a task has failed several times in a row.
  */
-import * as v from "valibot";
+import { taskRoutes } from "../../api/node.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
@@ -26,24 +26,6 @@ const columns: readonly Column[] = [
   { title: "ERRORS", align: "right" },
   { title: "LAST ERROR", shrink: true },
 ];
-
-const optionalNumber = v.nullable(v.number());
-const tasksResponse = v.object({
-  nowMs: v.number(),
-  tasks: v.array(
-    v.looseObject({
-      name: v.string(),
-      state: v.picklist(["busy", "idle", "backoff", "done"]),
-      steps: v.number(),
-      errors: v.number(),
-      consecutiveFailures: v.number(),
-      lastSuccessAtMs: optionalNumber,
-      lastError: v.nullable(v.object({ atMs: v.number(), message: v.string() })),
-      backlog: optionalNumber,
-      nextStepInMs: optionalNumber,
-    }),
-  ),
-});
 
 interface MemberTasks {
   readonly id: string;
@@ -73,7 +55,7 @@ async function tasksOf({ member, status }: MemberReport, limits: QueryOptions): 
   const unknown = { id: formatMemberId(member.id), name: member.name, nowMs: null, tasks: [] };
   if (status === undefined) return { ...unknown, error: "it is unreachable" };
   try {
-    return { ...unknown, ...(await new ApiClient(member.clientUrls, limits).get("tasks", tasksResponse)), error: null };
+    return { ...unknown, ...(await new ApiClient(member.clientUrls, limits).call(taskRoutes.list)), error: null };
   } catch (error) {
     if (!(error instanceof AlthingError) || limits.signal.aborted) throw error;
     return { ...unknown, error: error.message };

@@ -1,12 +1,12 @@
 /** `althing tablet list | split | merge | move | unpin`: the ranges of the transactional keyspace. */
 
+import { type TabletJson, tabletRoutes } from "../../api/tablets.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { parseBoundary, showKey } from "../keyspace/key-text.ts";
-import { anyResponse, splitResponse, type TabletJson, tabletsResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../show.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
@@ -30,7 +30,7 @@ const columns: readonly Column[] = [
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const { tablets } = await client.get("tablets", tabletsResponse);
+  const { tablets } = await client.call(tabletRoutes.list);
   output.record({ tablets });
   if (tablets.length === 0) {
     output.note("No tablets yet: the first transaction creates the keyspace");
@@ -69,7 +69,7 @@ function rowOf(tablet: TabletJson, largest: number, style: Style): readonly Cell
 /** The current members, and assigned nodes that have not joined yet. */
 function nodesOf({ leader, replicas }: TabletJson): string {
   if (leader === null) return replicas.map((id) => formatMemberId(id)).join(" ");
-  const roles = new Map(leader.members.map(({ id, role }) => [id, role]));
+  const roles = new Map<number, string>(leader.members.map(({ id, role }) => [id, role]));
   const all = [...replicas, ...[...roles.keys()].filter((id) => !replicas.includes(id))];
   return all
     .map((id) => {
@@ -99,14 +99,14 @@ export async function split(
 ): Promise<void> {
   const at = arg === undefined ? {} : { at: parseBoundary(arg) };
   const client = await apiClient(context, options, CHANGE_MS);
-  const { left, right } = await client.post(`tablets/${tablet}/split`, at, splitResponse);
+  const { left, right } = await client.call(tabletRoutes.split, { tablet, ...at });
   context.output.record({ left, right });
   context.output.line(`split ${left}: its upper part is now tablet ${right}`);
 }
 
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options, CHANGE_MS);
-  await client.post(`tablets/${tablet}/merge`, {}, anyResponse);
+  await client.call(tabletRoutes.merge, { tablet });
   context.output.record({ tablet, merged: true });
   context.output.line(`merged ${tablet} with the next tablet`);
 }
@@ -121,14 +121,14 @@ export async function move(
   const to = nodes.map(Number);
   if (new Set(to).size < to.length) throw new CliFailure("usage", "Cannot move the tablet: a node is given twice");
   const client = await apiClient(context, options);
-  await client.post(`tablets/${tablet}/move`, { to, force: options.force === true }, anyResponse, { idempotent: true });
+  await client.call(tabletRoutes.move, { tablet, to, force: options.force });
   context.output.record({ tablet, to });
   context.output.line(`tablet ${tablet} moves to ${nodes.map(formatMemberId).join(", ")} and is pinned there`);
 }
 
 export async function unpin(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options);
-  await client.post(`tablets/${tablet}/unpin`, {}, anyResponse, { idempotent: true });
+  await client.call(tabletRoutes.unpin, { tablet });
   context.output.record({ tablet, pinned: false });
   context.output.line(`tablet ${tablet} is no longer pinned`);
 }

@@ -1,17 +1,15 @@
 /** `althing token create | login | list | delete | rotate-key`: bearer tokens for the CLI, clients and the HTTP API. */
-import * as v from "valibot";
+import { loginRoutes, type TokenJson, userRoutes } from "../../api/users.ts";
 import { hasCode } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import { showDuration, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { afterWrongPassword, readSecret } from "../users/password.ts";
 import { type PermissionJson, showPermission } from "../users/permission-text.ts";
-import { type TokenJson, userResponse } from "../users/user-responses.ts";
-import { allUsers, pathOf } from "./user.ts";
+import { allUsers } from "./user.ts";
 
 interface TokenCreateOptions extends ClientOptions {
   readonly expiresIn?: number;
@@ -19,8 +17,6 @@ interface TokenCreateOptions extends ClientOptions {
   readonly allow?: readonly PermissionJson[];
 }
 
-const createdResponse = v.looseObject({ id: v.string(), token: v.string() });
-const loginResponse = v.looseObject({ token: v.string(), ttlMs: v.number() });
 const columns: readonly Column[] = [
   { title: "TOKEN" },
   { title: "USER" },
@@ -33,11 +29,7 @@ const columns: readonly Column[] = [
 export async function create(context: CommandContext, user: string, options: TokenCreateOptions): Promise<void> {
   const { output } = context;
   const body = { description: options.description, ttlMs: options.expiresIn, permissions: options.allow };
-  const created = await changeCredentials(context, options, {
-    path: `${pathOf(user)}/tokens`,
-    body,
-    schema: createdResponse,
-  });
+  const created = await changeCredentials(context, options, userRoutes.createToken, { name: user, ...body });
   output.record({ ...created });
   output.line(`ALTHING_TOKEN=${created.token}`);
   output.note(`Save the token now: it is not shown again. Its id is ${created.id}`);
@@ -47,13 +39,11 @@ export async function login(context: CommandContext, name: string, options: Clie
   const { output } = context;
   const password = await readSecret(context, `password of ${name}`, { isNew: false });
   const client = await apiClient(context, options);
-  const { token, ttlMs } = await client
-    .post("login", { name, password }, loginResponse, { reads: true })
-    .catch((error: unknown) => {
-      if (!hasCode(error, "UNAUTHENTICATED")) throw error;
-      const { exit, message, code } = toFailure(error);
-      throw new CliFailure(exit, message, { code, next: afterWrongPassword(), cause: error });
-    });
+  const { token, ttlMs } = await client.call(loginRoutes.logIn, { name, password }).catch((error: unknown) => {
+    if (!hasCode(error, "UNAUTHENTICATED")) throw error;
+    const { exit, message, code } = toFailure(error);
+    throw new CliFailure(exit, message, { code, next: afterWrongPassword(), cause: error });
+  });
   output.record({ token, ttlMs });
   output.line(`ALTHING_TOKEN=${token}`);
   output.note(`It is valid for ${showDuration(ttlMs)}, or until the password changes`);
@@ -62,7 +52,7 @@ export async function login(context: CommandContext, name: string, options: Clie
 export async function list(context: CommandContext, user: string | undefined, options: ClientOptions): Promise<void> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userResponse)];
+  const users = user === undefined ? await allUsers(client) : [await client.call(userRoutes.show, { name: user })];
   const tokens = users.flatMap(({ name, tokens: all }) => all.map((token) => ({ ...token, user: name })));
   output.record({ tokens });
   if (tokens.length === 0) return;
@@ -85,15 +75,14 @@ function expiryOf({ usable, expiresAtMs }: TokenJson): string {
 
 export async function remove(context: CommandContext, user: string, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const path = `${pathOf(user)}/tokens/${encodeURIComponent(id)}/remove`;
-  await (await apiClient(context, options)).post(path, {}, anyResponse);
+  await (await apiClient(context, options)).call(userRoutes.removeToken, { name: user, id });
   output.record({ id, deleted: true });
   output.line(`deleted ${id}`);
 }
 
 export async function rotateKey(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).post("tokens/rotate-key", {}, anyResponse);
+  await (await apiClient(context, options)).call(loginRoutes.rotateKey);
   output.record({ rotated: true });
   output.line("rotated the key: all earlier tokens are invalid");
   output.note("Passwords, access keys, client certificates and each node's admin.token still work");

@@ -1,10 +1,10 @@
 /** `althing tx` for the transactions of `althing/two-phase-commit`, and for the prepared transactions of SQL. */
 
+import { type InDoubtJson, twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
 import { inDoubtAdvice, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import type { InDoubtJson } from "../../tm/in-doubt-json.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE } from "../../tm/namespace.ts";
 import { parseTxId, txIdOfListed } from "../../tm/xid.ts";
@@ -13,13 +13,6 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
-import {
-  explanationResponse,
-  inDoubtResponse,
-  resolutionResponse,
-  scanResponse,
-} from "../keyspace/in-doubt-responses.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import type { Output } from "../output.ts";
 import { plural, showDuration, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
@@ -39,7 +32,6 @@ export interface TxOptions extends ClientOptions {
 const READ_TIMEOUT_MS = 10_000;
 /** A node waits up to 30 s for the managers. */
 const SCAN_TIMEOUT_MS = 40_000;
-const PATH = "two-phase-commit/transactions";
 
 /** The id of a manager's transaction. Undefined: the argument is neither such an id nor an xid. */
 export function managedId(arg: string): string | undefined {
@@ -58,9 +50,7 @@ function table(output: Output, titles: readonly string[], rows: readonly (readon
 }
 
 export function readInDoubt(client: ApiClient, { namespace, limit }: TxOptions): Promise<InDoubtJson> {
-  const query = new URLSearchParams(namespace === undefined ? {} : { namespace });
-  if (limit !== undefined) query.set("limit", String(limit));
-  return client.get(`${PATH}?${query.toString()}`, inDoubtResponse);
+  return client.call(twoPhaseCommitRoutes.list, { namespace, limit });
 }
 
 export async function list(context: CommandContext, options: TxOptions): Promise<ExitName> {
@@ -113,8 +103,7 @@ export function printInDoubt(output: Output, report: InDoubtJson): void {
 }
 
 function explain(client: ApiClient, id: string, { namespace }: TxOptions): Promise<TransactionReport> {
-  const query = new URLSearchParams(namespace === undefined ? {} : { namespace });
-  return client.get(`${PATH}/${id}?${query.toString()}`, explanationResponse);
+  return client.call(twoPhaseCommitRoutes.explain, { txid: id, namespace });
 }
 
 export async function why(context: CommandContext, id: string, options: TxOptions): Promise<void> {
@@ -154,7 +143,7 @@ function printExplanation(output: Output, report: TransactionReport, next: strin
 export async function resolve(
   context: CommandContext,
   id: string,
-  decision: string | undefined,
+  decision: "commit" | "abort" | undefined,
   options: TxOptions,
 ): Promise<ExitName> {
   const { output } = context;
@@ -165,8 +154,7 @@ export async function resolve(
     });
   }
   const client = await apiClient(context, options, SCAN_TIMEOUT_MS);
-  const body = { namespace, decision, reason, by };
-  const { isNew } = await client.post(`${PATH}/${id}/resolve`, body, resolutionResponse, { idempotent: true });
+  const { isNew } = await client.call(twoPhaseCommitRoutes.resolve, { txid: id, namespace, decision, reason, by });
   output.note(isNew ? `The decision ${decision} is stored` : `The log already had the decision ${decision}`);
   const scanned = await requestScan(client, options).catch((error: unknown) => {
     if (!(error instanceof AlthingError) || context.signal.aborted) throw error;
@@ -192,13 +180,13 @@ export async function forget(context: CommandContext, arg: string, options: TxOp
     });
   }
   const { namespace, force } = options;
-  await (await apiClient(context, options)).post(`${PATH}/${id}/forget`, { namespace, force }, anyResponse);
+  await (await apiClient(context, options)).call(twoPhaseCommitRoutes.forget, { txid: id, namespace, force });
   context.output.record({ forgotten: id });
   context.output.line(`Forgot ${id}.`);
 }
 
 function requestScan(client: ApiClient, { namespace, dryRun }: TxOptions): Promise<ScanResult> {
-  return client.post("two-phase-commit/scan", { namespace, dryRun }, scanResponse, { idempotent: true });
+  return client.call(twoPhaseCommitRoutes.scan, { namespace, dryRun });
 }
 
 const verdictTexts = {

@@ -1,13 +1,14 @@
 /** `althing tx list | why | resolve`: transactions that block others. Those in doubt go to `tx-in-doubt.ts`. */
+
+import type { SessionJson } from "../../api/sessions.ts";
+import { type TransactionJson, tabletRoutes, type WaitJson } from "../../api/tablets.ts";
+import type { InDoubtJson, PreparedJson } from "../../api/two-phase-commit.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { preparedAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
-import type { TransactionJson, WaitJson } from "../../protocols/api/transaction-json.ts";
-import type { SessionJson } from "../../services/cluster-sessions.ts";
-import type { InDoubtJson, PreparedJson } from "../../tm/in-doubt-json.ts";
 import { parseTransactionId, processOf } from "../../txn/transaction-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { CommandContext } from "../context.ts";
@@ -15,7 +16,6 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
-import { resolveResponse, transactionResponse, transactionsResponse } from "../keyspace/responses.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import type { Output } from "../output.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
@@ -40,7 +40,7 @@ export async function list(context: CommandContext, options: TxOptions): Promise
   if (options.inDoubt === true) return await managed.list(context, options);
   const { output } = context;
   const client = await apiClient(context, options);
-  const { transactions, silentNodes } = await client.get("transactions", transactionsResponse);
+  const { transactions, silentNodes } = await client.call(tabletRoutes.transactions);
   const unavailable = await unavailableTablets(client);
   if (unavailable !== undefined) {
     const more = "transactions that wait there are not shown";
@@ -173,7 +173,7 @@ export async function why(context: CommandContext, arg: string, options: TxOptio
   const id = idOf(arg, options);
   const client = await apiClient(context, options);
   const lookUp = (transaction: string): Promise<TransactionJson> =>
-    client.get(`transactions/${transaction}`, transactionResponse);
+    client.call(tabletRoutes.transaction, { transaction });
   const lookUpHolder: LookUp = async (transaction) => {
     try {
       return await lookUp(transaction);
@@ -249,7 +249,7 @@ function endOf({ transaction, view, session }: WaitStep): string {
 export async function resolve(
   context: CommandContext,
   arg: string,
-  decision: string | undefined,
+  decision: "commit" | "abort" | undefined,
   options: TxOptions,
 ): Promise<ExitName> {
   const managedId = managed.managedId(arg);
@@ -269,7 +269,7 @@ export async function resolve(
       next: clusterHint(`tx resolve ${id}`),
     });
   }
-  const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveResponse, { idempotent: true });
+  const { outcome } = await client.call(tabletRoutes.resolve, { transaction: id });
   context.output.record({ transaction: id, outcome });
   context.output.line(`${id} ${outcome === "forgotten" ? "has nothing to resolve" : `is ${outcome}`}`);
   return "success";

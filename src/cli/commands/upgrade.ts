@@ -1,25 +1,12 @@
 /** `althing upgrade status | finalize`. */
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
+import type { ResponseOf } from "../../api/route.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { showVersions } from "../../config/cluster-version.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { clusterHint } from "../invocation.ts";
 import type { Column } from "../table.ts";
-
-const build = v.object({
-  version: v.string(),
-  commit: v.string(),
-  clusterVersions: v.object({ min: v.number(), max: v.number() }),
-});
-const statusResponse = v.object({
-  active: v.number(),
-  pending: v.nullable(v.number()),
-  target: v.number(),
-  members: v.array(v.object({ node: v.number(), name: v.string(), build: v.nullable(build) })),
-  blockers: v.array(v.string()),
-});
-const finalizeResponse = v.object({ from: v.number(), to: v.number() });
 
 /** Longer than the node waits for the members, so that its error names them. */
 const TIMEOUT_MS = 30_000;
@@ -35,7 +22,7 @@ const columns: readonly Column[] = [
 export async function status(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
   const client = await apiClient(context, { ...options, timeout: options.timeout ?? TIMEOUT_MS });
-  const response = await client.get("upgrade", statusResponse);
+  const response = await client.call(clusterRoutes.upgrade);
   output.record(response);
   output.table(
     columns,
@@ -51,7 +38,7 @@ export async function status(context: CommandContext, options: ClientOptions): P
   for (const blocker of response.blockers) output.line(`- ${blocker}`);
 }
 
-function stateOf({ active, pending, target, blockers }: v.InferOutput<typeof statusResponse>): string {
+function stateOf({ active, pending, target, blockers }: ResponseOf<typeof clusterRoutes.upgrade>): string {
   if (pending !== null) return `version ${pending} is being finalized, and a rollback is no longer possible`;
   if (target === active) return "no member that responds supports a newer one";
   return blockers.length > 0
@@ -61,7 +48,7 @@ function stateOf({ active, pending, target, blockers }: v.InferOutput<typeof sta
 
 export async function finalize(context: CommandContext, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, { ...options, timeout: options.timeout ?? TIMEOUT_MS });
-  const { from, to } = await client.post("upgrade/finalize", {}, finalizeResponse, { idempotent: true });
+  const { from, to } = await client.call(clusterRoutes.finalize);
   context.output.record({ from, to });
   context.output.line(from === to ? `cluster version ${to} is already active` : `cluster version ${to} is active`);
 }

@@ -1,17 +1,16 @@
 /** `althing user create | list | show | delete | password | grant | revoke`: users and their permissions. */
 
+import { type UserJson, userRoutes } from "../../api/users.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint, hint } from "../invocation.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { permissionOf, showPermission } from "../users/permission-text.ts";
-import { type UserJson, userResponse, usersResponse } from "../users/user-responses.ts";
 
 interface UserCreateOptions extends ClientOptions {
   readonly admin?: boolean;
@@ -25,14 +24,12 @@ const columns: readonly Column[] = [
   { title: "PASSWORD" },
 ];
 
-export const pathOf = (name: string): string => `users/${encodeURIComponent(name)}`;
-
 export async function create(context: CommandContext, name: string, options: UserCreateOptions): Promise<void> {
   const { output } = context;
   const admin = options.admin === true;
   const password = options.password === true ? { password: await readSecret(context, `password of ${name}`) } : {};
   const client = await apiClient(context, options);
-  await client.post("users", { name, admin, ...password }, anyResponse);
+  await client.call(userRoutes.create, { name, admin, ...password });
   output.record({ name, admin });
   output.line(`created ${name}`);
   if (!admin) output.note(`Grant ${name} permissions: ${clusterHint(`user grant ${name} all database:althing`)}`);
@@ -64,9 +61,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> {
   const found: UserJson[] = [];
   for (;;) {
-    const after = found.at(-1)?.name;
-    const query = after === undefined ? "" : `?after=${encodeURIComponent(after)}`;
-    const { users, more } = await client.get(`users${query}`, usersResponse);
+    const { users, more } = await client.call(userRoutes.list, { after: found.at(-1)?.name });
     found.push(...users);
     if (!more) return found;
   }
@@ -74,7 +69,7 @@ export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> 
 
 export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const user = await (await apiClient(context, options)).get(pathOf(name), userResponse);
+  const user = await (await apiClient(context, options)).call(userRoutes.show, { name });
   output.record({ ...user });
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
   for (const role of user.roles) output.line(`  role  ${role}`);
@@ -86,7 +81,7 @@ export async function show(context: CommandContext, name: string, options: Clien
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, anyResponse);
+  await (await apiClient(context, options)).call(userRoutes.remove, { name });
   output.record({ name, deleted: true });
   output.line(`deleted ${name}, with all access keys and tokens`);
 }
@@ -94,7 +89,7 @@ export async function remove(context: CommandContext, name: string, options: Cli
 export async function password(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
   const body = { password: await readSecret(context, `password of ${name}`) };
-  await changeCredentials(context, options, { path: `${pathOf(name)}/password`, body, schema: anyResponse });
+  await changeCredentials(context, options, userRoutes.setPassword, { name, ...body });
   output.record({ name, password: true });
   output.line(`set the password of ${name}`);
 }
@@ -117,11 +112,11 @@ export async function changePermissions(
   }
   const request =
     resource === undefined
-      ? { admin: true }
+      ? { admin: true as const }
       : actions === "role"
         ? { roles: [resource] }
         : { permissions: [permissionOf(actions, resource)] };
-  const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userResponse);
+  const user = await (await apiClient(context, options)).call(userRoutes[change], { name, ...request });
   output.record({ ...user });
   const permissions = user.admin ? ["everything"] : grantsOf(user);
   output.line(`${name} has ${permissions.length === 0 ? "no permissions" : `permissions: ${permissions.join("; ")}`}`);

@@ -1,13 +1,14 @@
 /** The scenarios on stored files: the file system itself, placement by consistent hashing, and MapReduce. */
+
 import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import path from "node:path";
+import { tabletRoutes } from "../../api/tablets.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Files } from "../../fs/files/files.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import { OPEN_BYTES } from "../../mapreduce/master/plan-splits.ts";
 import { withFiles } from "../files/connection.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../show.ts";
 import { countWords, type InputFile } from "./input.ts";
 import {
@@ -64,7 +65,7 @@ export function consistentHashing(stage: Stage): Promise<ScenarioOutcome> {
     const placement = (): Promise<(readonly number[])[]> =>
       Promise.all(objects.map(async ({ name }) => (await files.blockLocations(`ring/${name}`))[0]?.nodes ?? []));
     const setDrained = (drained: boolean): Promise<unknown> =>
-      withRetry(stage, () => api.post(`nodes/${added}/drain`, { drained }, anyResponse, { idempotent: true }));
+      withRetry(stage, () => api.call(tabletRoutes.drain, { node: added, drained }));
     const awaitPlacement = async (hasAdded: boolean): Promise<(readonly number[])[]> => {
       const pending = `node ${added} is ${hasAdded ? "not" : "still"} on the ring`;
       await until(stage, pending, async () => (await placement()).flat().includes(added) === hasAdded);

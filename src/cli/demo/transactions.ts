@@ -1,4 +1,5 @@
 /** The scenarios on the transactional keyspace: two-phase commit across tablets, and sagas with compensation. */
+import { tabletRoutes } from "../../api/tablets.ts";
 import { hasCode } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { clock } from "../../client/clock.ts";
@@ -7,7 +8,6 @@ import { type Database, openDatabase } from "../../database/database.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { SagaAbort } from "../../saga/failure.ts";
 import { saga } from "../../saga/saga.ts";
-import { splitResponse, tabletsResponse } from "../keyspace/responses.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { countWords } from "./input.ts";
 import {
@@ -78,11 +78,9 @@ export async function twoPhaseCommit(stage: Stage): Promise<ScenarioOutcome> {
 async function splitAt(stage: Stage, tuple: readonly (string | number)[]): Promise<void> {
   const api = adminClient(stage);
   await until(stage, "the accounts are not split into two tablets", async () => {
-    const { tablets } = await api.get("tablets", tabletsResponse);
+    const { tablets } = await api.call(tabletRoutes.list);
     if (tablets.some(({ from }) => JSON.stringify(from) === JSON.stringify({ tuple }))) return true;
-    await Promise.any(
-      tablets.map(({ tablet }) => api.post(`tablets/${tablet}/split`, { at: { tuple } }, splitResponse)),
-    );
+    await Promise.any(tablets.map(({ tablet }) => api.call(tabletRoutes.split, { tablet, at: { tuple } })));
     return false;
   });
 }

@@ -2,7 +2,7 @@
  * The requests that `althing dev` sends with the administrator's token. They use TLS, because another user may listen
  * on the port of a node that has exited. If one fails, everything else works, so it only prints a note.
  */
-import * as v from "valibot";
+import { consoleTokenRoutes } from "../../api/console-token.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { guestPasswordOf } from "../../server/guests.ts";
 import type { CommandContext } from "../context.ts";
@@ -18,7 +18,6 @@ export interface S3Access extends Credentials {
 
 /** The cluster already has a leader, so a request takes milliseconds unless a disk is full. */
 const REQUEST_MS = 10_000;
-const tokenResponse = v.looseObject({ token: v.string() });
 
 export class Administrator {
   readonly #context: CommandContext;
@@ -53,7 +52,7 @@ export class Administrator {
   /** A token that only this node accepts, until it exits (design/security.md#browsers). */
   consoleToken(node: ProfileNode): Promise<string | undefined> {
     return this.#attempt([node], "The console's link has no token", async (client) => {
-      return (await client.post("console/token", {}, tokenResponse, { reads: true })).token;
+      return (await client.call(consoleTokenRoutes.issue)).token;
     });
   }
 

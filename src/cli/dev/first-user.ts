@@ -2,13 +2,13 @@
  * Creates the first user of a local cluster: `dev`, an administrator with a stable access key. The key is stored in the
  * data directory's `credentials` file, in the AWS format, because a node never returns a secret twice.
  */
+
 import { readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
+import { type UserJson, userRoutes } from "../../api/users.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { anyResponse } from "../keyspace/responses.ts";
 import { ifMissing } from "../local-files.ts";
-import { keyResponse, type UserJson, userResponse } from "../users/user-responses.ts";
 
 const CREDENTIALS_FILE = "credentials";
 const NAME = "dev";
@@ -25,8 +25,8 @@ export async function firstUserKey(client: ApiClient, directory: string): Promis
   const user = await findUser(client);
   if (stored !== undefined && user?.accessKeys.some(({ id, usable }) => usable && id === stored.accessKeyId) === true)
     return stored;
-  if (user === undefined) await client.post("users", { name: NAME, admin: true }, anyResponse);
-  const { id, secret } = await client.post(`users/${NAME}/access-keys`, {}, keyResponse);
+  if (user === undefined) await client.call(userRoutes.create, { name: NAME, admin: true });
+  const { id, secret } = await client.call(userRoutes.createKey, { name: NAME });
   const credentials = { accessKeyId: id, secretAccessKey: secret };
   await writeFile(`${file}.new`, credentialsText(credentials), { mode: 0o600 });
   await rename(`${file}.new`, file);
@@ -42,7 +42,7 @@ export async function hasOtherCredentials(directory: string): Promise<boolean> {
 
 async function findUser(client: ApiClient): Promise<UserJson | undefined> {
   try {
-    return await client.get(`users/${NAME}`, userResponse);
+    return await client.call(userRoutes.show, { name: NAME });
   } catch (error) {
     if (hasCode(error, "NOT_FOUND")) return undefined;
     throw error;

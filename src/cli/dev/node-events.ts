@@ -1,6 +1,6 @@
 /** The events that `althing node --json` prints on stdout for its supervisor, one JSON object per line. */
 import * as v from "valibot";
-import { type DevAction, devActions } from "../../protocols/console/dev-control.ts";
+import { type DevAction, devActions } from "../../api/dev-actions.ts";
 import { parseJson } from "../json.ts";
 
 /** The actions that the console can request for a node. */

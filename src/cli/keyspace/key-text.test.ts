@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { KeyJson } from "../../protocols/api/keys-json.ts";
+import type { KeyJson } from "../../api/keys-json.ts";
 import { printable } from "../text-width.ts";
 import { parseKey, showKey } from "./key-text.ts";
 

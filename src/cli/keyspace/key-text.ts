@@ -9,8 +9,8 @@
  *     stored 0x0261     a boundary of a tablet that is not a key; only `parseBoundary` accepts it
  */
 
+import type { KeyJson, PartJson } from "../../api/keys-json.ts";
 import { printableJson } from "../../base/printable-json.ts";
-import type { KeyJson, PartJson } from "../../protocols/api/keys-json.ts";
 import { CliFailure } from "../failure.ts";
 import { parseJson } from "../json.ts";
 import { printable } from "../text-width.ts";

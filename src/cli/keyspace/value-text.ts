@@ -2,9 +2,10 @@
  * Parses and prints values of the transactional keyspace. Applications store JSON there by default, so an argument is
  * stored as a JSON string and printed without its quotes.
  */
+
+import type { BytesJson } from "../../api/keys-json.ts";
 import { fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
-import type { BytesJson } from "../../protocols/api/keys-json.ts";
 import type { ValueForm } from "../choices.ts";
 import { CliFailure } from "../failure.ts";
 import { parseExactJson, parseJsonString } from "../json.ts";

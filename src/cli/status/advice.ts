@@ -1,10 +1,10 @@
 /** The problems of a cluster, each with a command that the user can run next. */
 
+import type { NodeJson } from "../../api/node.ts";
 import { type Advice, diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { clusterHint, hint } from "../invocation.ts";
-import type { NodeDetails } from "./node-details.ts";
 
 /** The most important problem first. */
 export function diagnose(reports: readonly MemberReport[], replication?: ReplicationReport): readonly Advice[] {
@@ -14,7 +14,7 @@ export function diagnose(reports: readonly MemberReport[], replication?: Replica
 /** One warning for each reason why nodes cannot confine jobs. `details` is in the order of `reports`. */
 export function confinementAdvice(
   reports: readonly MemberReport[],
-  details: readonly (NodeDetails | undefined)[],
+  details: readonly (NodeJson | undefined)[],
 ): readonly Advice[] {
   const byReason = Map.groupBy(reports, (_, i) => details[i]?.jobConfinement?.reason ?? "");
   byReason.delete("");

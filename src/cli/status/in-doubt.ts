@@ -1,11 +1,11 @@
 /** The warnings of `althing status` about transactions in doubt. They do not concern the cluster's health. */
+import { twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import { inDoubtAdvice } from "../../client/health/in-doubt-advice.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import type { Command } from "../../client/health/unreachable-remedy.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
-import { inDoubtResponse } from "../keyspace/in-doubt-responses.ts";
 import { printable } from "../text-width.ts";
 import type { QueryOptions } from "./query-members.ts";
 
@@ -21,7 +21,7 @@ export async function inDoubtWarnings(
   const leader = reports.find(({ member, status }) => status?.leader === member.id);
   try {
     const client = new ApiClient(leader?.member.clientUrls ?? [], { ...options, timeoutMs: TIMEOUT_MS });
-    const advice = inDoubtAdvice(await client.get("two-phase-commit/transactions", inDoubtResponse), command);
+    const advice = inDoubtAdvice(await client.call(twoPhaseCommitRoutes.list), command);
     return advice.map(({ problem, next }) => ({ problem: printable(problem), next }));
   } catch (error) {
     if (options.signal.aborted || !(error instanceof AlthingError)) throw error;

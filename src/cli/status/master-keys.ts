@@ -1,23 +1,15 @@
-/** The nodes' master keys, for `althing encryption` and `althing status`. */
-import * as v from "valibot";
+/** The nodes' master keys, for `althing status`. */
+import { clusterRoutes } from "../../api/cluster.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
-import type { EncryptionStatus } from "../../node/master-key-rotation.ts";
 import type { QueryOptions } from "./query-members.ts";
-
-export const encryptionResponse: v.GenericSchema<unknown, EncryptionStatus> = v.looseObject({
-  masterKey: v.nullable(v.string()),
-  rotatedMs: v.nullable(v.number()),
-  dataKeys: v.number(),
-  nodes: v.array(v.looseObject({ node: v.number(), keys: v.array(v.string()), error: v.nullable(v.string()) })),
-});
 
 /** Names the nodes that lack the cluster's master key, as a new member may. Empty if that is unknown now. */
 export async function masterKeyAdvice(endpoint: string, options: QueryOptions): Promise<readonly Advice[]> {
   try {
     const client = new ApiClient([endpoint], options);
-    const { masterKey, nodes } = await client.get("encryption", encryptionResponse);
+    const { masterKey, nodes } = await client.call(clusterRoutes.encryption);
     const lacking = nodes.filter(
       ({ keys, error }) => masterKey !== null && error === null && !keys.includes(masterKey),
     );

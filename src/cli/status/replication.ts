@@ -1,48 +1,14 @@
 /** Reads the replication report for `althing status`. */
 
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
-import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
-import { diskStates } from "../../node/files/disks/disk-status.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { showBytes } from "../show.ts";
 import type { Column } from "../table.ts";
 import type { QueryOptions } from "./query-members.ts";
-
-const counts = { total: v.number(), underReplicated: v.number(), unavailable: v.number() };
-const ids = v.array(v.number());
-const schema: ResponseSchema<ReplicationReport> = v.object({
-  factor: v.number(),
-  copiesWanted: v.number(),
-  deadNodeTimeoutMs: v.number(),
-  tablets: v.object({ ...counts, moving: v.number() }),
-  blobs: v.object(counts),
-  nodes: v.array(
-    v.object({
-      ...{ node: v.number(), name: v.string(), zone: v.string(), drained: v.boolean() },
-      ...{ state: v.picklist(["live", "down", "dead"]), downMs: v.number() },
-      ...{ replicas: v.number(), leaders: v.number(), load: v.number() },
-      ...{ dataBytes: v.nullable(v.number()), freeBytes: v.nullable(v.number()), isNearlyFull: v.boolean() },
-      isStalled: v.boolean(),
-      disks: v.array(
-        v.object({
-          ...{ path: v.string(), state: v.picklist(diskStates), reason: v.string(), sharesWith: v.string() },
-          ...{ blobs: v.number(), blobBytes: v.number(), garbageBytes: v.number(), freeBytes: v.number() },
-        }),
-      ),
-    }),
-  ),
-  inconsistent: ids,
-  problems: v.array(
-    v.object({
-      tablet: v.number(),
-      state: v.picklist(["unavailable", "under-replicated"]),
-      ...{ replicas: ids, copies: ids, pinned: v.boolean() },
-    }),
-  ),
-});
 
 /** The node waits up to two seconds for the others. */
 const TIMEOUT_MS = 5_000;
@@ -59,7 +25,7 @@ export async function queryReplication(
   if (leader === undefined) return {};
   try {
     const client = new ApiClient(leader.member.clientUrls, { ...options, timeoutMs: TIMEOUT_MS });
-    return { report: await client.get("replication", schema) };
+    return { report: await client.call(clusterRoutes.replication) };
   } catch (error) {
     if (options.signal.aborted || !(error instanceof AlthingError)) throw error;
     if (hasCode(error, "NOT_FOUND")) return {};

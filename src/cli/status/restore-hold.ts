@@ -1,12 +1,10 @@
 /** The warning of `althing status` about a restored cluster that is on hold (restore-hold/until-released). */
-import * as v from "valibot";
+import { clusterRoutes } from "../../api/cluster.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import type { Command } from "../../client/health/unreachable-remedy.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import type { QueryOptions } from "./query-members.ts";
-
-const settingResponse = v.object({ value: v.string() });
 
 /** Empty if the setting cannot be read now. */
 export async function restoreHoldWarnings(
@@ -15,7 +13,7 @@ export async function restoreHoldWarnings(
   command: Command,
 ): Promise<readonly Advice[]> {
   try {
-    const { value } = await new ApiClient([endpoint], options).get("settings/restore.hold", settingResponse);
+    const { value } = await new ApiClient([endpoint], options).call(clusterRoutes.setting, { setting: "restore.hold" });
     if (value !== "on") return [];
     const problem = "lifecycle rules, the trash, and the deadlines and retention of sagas are on hold after a restore";
     return [{ problem, next: command("setting reset restore.hold") }];

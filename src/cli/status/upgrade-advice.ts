@@ -1,9 +1,10 @@
 /** The warning of `althing status` about an upgrade that is under way. */
+
+import type { NodeJson } from "../../api/node.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import { clusterHint } from "../invocation.ts";
-import type { NodeDetails } from "./node-details.ts";
 
-export function upgradeAdvice(details: readonly (NodeDetails | undefined)[]): readonly Advice[] {
+export function upgradeAdvice(details: readonly (NodeJson | undefined)[]): readonly Advice[] {
   const known = details.filter((one) => one !== undefined);
   const builds = new Set(known.map(({ version, build }) => `${version} (${build?.commit ?? "unknown"})`));
   const next = clusterHint("upgrade status");

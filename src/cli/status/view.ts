@@ -1,11 +1,11 @@
 /** A member's report as a row of the table, and as JSON. */
 
+import type { NodeJson } from "../../api/node.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
 import { showBytes, showTerm } from "../show.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
-import type { NodeDetails } from "./node-details.ts";
 
 export const statusColumns: readonly Column[] = [
   { title: "ID" },
@@ -57,14 +57,14 @@ function engineCell(report: MemberReport): string {
 /** Only Althing reports its consensus engine. */
 const isEtcd = ({ status }: MemberReport): boolean => status?.consensus === "";
 
-function versionOf(report: MemberReport, details: NodeDetails | undefined): string | undefined {
+function versionOf(report: MemberReport, details: NodeJson | undefined): string | undefined {
   return isEtcd(report) ? `etcd ${report.status?.version}` : details?.version;
 }
 
 /** The data on one member. Undefined if a part is unknown, because a partial sum would be misleading. */
 function sizeOf(
   report: MemberReport,
-  details: NodeDetails | undefined,
+  details: NodeJson | undefined,
 ): Readonly<Record<"totalBytes" | "kvBytes" | "keyspaceBytes" | "fileBytes", number>> | undefined {
   if (report.status === undefined || (details === undefined && !isEtcd(report))) return undefined;
   const { rowBytes: keyspaceBytes = 0, fileBytes = 0 } = details ?? {};
@@ -84,7 +84,7 @@ export function reportRow(
   report: MemberReport,
   applied: number,
   style: Pick<Style, "ok" | "bad" | "accent">,
-  details?: NodeDetails,
+  details?: NodeJson,
 ): readonly Cell[] {
   const { member, status } = report;
   const role = roleOf(report);
@@ -110,7 +110,7 @@ export function reportRow(
 export function reportJson(
   report: MemberReport,
   applied: number,
-  details?: NodeDetails,
+  details?: NodeJson,
 ): Readonly<Record<string, unknown>> {
   const { member, status } = report;
   return {

@@ -1,6 +1,8 @@
 /** Requests that create a credential. After a login with a password, the node asks for that password again. */
+
+import type { InputOf, ResponseOf } from "../../api/route.ts";
+import { userRoutes } from "../../api/users.ts";
 import { hasCode } from "../../base/errors.ts";
-import type { ResponseSchema } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
@@ -8,14 +10,15 @@ import { CliFailure } from "../failure.ts";
 import { readSecret } from "./password.ts";
 
 /** The password comes from `PGPASSWORD` or the profile, else from the terminal. */
-export async function changeCredentials<T>(
+export async function changeCredentials<R extends (typeof userRoutes)["setPassword" | "createKey" | "createToken"]>(
   context: CommandContext,
   options: ClientOptions,
-  { path, body, schema }: { readonly path: string; readonly body: object; readonly schema: ResponseSchema<T> },
-): Promise<T> {
+  route: R,
+  input: InputOf<R>,
+): Promise<ResponseOf<R>> {
   const client = await apiClient(context, options);
   try {
-    return await client.post(path, body, schema);
+    return await client.call(route, input);
   } catch (error) {
     if (!hasCode(error, "ACCESS_DENIED") || error.details["reason"] !== "password-required") throw error;
   }
@@ -26,5 +29,5 @@ export async function changeCredentials<T>(
     });
   }
   const currentPassword = password ?? (await readSecret(context, "current password", { isNew: false }));
-  return await client.post(path, { ...body, currentPassword }, schema);
+  return await client.call(route, { ...input, currentPassword });
 }

@@ -1,7 +1,7 @@
 /** Parses and formats permissions, as in `read,list bucket:photos/2024/`. The node validates them. */
 import { InvalidArgumentError } from "commander";
 
-/** A permission as the API takes and returns it (`protocols/api/permission-json.ts`). */
+/** A permission as the API takes and returns it (`api/permission-json.ts`). */
 export interface PermissionJson {
   readonly actions: readonly string[];
   readonly resource: string;

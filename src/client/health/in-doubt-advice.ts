@@ -2,8 +2,9 @@
  * What an operator should do about transactions in doubt. Both the command line and the console use it, so it must not
  * depend on Node.js. The texts contain names that applications have chosen.
  */
+
+import type { InDoubtJson } from "../../api/two-phase-commit.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
-import type { InDoubtJson } from "../../tm/in-doubt-json.ts";
 import type { LogReport, TransactionReport } from "../../tm/log/operator-reports.ts";
 import type { Advice } from "./diagnose-cluster.ts";
 import type { Command } from "./unreachable-remedy.ts";

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { type TlsReport, tlsAdvice } from "./tls-advice.ts";
+import type { TlsReport } from "../../api/node.ts";
+import { tlsAdvice } from "./tls-advice.ts";
 
 const DAY_MS = 86_400_000;
 const adviceOf = (report: Partial<TlsReport>): readonly string[] =>

@@ -1,13 +1,6 @@
 /** The problems with a node's certificates. The console uses it too, so it must not depend on Node.js. */
+import type { TlsReport } from "../../api/node.ts";
 import type { Advice } from "./diagnose-cluster.ts";
-
-/** The field `tls` of a node's report. */
-export interface TlsReport {
-  /** The node accepts clients without TLS from other machines. */
-  readonly insecure: boolean;
-  readonly certificates: readonly { readonly use: string; readonly file: string; readonly expiresAtMs: number }[];
-  readonly reloadError?: string | undefined;
-}
 
 export interface TlsAdvice extends Advice {
   /** False: a warning, with which the cluster still counts as healthy. */

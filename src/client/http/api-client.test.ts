@@ -3,13 +3,22 @@
  * which endpoint it calls, what it never sends twice, what it reports.
  */
 // @slow
+
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
+import { route } from "../../api/route.ts";
+import { tabletRoutes } from "../../api/tablets.ts";
+import { userRoutes } from "../../api/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type CliFailure, toFailure } from "../../cli/failure.ts";
-import { anyResponse, splitResponse } from "../../cli/keyspace/responses.ts";
 import { ApiClient } from "./api-client.ts";
+
+const read = route("GET x", "public", "read");
+const readSplit = route("GET x", "public", "read", { response: tabletRoutes.split.response });
+const named = route("GET x/{name}", "public", "read", { request: userRoutes.list.request });
+const change = route("POST x", "public", "change");
+const idempotent = route("POST x", "public", "change", { effect: "idempotent" });
 
 const DEAD = "http://127.0.0.1:1";
 const servers: Server[] = [];
@@ -49,16 +58,16 @@ describe("ApiClient", () => {
   test("explains that the port belongs to another kind of server", async () => {
     const page = await serve((_, response) => response.writeHead(403).end("<html><h1>Forbidden</h1></html>"));
     const other = /^Cannot complete the request to \S+: a proxy or another server responded with HTTP status 403$/;
-    expect((await failureOf(connect([page]).get("tablets", anyResponse))).message).toMatch(other);
+    expect((await failureOf(connect([page]).call(read))).message).toMatch(other);
     const secure = connect([page.replace("http:", "https:")]);
-    expect((await failureOf(secure.get("tablets", anyResponse))).message).toContain("does not speak TLS");
+    expect((await failureOf(secure.call(read))).message).toContain("does not speak TLS");
   });
 
   test("reports a change with too large headers as rejected, not as unknown", async () => {
     const rejects = await serve((request, response) =>
       request.url === "/_althing/livez" ? answer({})(request, response) : response.writeHead(431).end(),
     );
-    expect(await failureOf(connect([rejects]).post("tablets/1/split", {}, splitResponse))).toMatchObject({
+    expect(await failureOf(connect([rejects]).call(tabletRoutes.split, { tablet: 1 }))).toMatchObject({
       code: "REQUEST_TOO_LARGE",
       message: expect.stringContaining("its URL and headers are too large; nothing was changed"),
     });
@@ -73,22 +82,22 @@ describe("ApiClient", () => {
     });
     const good = await serve(answer({ left: 1, right: 2 }));
     const client = connect([breaks, good]);
-    expect(await failureOf(client.post("tablets/1/split", {}, splitResponse))).toMatchObject({
+    expect(await failureOf(client.call(tabletRoutes.split, { tablet: 1 }))).toMatchObject({
       exit: "failure",
       code: "OUTCOME_UNKNOWN",
       message: expect.stringMatching(/^Cannot complete the request to .* the change may or may not have happened$/),
     });
     expect(asked).toBe(1);
-    expect(await client.get("tablets", splitResponse)).toEqual({ left: 1, right: 2 });
+    expect(await client.call(readSplit)).toEqual({ left: 1, right: 2 });
     expect(asked).toBe(1); // the client avoids the endpoint that failed
-    expect(await connect([breaks, good]).get("tablets", splitResponse)).toEqual({ left: 1, right: 2 });
+    expect(await connect([breaks, good]).call(readSplit)).toEqual({ left: 1, right: 2 });
     expect(asked).toBe(2);
   });
 
   test("api-client/probe-first: an endpoint that accepts calls but never responds is skipped", async () => {
     const mute = await serve(() => undefined);
     const good = await serve(answer({ left: 1, right: 2 }));
-    expect(await connect([mute, good], 6_000).post("tablets/1/split", {}, splitResponse)).toEqual({
+    expect(await connect([mute, good], 6_000).call(tabletRoutes.split, { tablet: 1 })).toEqual({
       left: 1,
       right: 2,
     });
@@ -100,16 +109,16 @@ describe("ApiClient", () => {
     const good = await serve(answer({}));
     const options = { timeoutMs: 600_000, signal: new AbortController().signal, probeAfterMs: 20, probeTimeoutMs: 200 };
     const client = new ApiClient([hangs, good], options);
-    await client.post("x", {}, anyResponse);
+    await client.call(change);
     isHung = true;
-    expect(await client.post("x", {}, anyResponse, { idempotent: true })).toEqual({});
+    expect(await client.call(idempotent)).toEqual({});
     expect(client.here().endpoints).toEqual([good]);
   });
 
   test("failover/at-most-once: a call marked as repeatable is sent to the next endpoint too", async () => {
     const breaks = await serve((request) => request.socket.destroy());
     const good = await serve(answer({}));
-    expect(await connect([breaks, good]).post("x", {}, anyResponse, { idempotent: true })).toEqual({});
+    expect(await connect([breaks, good]).call(idempotent)).toEqual({});
   });
 
   test("api-client/one-deadline: endpoints without a leader are called until the deadline, then their own error is reported", async () => {
@@ -120,7 +129,7 @@ describe("ApiClient", () => {
       answer({ error }, 503)(request, response);
     });
     const start = performance.now();
-    const failure = await failureOf(connect([leaderless, DEAD], 2_000).post("x", {}, anyResponse));
+    const failure = await failureOf(connect([leaderless, DEAD], 2_000).call(change));
     expect(failure).toMatchObject({ exit: "unhealthy", message: "Cannot read: no leader is reachable" });
     expect(asked).toBeGreaterThan(1);
     expect(performance.now() - start).toBeLessThan(30_000);
@@ -133,7 +142,7 @@ describe("ApiClient", () => {
       asked++;
       setTimeout(() => answer({ error }, 503)(request, response), 1_000);
     });
-    const failure = await failureOf(connect([slow], 2_000).post("x", {}, anyResponse));
+    const failure = await failureOf(connect([slow], 2_000).call(change));
     expect({ exit: failure.exit, asked }).toEqual({ exit: "unhealthy", asked: 1 });
   });
 
@@ -148,27 +157,27 @@ describe("ApiClient", () => {
       asked.lost++;
       answer({ error: { ...refusal, missing: [2] } }, 503)(request, response);
     });
-    expect((await failureOf(connect([lost], 60_000).post("x", {}, anyResponse))).message).toBe(refusal.message);
+    expect((await failureOf(connect([lost], 60_000).call(change))).message).toBe(refusal.message);
     expect(asked.lost).toBe(1);
     const electing = await serve((request, response) => {
       const isOver = ++asked.electing > 3;
       answer(isOver ? {} : { error: refusal }, isOver ? 200 : 503)(request, response);
     });
-    expect(await connect([lost, electing], 60_000).post("x", {}, anyResponse)).toEqual({});
+    expect(await connect([lost, electing], 60_000).call(change)).toEqual({});
   });
 
   test("api-client/one-deadline: a call without a response ends at the deadline, and a change may still happen", async () => {
     const mute = await serve(() => undefined);
-    expect(await failureOf(connect([mute], 2_000).post("x", {}, anyResponse))).toMatchObject({
+    expect(await failureOf(connect([mute], 2_000).call(change))).toMatchObject({
       exit: "timeout",
       code: "TIMEOUT",
       message: expect.stringContaining("the change may still happen"),
     });
-    expect((await failureOf(connect([mute], 200).get("x", anyResponse))).message).not.toContain("may still happen");
+    expect((await failureOf(connect([mute], 200).call(read))).message).not.toContain("may still happen");
   });
 
   test("names all endpoints if none can be reached", async () => {
-    expect(await failureOf(connect([DEAD, "http://127.0.0.1:2"]).get("x", anyResponse))).toMatchObject({
+    expect(await failureOf(connect([DEAD, "http://127.0.0.1:2"]).call(read))).toMatchObject({
       exit: "unreachable",
       message: `Cannot reach any of ${DEAD}, http://127.0.0.1:2: connection refused`,
     });
@@ -176,32 +185,41 @@ describe("ApiClient", () => {
 
   test("rejects responses that it does not understand", async () => {
     const odd = connect([await serve(answer({ left: "1" }))]);
-    expect((await failureOf(odd.get("x", splitResponse))).message).toMatch(/^Cannot read the response of .*left/);
+    expect((await failureOf(odd.call(readSplit))).message).toMatch(/^Cannot read the response of .*left/);
     const page = connect([await serve((_, response) => response.writeHead(502).end("<h1>Bad gateway</h1>"))], 1_000);
-    expect((await failureOf(page.get("x", anyResponse))).message).toContain("HTTP status 502");
+    expect((await failureOf(page.call(read))).message).toContain("HTTP status 502");
     const newer = connect([await serve(answer({ error: { code: "OF_TOMORROW", message: "Cannot do it" } }, 400))]);
-    expect(await failureOf(newer.get("x", anyResponse))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
+    expect(await failureOf(newer.call(read))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
   });
 
   test("a read skips an endpoint without a keyspace, and does not wait for it", async () => {
     let requests = 0;
     const acceptor = await serve((_, response) => response.writeHead(404).end(String(++requests)));
-    expect(await connect([acceptor, await serve(answer({}))]).get("x", anyResponse)).toEqual({});
+    expect(await connect([acceptor, await serve(answer({}))]).call(read)).toEqual({});
     requests = 0;
-    expect((await failureOf(connect([acceptor]).get("x", anyResponse))).message).toContain("it has no keyspace");
+    expect((await failureOf(connect([acceptor]).call(read))).message).toContain("it has no keyspace");
     expect(requests).toBe(1);
+  });
+
+  test("keeps the fields of a newer node, and sends names and queries percent-encoded", async () => {
+    const echo = await serve((request, response) => answer({ left: 1, right: 2, url: request.url })(request, response));
+    const declared = { ...named, response: readSplit.response };
+    expect(await connect([echo]).call(declared, { name: "a/ü?", after: "b&c=d e", limit: undefined })).toEqual({
+      ...{ left: 1, right: 2 },
+      url: "/_althing/v1/x/a%2F%C3%BC%3F?after=b%26c%3Dd%20e",
+    });
   });
 
   test("here() stays with the endpoint that responded", async () => {
     const good = await serve(answer({}));
     const client = connect([DEAD, good]);
-    await client.get("x", anyResponse);
+    await client.call(read);
     expect(client.here().endpoints).toEqual([good]);
   });
 });
 
 test("an id of dots does not become a request to another route", async () => {
   const client = connect([await serve(answer({}))]);
-  await expect(client.post("users/alice/tokens/../remove", {}, anyResponse)).rejects.toThrow("Cannot use . or ..");
-  await expect(client.get("users/a..?after=/../", anyResponse)).resolves.toEqual({});
+  await expect(client.call(userRoutes.removeToken, { name: "alice", id: ".." })).rejects.toThrow("Cannot use . or ..");
+  await expect(client.call(named, { name: "a..", after: "/../" })).resolves.toEqual({});
 });

@@ -1,5 +1,5 @@
 /**
- * A client of the JSON API (`docs/reference/http-api.md`) that validates responses against a schema.
+ * A client of the JSON API (`docs/reference/http-api.md`) that calls the routes of `api/`.
  * Leaves  connections to `transport.ts`, and retries to `failover.ts`.
  *
  * api-client/one-deadline. All attempts of a request share one deadline.
@@ -9,6 +9,9 @@
  */
 
 import * as v from "valibot";
+import type { Schema } from "../../api/fields.ts";
+import { encodeRequest } from "../../api/request-line.ts";
+import type { InputOf, ResponseOf, Route } from "../../api/route.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { clock } from "../clock.ts";
@@ -18,19 +21,10 @@ import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings } from "
 import { jsonOf } from "./response-error.ts";
 import { type HttpRequest, type HttpResponse, HttpTransport } from "./transport.ts";
 
-export type ResponseSchema<T> = v.GenericSchema<unknown, T>;
-
 export interface ApiClientOptions extends ProbeTimings {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly credentials?: Credentials | undefined;
-}
-
-interface PostOptions {
-  /** True if the request changes nothing. */
-  readonly reads?: boolean;
-  /** True if the request is idempotent. */
-  readonly idempotent?: boolean;
 }
 
 /** No retry starts this close to the deadline: its timeout would turn a rejection into an unknown outcome. */
@@ -71,17 +65,14 @@ export class ApiClient {
     return Math.max(1, Math.min(600_000, Math.floor(this.timeoutMs * 0.9)));
   }
 
-  /** `path` is relative to the API prefix. Fails with `AlthingError`. */
-  get<T>(path: string, schema: ResponseSchema<T>): Promise<T> {
-    return this.#send({ method: "GET", path: `${API_PREFIX}${path}` }, true, schema);
-  }
-
-  /** `path` is relative to the API prefix. Fails with `AlthingError`. */
-  post<T>(path: string, json: object, schema: ResponseSchema<T>, options: PostOptions = {}): Promise<T> {
-    const { reads = false, idempotent = reads } = options;
-    const body = Buffer.from(JSON.stringify(json));
-    const request = { method: "POST", path: `${API_PREFIX}${path}`, headers: JSON_HEADERS, body, readOnly: reads };
-    return this.#send(request, idempotent, schema);
+  /** Fails with `AlthingError`. The response keeps the fields that the route does not declare. */
+  call<R extends Route>(route: R, input: InputOf<R>): Promise<ResponseOf<R>>;
+  call<R extends Route>(route: object extends InputOf<R> ? R : never): Promise<ResponseOf<R>>;
+  call(route: Route, input: object = {}): Promise<unknown> {
+    const { method, path, body } = encodeRequest(route.line, input);
+    const content = body === undefined ? {} : { headers: JSON_HEADERS, body: Buffer.from(body) };
+    const request = { method, path: `${API_PREFIX}${path}`, ...content, readOnly: route.effect === "read" };
+    return this.#send(request, route.effect !== "once", route.response);
   }
 
   /** api-client/hung-node, also for a request that the caller sends. Fails with TIMEOUT if `endpoint` hangs. */
@@ -93,17 +84,16 @@ export class ApiClient {
     return this.endpoints.length > 1 ? this.#hangProbe.unlessHung(endpoint, signal, request) : request(signal);
   }
 
-  async #send<T>(request: HttpRequest, idempotent: boolean, schema: ResponseSchema<T>): Promise<T> {
+  async #send<T>(request: HttpRequest, idempotent: boolean, schema: Schema<T>): Promise<T> {
     const signal = this.#signal;
-    // The URL parser would resolve such a name, and `users/alice/tokens/../remove` is another request.
+    // A proxy may resolve such a name, and `users/alice/tokens/../remove` is another request.
     if (/^[^?]*\/\.\.?(?:[/?]|$)/.test(request.path))
       throw new AlthingError("REQUEST_INVALID", "Cannot use . or .. as a name or an id; nothing was changed");
-    const { pathname, search } = new URL(request.path, "http://localhost"); // percent-encodes the path
     const deadline = clock.monotonicMs() + this.timeoutMs;
     const remainingMs = (): number => Math.max(1, deadline - clock.monotonicMs());
     if (!this.#probed && this.endpoints.length > 1) await this.#probe(remainingMs);
     const retryForMs = remainingMs() - Math.min(LAST_ATTEMPT_MS, this.timeoutMs * 0.6);
-    const { readOnly = request.method === "GET" } = request;
+    const { readOnly = false } = request;
     const isExpired = (): boolean => remainingMs() <= TIMER_SLACK_MS;
     const options = { idempotent, readOnly, retryForMs, isExpired, signal };
     return await this.#failover.run(options, async (endpoint, remaining) => {
@@ -111,7 +101,7 @@ export class ApiClient {
       // An endpoint that never accepts the connection leaves time for the others.
       const limits = { timeoutMs, connectTimeoutMs: timeoutMs / remaining };
       const send = (ended: AbortSignal | undefined): Promise<Uint8Array> =>
-        this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits, signal: ended });
+        this.#transport.send(endpoint, { ...request, ...limits, signal: ended });
       const body = await (idempotent ? this.unlessHung(endpoint, signal, send) : send(signal));
       return parseResponse(body, schema, endpoint);
     });
@@ -139,9 +129,10 @@ export class ApiClient {
   }
 }
 
-function parseResponse<T>(body: Uint8Array, schema: ResponseSchema<T>, endpoint: string): T {
-  const parsed = v.safeParse(schema, jsonOf(body));
-  if (parsed.success) return parsed.output;
+function parseResponse<T>(body: Uint8Array, schema: Schema<T>, endpoint: string): T {
+  const json = jsonOf(body);
+  const parsed = v.safeParse(schema, json);
+  if (parsed.success) return json as T; // the output would lack unknown fields
   const [issue] = parsed.issues;
   const message = `Cannot read the response of ${endpoint}: ${v.getDotPath(issue) ?? ""} ${issue.message}`;
   throw new AlthingError("OUTCOME_UNKNOWN", message, {

@@ -4,7 +4,10 @@
  * worker writes the runs of its namespace in its own transactions.
  * Leaves  the node's side to `protocols/api/saga-routes.ts`.
  */
-import * as v from "valibot";
+
+import type { InputOf, ResponseOf, Route } from "../../api/route.ts";
+import { PAGE_RUNS, sagaRoutes } from "../../api/sagas.ts";
+import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import { PermanentConflict } from "../../saga/failure.ts";
@@ -22,19 +25,10 @@ export interface NodeJournalOptions {
   readonly isWorker: boolean;
 }
 
-/** The node has validated these rows. */
-const trusted = <T>(): v.GenericSchema<unknown, T> => v.custom<T>((value) => typeof value === "object");
-const nothing = v.object({});
-const startResponse = v.object({ isNew: v.boolean(), isSame: v.optional(v.boolean(), false) });
 /** JSON omits undefined fields. */
-const runView = v.pipe(
-  trusted<RunView>(),
-  v.transform((run): RunView => ({ ...run, input: run.input, data: run.data, note: run.note })),
-);
-const READS = { reads: true };
+const complete = (run: RunView): RunView => ({ ...run, input: run.input, data: run.data, note: run.note });
 /** Longer than an election and the retries of a transaction. */
 const TIMEOUT_MS = 40_000;
-const VIEWS_MAX = 100;
 
 export class NodeJournal extends DatabaseJournal {
   /** Absent for a worker, which starts runs in the batches of its other writes. */
@@ -56,7 +50,7 @@ export class NodeJournal extends DatabaseJournal {
   /** A retry has the same seed, and so finds its own run. An equal run that the client may not read counts too. */
   async #start(header: RunHeader): Promise<boolean> {
     try {
-      const { isNew, isSame } = await this.#call("start", header, startResponse, { idempotent: true });
+      const { isNew, isSame = false } = await this.#call(sagaRoutes.start, header);
       return isNew || isSame;
     } catch (error) {
       if (!hasCode(error, "CONFLICT") || error.details["reason"] !== "id-reused") throw error;
@@ -68,10 +62,11 @@ export class NodeJournal extends DatabaseJournal {
     const { id, type, name, data, sentMs } = message;
     // Only a worker sends a wake-up. It is no command of a user, and the node's call does not accept it.
     if (type === "wake") return await super.send(run, message);
+    assert(type !== "corrupt", "only a reader finds a corrupt message");
     // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
-    const options = { idempotent: type !== "pause" };
+    const route = type === "pause" ? { ...sagaRoutes.send, effect: "once" as const } : sagaRoutes.send;
     try {
-      await this.#call("send", { run, id, type, name, data, sentMs }, nothing, options);
+      await this.#call(route, { run, id, type, name, data, sentMs });
     } catch (error) {
       if (!hasCode(error, "CONFLICT")) throw error;
       throw new PermanentConflict(error.message, { details: { run } }); // the run has ended, or has a decision
@@ -80,30 +75,29 @@ export class NodeJournal extends DatabaseJournal {
 
   override async resume(run: string, decide?: Resumption): Promise<void> {
     if (this.#options.isWorker || decide?.reason === undefined) await super.resume(run, decide);
-    else await this.#call("resume", { run, reason: decide.reason }, nothing, {});
+    else await this.#call(sagaRoutes.resume, { run, reason: decide.reason });
   }
 
   override async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
     if (await this.#mayReadRows()) return await super.views(runs, isBrief);
     const views: (RunView | undefined)[] = [];
-    const count = isBrief ? VIEWS_MAX : 1;
+    const count = isBrief ? PAGE_RUNS : 1;
     for (let at = 0; at < runs.length; at += count) {
       const request = { runs: runs.slice(at, at + count), isBrief };
-      const page = await this.#call("views", request, v.object({ runs: v.array(v.nullable(runView)) }), READS);
-      views.push(...page.runs.map((run) => run ?? undefined));
+      const page = await this.#call(sagaRoutes.views, request);
+      views.push(...page.runs.map((run) => (run === null ? undefined : complete(run))));
     }
     return views;
   }
 
   override async entries(run: string): Promise<readonly string[]> {
     if (await this.#mayReadRows()) return await super.entries(run);
-    return (await this.#call("entries", { run }, v.object({ entries: v.array(v.string()) }), READS)).entries;
+    return (await this.#call(sagaRoutes.entries, { run })).entries;
   }
 
   override async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
     if (await this.#mayReadRows()) return await super.updates(run, query);
-    const response = v.object({ updates: v.array(trusted<StoredUpdate>()) });
-    return (await this.#call("updates", { run, query }, response, READS)).updates;
+    return (await this.#call(sagaRoutes.updates, { run, query })).updates;
   }
 
   /** Empty for a client that may not read the whole namespace. */
@@ -113,11 +107,10 @@ export class NodeJournal extends DatabaseJournal {
 
   override async list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     if (await this.#mayReadRows()) return await super.list(options);
-    const response = v.object({ runs: v.array(runView), next: v.nullable(v.string()) });
     const runs: RunView[] = [];
     for (let from: string | null | undefined = options.from; from !== null && runs.length < options.limit; ) {
-      const page: v.InferOutput<typeof response> = await this.#call("list", { from }, response, READS);
-      runs.push(...page.runs);
+      const page: ResponseOf<typeof sagaRoutes.list> = await this.#call(sagaRoutes.list, { from });
+      runs.push(...page.runs.map(complete));
       from = page.next;
     }
     return runs.slice(0, options.limit);
@@ -125,7 +118,7 @@ export class NodeJournal extends DatabaseJournal {
 
   override async deployed(): Promise<readonly Served[]> {
     if (await this.#mayReadRows()) return await super.deployed();
-    return (await this.#call("deployed", {}, v.object({ served: v.array(trusted<Served>()) }), READS)).served;
+    return (await this.#call(sagaRoutes.deployed, {})).served;
   }
 
   override async await(runs: readonly string[]): Promise<boolean> {
@@ -133,17 +126,11 @@ export class NodeJournal extends DatabaseJournal {
   }
 
   async #mayReadRows(): Promise<boolean> {
-    this.#readsRows ??= (await this.#call("access", {}, v.object({ readsAll: v.boolean() }), READS)).readsAll;
+    this.#readsRows ??= (await this.#call(sagaRoutes.access, {})).readsAll;
     return this.#readsRows;
   }
 
-  #call<T>(
-    name: string,
-    request: object,
-    response: v.GenericSchema<unknown, T>,
-    options: Parameters<ApiClient["post"]>[3],
-  ): Promise<T> {
-    const { namespace } = this.#options;
-    return this.#api.post(`sagas/${name}`, { ...request, namespace }, response, options);
+  #call<R extends Route>(route: R, input: InputOf<R>): Promise<ResponseOf<R>> {
+    return this.#api.call(route, { ...input, namespace: this.#options.namespace });
   }
 }

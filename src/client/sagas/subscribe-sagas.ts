@@ -39,12 +39,15 @@ async function subscribeOne(request: SubscribeRequest, { source, address, signal
     const why = `the saga ${request.saga} has the option on, which needs a journal in an Althing cluster`;
     throw new AlthingError("REQUEST_INVALID", `Cannot open the engine: ${why}; pass a node or a client`);
   }
-  const [{ ApiClient }, v] = await Promise.all([import("../http/api-client.ts"), import("valibot")]);
+  const [{ ApiClient }, { eventRoutes }] = await Promise.all([
+    import("../http/api-client.ts"),
+    import("../../api/events.ts"),
+  ]);
   const { urls, credentials } = address;
   const api = new ApiClient(urls, {
     credentials,
     timeoutMs: TIMEOUT_MS,
     signal: signal ?? new AbortController().signal,
   });
-  return await api.post("events/subscribe", request, v.object({ hasOverflowed: v.boolean() }), { idempotent: true });
+  return await api.call(eventRoutes.subscribe, request);
 }

@@ -1,9 +1,10 @@
 /** The jobs of a remote cluster, through the calls of a node (`protocols/api/job-routes.ts`). */
-import * as v from "valibot";
+
+import { jobRoutes } from "../../api/jobs.ts";
+import { transactionRoutes } from "../../api/transactions.ts";
 import type { Credentials } from "../../client/credentials.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import type { S3Access } from "../../client/s3-client.ts";
-import { LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { JobHeader, JobView } from "../../mapreduce/cluster/job-rows.ts";
 
 export interface NodeEndpoints {
@@ -14,10 +15,6 @@ export interface NodeEndpoints {
 /** Longer than an election and the retries of a transaction. */
 const TIMEOUT_MS = 40_000;
 const PROBE_TIMEOUT_MS = 5_000;
-const IDEMPOTENT = { idempotent: true };
-const nothing = v.object({});
-/** The node has validated the job's rows. */
-const view = v.custom<JobView>((value) => v.is(v.object({ header: nothing, state: nothing }), value));
 
 export const apiOf = ({ urls, credentials }: NodeEndpoints, timeoutMs: number = TIMEOUT_MS): ApiClient =>
   new ApiClient(urls, { timeoutMs, credentials, signal: new AbortController().signal });
@@ -34,10 +31,9 @@ export class JobClient {
 
   /** Whether one of the nodes runs tasks of jobs. Fails if none responds. */
   async areJobsRun(): Promise<boolean> {
-    const limits = v.object({ jobSlots: v.number() });
     const responses = await Promise.allSettled(
       this.#endpoints.urls.map((url) =>
-        apiOf({ ...this.#endpoints, urls: [url] }, PROBE_TIMEOUT_MS).get(LIMITS_NAME, limits),
+        apiOf({ ...this.#endpoints, urls: [url] }, PROBE_TIMEOUT_MS).call(transactionRoutes.limits),
       ),
     );
     const [first] = responses;
@@ -46,42 +42,39 @@ export class JobClient {
   }
 
   async beginUpload({ id, staging }: Pick<JobHeader, "id" | "staging">): Promise<void> {
-    await this.#api.post("job-uploads", { id, staging }, nothing, IDEMPOTENT);
+    await this.#api.call(jobRoutes.beginUpload, { id, staging });
   }
 
   async renewUpload(id: string): Promise<boolean> {
-    const response = v.object({ isRenewed: v.boolean() });
-    return (await this.#api.post(`job-uploads/${id}/renew`, {}, response, IDEMPOTENT)).isRenewed;
+    return (await this.#api.call(jobRoutes.renewUpload, { job: id })).isRenewed;
   }
 
   async abandonUpload(id: string): Promise<void> {
-    await this.#api.post(`job-uploads/${id}/abandon`, {}, nothing, IDEMPOTENT);
+    await this.#api.call(jobRoutes.abandonUpload, { job: id });
   }
 
   async deleteUpload(id: string): Promise<void> {
-    await this.#api.post(`job-uploads/${id}/delete`, {}, nothing, IDEMPOTENT);
+    await this.#api.call(jobRoutes.deleteUpload, { job: id });
   }
 
   async submit(header: JobHeader, s3: S3Access | undefined): Promise<void> {
-    await this.#api.post("jobs", { header, s3 }, nothing, IDEMPOTENT);
+    await this.#api.call(jobRoutes.submit, { header, s3 });
   }
 
   /** Fails with NOT_FOUND. */
   view(id: string): Promise<JobView> {
-    return this.#api.get(pathOf(id), view);
+    return this.#api.call(jobRoutes.view, { job: id });
   }
 
   async list(limit: number): Promise<readonly JobView[]> {
-    return (await this.#api.get(`jobs?limit=${limit}`, v.object({ jobs: v.array(view) }))).jobs;
+    return (await this.#api.call(jobRoutes.list, { limit })).jobs;
   }
 
   async lines(id: string): Promise<readonly string[]> {
-    return (await this.#api.get(`${pathOf(id)}/log`, v.object({ lines: v.array(v.string()) }))).lines;
+    return (await this.#api.call(jobRoutes.log, { job: id })).lines;
   }
 
   async cancel(id: string): Promise<void> {
-    await this.#api.post(`${pathOf(id)}/cancel`, {}, nothing, IDEMPOTENT);
+    await this.#api.call(jobRoutes.cancel, { job: id });
   }
 }
-
-const pathOf = (id: string): string => `jobs/${encodeURIComponent(id)}`;

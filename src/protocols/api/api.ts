@@ -17,49 +17,30 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { AUDIT, MONITOR, OPERATE } from "../../access/access-rule.ts";
 import { accountOf, type Principal } from "../../access/principal.ts";
-import { AlthingError, isCoreError } from "../../base/errors.ts";
+import type { RouteFamily } from "../../api/route.ts";
+import { type ApiRoutes, apiRoutes } from "../../api/routes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { checkShapesInSlices, findSizeLimit } from "../../base/json-depth.ts";
 import { parseInPieces } from "../../base/json-pieces.ts";
 import type { Account } from "../../base/ledger.ts";
 import { runToEnd, type Steps } from "../../base/slices.ts";
 import type { Limits } from "../../config/limits.ts";
-import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
-import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
-import type { TransactionCalls } from "../../database/transaction-calls.ts";
-import { TransactionRunner } from "../../database/transaction-runner.ts";
+import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { DEPTH_MAX } from "../../database/value-codec.ts";
 import { parseJson } from "../../formats/text/json-lines.ts";
-import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { removedError } from "../../group/group-errors.ts";
-import { NodeClock } from "../../host/node-clock.ts";
-import { NodeRandom } from "../../host/node-random.ts";
 import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
 import type { Observer } from "../../ports/observer.ts";
-import type { TaskRegistry } from "../../ports/task-registry.ts";
-import { KeyspaceAccess } from "../../services/authorized-service.ts";
-import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { longPolls, respondJson } from "../http/respond.ts";
 import { ResponseMemory } from "../http/response-memory.ts";
-import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { EventStream } from "./event-stream.ts";
-import { parseRequest } from "./fields.ts";
-import { type FileGuard, signedDigest } from "./file-guard.ts";
-import { fileRoutes } from "./file-routes.ts";
-import { type JoinService, joinRoutes } from "./join-routes.ts";
-import { loginRoutes } from "./login-routes.ts";
-import { roleRoutes } from "./role-routes.ts";
-import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
-import { sessionRoutes } from "./session-routes.ts";
-import { StatementRunner } from "./statement-runner.ts";
-import { tasksRoute } from "./task-routes.ts";
-import { runRequest } from "./transaction-requests.ts";
-import { TransactionRoutes } from "./transaction-routes.ts";
-import { userRoutes } from "./user-routes.ts";
+import { signedDigest } from "./file-guard.ts";
+import { type BoundRoute, bindRoutes, type Handlers } from "./route.ts";
 
 /** The parts of a node's keyspace that the API uses. */
 export interface KeyspaceSource {
@@ -67,24 +48,21 @@ export interface KeyspaceSource {
   readonly service: TransactionService;
 }
 
+/** A route without a handler does not compile. `undefined`: the node lacks this service, and so has no such paths. */
+export type ApiHandlers = {
+  readonly [Family in keyof ApiRoutes]:
+    | Handlers<ApiRoutes[Family]>
+    | (Family extends OptionalFamily ? undefined : never);
+};
+type OptionalFamily = "users" | "roles" | "login" | "join" | "tasks" | "debug" | "dev" | "consoleToken";
+
 export interface ApiOptions {
-  readonly keyspace: KeyspaceSource;
+  readonly handlers: Partial<ApiHandlers>;
   readonly http: HttpAccess;
-  /** Default: the node serves no files. */
-  readonly files?: { readonly service: StoredFiles; readonly guard: FileGuard } | undefined;
-  /** Default: the API does not list background tasks. */
-  readonly tasks?: TaskRegistry | undefined;
-  /** Default: the node has no SQL. */
-  readonly sessions?: ClusterSessions | undefined;
-  readonly join?: JoinService | undefined;
-  readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ClientBudget;
   readonly observer: Observer;
-  /** Paths of the console. Default: none. */
-  readonly extraRoutes?: readonly ApiRoute[];
-  /** The number of job tasks that this node runs concurrently. Default: none. */
-  readonly jobSlots?: number | undefined;
+
   /** Default: the node is a member. */
   readonly isRemoved?: (() => boolean) | undefined;
 }
@@ -100,7 +78,7 @@ interface Caller {
 }
 
 interface KnownRoute {
-  readonly route: ApiRoute;
+  readonly route: BoundRoute;
   readonly parts: readonly string[];
 }
 
@@ -109,41 +87,11 @@ export class JsonApi {
   readonly #routes: readonly KnownRoute[];
 
   constructor(options: ApiOptions) {
-    const { keyspace, transactions, http, files, extraRoutes = [], jobSlots = 0 } = options;
     this.#options = options;
-    const { access, authenticator } = http;
-    const ports = { clock: new NodeClock(), random: new NodeRandom() };
-    const run: ApiRoute = {
-      method: "POST",
-      path: "transactions/run",
-      rule: "handler",
-      carriesData: true,
-      handle: (call) => {
-        const service = new KeyspaceAccess(access, call.principal).restrict(keyspace.service);
-        return runTransaction(new TransactionRunner(service, ports), call);
-      },
-    };
-    const { limits } = keyspace.service;
-    const result = { ...limits, jobSlots };
-    const limitsRoute: ApiRoute = {
-      method: "GET",
-      path: LIMITS_NAME,
-      rule: "authenticated",
-      handle: () => Promise.resolve(result),
-    };
-    const interactive = new TransactionRoutes(keyspace.service, transactions, access, options.budget.running).routes();
-    const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin, options.sessions), ...extraRoutes];
-    if (options.join !== undefined) routes.push(...joinRoutes(options.join, access));
-    if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
-    if (options.sessions !== undefined) routes.push(...sessionRoutes(options.sessions));
-    const { users } = authenticator;
-    if (users !== undefined)
-      routes.push(
-        ...loginRoutes(authenticator, users),
-        ...userRoutes(users, authenticator),
-        ...roleRoutes(users, access),
-      );
-    if (files !== undefined) routes.push(...fileRoutes(files.service, files.guard));
+    const routes = Object.entries<RouteFamily>(apiRoutes).flatMap(([name, family]) => {
+      const handlers = options.handlers[name as keyof ApiRoutes] as Handlers<RouteFamily> | undefined; // of this family
+      return handlers === undefined ? [] : bindRoutes(family, handlers);
+    });
     this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));
   }
 
@@ -204,7 +152,7 @@ export class JsonApi {
   }
 
   /** http-api/body-limit */
-  #receive(route: ApiRoute, call: Caller, path: string, response: ServerResponse): void {
+  #receive(route: BoundRoute, call: Caller, path: string, response: ServerResponse): void {
     const { limits, budget } = this.#options;
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
@@ -214,7 +162,7 @@ export class JsonApi {
   }
 
   async #respond(
-    route: ApiRoute,
+    route: BoundRoute,
     { names, principal }: Caller,
     read: () => Steps<unknown>,
     path: string,
@@ -290,29 +238,12 @@ export class JsonApi {
 
 const operationAt = (path: string): string => `use ${path.slice(0, 256)}`;
 
-const changesAccess = ({ method, rule: [action], actsLater }: ApiRoute): boolean =>
+const changesAccess = ({ method, rule: [action], actsLater }: BoundRoute): boolean =>
   method === "POST" && (action === "users" || action === "members" || action === "backup" || actsLater === true);
 
 /** http-api/removed-node */
-const reportsOnCluster = ({ rule, isAboutNode }: ApiRoute): boolean =>
+const reportsOnCluster = ({ rule, isAboutNode }: BoundRoute): boolean =>
   (rule === MONITOR || rule === AUDIT) && isAboutNode !== true;
-
-const RUN_MS = 30_000;
-
-/** Runs a whole transaction in one request. The client has seen no results, so the node retries after conflicts. */
-async function runTransaction(runner: TransactionRunner, { input, signal, memory }: ApiCall): Promise<JsonObject> {
-  const request = parseRequest(runRequest, input, "run the transaction");
-  const { isolation = "serializable", timeoutMs = RUN_MS, statements } = request;
-  const work = (calls: TransactionCalls): Promise<readonly JsonObject[]> =>
-    new StatementRunner(calls, isolation).run(statements, memory);
-  try {
-    return { results: await runner.run(work, { isolation, timeoutMs, signal }) };
-  } catch (error) {
-    if (!isCoreError(error) || error.details["transaction"] === undefined) throw error;
-    const { transaction: _, ...details } = error.details; // after this request there is no open transaction
-    throw new AlthingError(error.code, error.message, { details, cause: error });
-  }
-}
 
 function matches(parts: readonly string[], names: readonly string[]): boolean {
   return (
@@ -333,7 +264,7 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 const VALUES_MAX = 400_000;
 
 /** The fields of a POST. If others were ignored, such as `?namespace=` or `If-Match`, it would do something else. */
-function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array, route: ApiRoute): Steps<unknown> {
+function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array, route: BoundRoute): Steps<unknown> {
   const ignored = /\?./.test(url) ? "the URL" : ["if-match", "if-none-match"].find((name) => name in headers);
   if (ignored === undefined) return jsonInSlices(verified(bytes, headers), route.hasBigints);
   const reason = `a POST has its fields in the JSON body, not in ${ignored}`;

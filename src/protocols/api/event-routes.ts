@@ -1,28 +1,27 @@
 /**
- * Subscriptions, replication slots and webhooks in the JSON API. Changes are POST requests with names in the body,
- * because names contain slashes.
- * Leaves  the permissions for subscribing to `subscription-access.ts`.
+ * Subscriptions, replication slots and webhooks in the JSON API.
+ * Leaves  the permissions for subscribing to `services/subscription-access.ts`.
  *
  * event-access/webhooks. Only an administrator chooses, or sees, a URL that nodes call.
  */
-import * as v from "valibot";
-import { MONITOR, OPERATE, type Requirement } from "../../access/access-rule.ts";
-import { CLUSTER, isUser } from "../../access/principal.ts";
+
+import { MONITOR, OPERATE } from "../../access/access-rule.ts";
+import { isUser } from "../../access/principal.ts";
+import { eventRoutes, type ListedSubscription } from "../../api/events.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { LogStatus } from "../../database/changes/change-logs.ts";
 import { bucketOf, type Subscription, unknownSubscription } from "../../node/events/subscription-rows.ts";
 import type { SubscriptionStatus, Subscriptions } from "../../node/events/subscriptions.ts";
 import { dropSlot, tableLogs } from "../../node/events/table-logs.ts";
-import { type EventSource, resolvedSource } from "../../saga/event-source.ts";
+import { type EventSource, resolvedSource, type Subscribed } from "../../saga/event-source.ts";
 import { checkNamespace } from "../../saga/namespace.ts";
 import { checkName } from "../../saga/saga.ts";
 import { allowsNamespace } from "../../services/saga-access.ts";
 import { checkSubscriber, checkSuccessor, sqlClientOf } from "../../services/subscription-access.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
 import type { HttpAccess } from "../http/http-access.ts";
-import { fields, integer, none, parseRequest, text } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
-import type { ApiCall, ApiRoute } from "./route.ts";
+import type { ApiCall, CallOf, Handlers } from "./route.ts";
 
 export interface EventRoutesOptions {
   readonly subscriptions: Subscriptions;
@@ -31,81 +30,46 @@ export interface EventRoutesOptions {
   readonly access: HttpAccess["access"];
 }
 
-export interface ListedSubscription extends Omit<SubscriptionStatus, "subscription"> {
-  readonly name: string;
-  readonly user: string;
-  readonly source: string;
-  readonly events: readonly string[];
-  readonly target: string;
-  readonly failure: string | null;
-}
-
-/** event-access/webhooks. With this permission a user can obtain every other one. */
-const ADMINISTER: Requirement = ["users", CLUSTER];
-
 /** The name of a replication slot among the subscriptions. A namespace has no colon, and a slot's name no slash. */
 const SLOT_NAME = /^slot:(.+)\/([^/]+)$/s;
 
-const subscribeFields = fields({ namespace: text, saga: text, version: integer(1), source: v.unknown() });
-const nameFields = fields({ name: v.pipe(text, v.maxLength(400, "is too long")) });
-const webhookName = v.pipe(text, v.regex(/^[\w-]{1,63}$/, "must have 1 to 63 letters, digits, _ or -"));
-const webhookFields = fields({
-  name: webhookName,
-  url: v.pipe(
-    text,
-    v.maxLength(2_048, "is too long"),
-    v.check((url) => /^https?:$/.test(URL.parse(url)?.protocol ?? ""), "must be an http:// or https:// URL"),
-  ),
-  token: v.exactOptional(v.pipe(text, v.regex(/^[!-~]{1,4096}$/, "must be printable ASCII without spaces"))),
-});
-
-export function eventRoutes(options: EventRoutesOptions): readonly ApiRoute[] {
+export function eventHandlers(options: EventRoutesOptions): Handlers<typeof eventRoutes> {
   const { subscriptions, access } = options;
-  const record = ({ principal }: ApiCall, action: string, target: string): object => {
+  const record = ({ principal }: ApiCall, action: string, target: string): void =>
     access.record(principal, { category: "admin", action, target, outcome: "success" });
-    return {};
-  };
-  const post = (path: string, rule: ApiRoute["rule"], handle: ApiRoute["handle"]): ApiRoute => ({
-    ...{ method: "POST", path: `events/${path}` },
-    ...{ rule, handle },
-  });
-  return [
-    { ...post("subscribe", "handler", (call) => subscribe(options, call)), actsLater: true },
-    { method: "GET", path: "events/subscriptions", rule: "handler", handle: (call) => list(options, call) },
-    post("unsubscribe", "handler", async (call) => record(call, "subscription.remove", await remove(options, call))),
-    {
-      method: "GET",
-      path: "events/webhooks",
-      rule: ADMINISTER,
-      handle: async ({ input }) => {
-        parseRequest(none, input, "list the webhooks");
-        const all = await subscriptions.webhooks();
-        return {
-          webhooks: all.map(({ name, url, token, sealedToken }) => ({
-            name,
-            url,
-            hasToken: (token ?? sealedToken) !== undefined,
-          })),
-        };
-      },
+  return {
+    subscribe: (call) => subscribe(options, call),
+    subscriptions: async (call) => ({ subscriptions: await list(options, call) }),
+    unsubscribe: async (call) => {
+      await remove(options, call, call.input.name);
+      record(call, "subscription.remove", call.input.name);
     },
-    post("set-webhook", ADMINISTER, async (call) => {
-      const webhook = parseRequest(webhookFields, call.input, "set the webhook");
-      await subscriptions.setWebhook(webhook);
-      return record(call, "webhook.set", webhook.name);
-    }),
-    post("remove-webhook", ADMINISTER, async (call) => {
-      const { name } = parseRequest(fields({ name: webhookName }), call.input, "remove the webhook");
-      await subscriptions.removeWebhook(name);
-      return record(call, "webhook.remove", name);
-    }),
-  ];
+    webhooks: async () => {
+      const all = await subscriptions.webhooks();
+      const webhooks = all.map(({ name, url, token, sealedToken }) => ({
+        name,
+        url,
+        hasToken: (token ?? sealedToken) !== undefined,
+      }));
+      return { webhooks };
+    },
+    setWebhook: async (call) => {
+      await subscriptions.setWebhook(call.input);
+      record(call, "webhook.set", call.input.name);
+    },
+    removeWebhook: async (call) => {
+      await subscriptions.removeWebhook(call.input.name);
+      record(call, "webhook.remove", call.input.name);
+    },
+  };
 }
 
 /** event-access/subscribe */
-async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptions, call: ApiCall): Promise<object> {
-  const { principal } = call;
-  const request = parseRequest(subscribeFields, call.input, "subscribe");
+async function subscribe(
+  { subscriptions, access, guard, sql }: EventRoutesOptions,
+  call: CallOf<typeof eventRoutes.subscribe>,
+): Promise<Subscribed> {
+  const { principal, input: request } = call;
   const { namespace, saga } = request;
   checkNamespace(namespace);
   checkName("subscribe", saga, "the name of its saga");
@@ -137,27 +101,25 @@ async function isOwn(
 }
 
 /** Omits the subscriptions that the caller may not see. */
-async function list(options: EventRoutesOptions, call: ApiCall): Promise<object> {
+async function list(options: EventRoutesOptions, call: ApiCall): Promise<readonly ListedSubscription[]> {
   const { subscriptions, access } = options;
-  parseRequest(none, call.input, "list the subscriptions");
   const seesAll = access.allow(call.principal, ...MONITOR);
-  const visible: object[] = [];
+  const visible: ListedSubscription[] = [];
   for (const subscription of await subscriptions.all()) {
     if (seesAll || (await isOwn(options, call, subscription, "read")))
       visible.push(jsonOf(await subscriptions.status(subscription)));
   }
   if (seesAll) visible.push(...(await subscriptions.slots()).map(jsonOfSlot));
-  return { subscriptions: visible };
+  return visible;
 }
 
-async function remove(options: EventRoutesOptions, call: ApiCall): Promise<string> {
+async function remove(options: EventRoutesOptions, call: ApiCall, name: string): Promise<void> {
   const { subscriptions, access } = options;
   const { principal } = call;
-  const { name } = parseRequest(nameFields, call.input, "remove the subscription");
   const [, database, slot] = SLOT_NAME.exec(name) ?? [];
   if (database !== undefined && slot !== undefined) {
     await dropSlot(options.sql, sqlClientOf(access, principal), database, slot); // feed/replication-role
-    return name;
+    return;
   }
   const found = await subscriptions.get(name);
   const isAllowed =
@@ -169,7 +131,6 @@ async function remove(options: EventRoutesOptions, call: ApiCall): Promise<strin
   if (!isAllowed) throw access.denial(principal, `remove the subscription ${name}`, missing);
   if (found === undefined) throw unknownSubscription(name);
   await subscriptions.remove(found);
-  return name;
 }
 
 function jsonOf({ subscription, state, backlogBytes }: SubscriptionStatus): ListedSubscription {

@@ -2,7 +2,9 @@
  * Responses that are streams of server-sent events.
  * Source  HTML Living Standard, section 9.2.
  */
+
 import type { ServerResponse } from "node:http";
+import type { EventStreamBody } from "../../api/saga-runs.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure } from "../http/api-error.ts";
@@ -30,7 +32,8 @@ const textOf = ({ id, type, json }: ServerEvent): string =>
   `${id === undefined ? "" : `id: ${id}\n`}event: ${type}\ndata: ${json}\n\n`;
 
 /** The result of a route. The source is read only as fast as the client reads, and yields an empty batch while idle. */
-export class EventStream {
+export class EventStream implements EventStreamBody {
+  readonly isEventStream = true;
   readonly #source: AsyncIterable<readonly ServerEvent[]> | undefined;
 
   /** Without a source the status is 204, after which an `EventSource` does not reconnect. */

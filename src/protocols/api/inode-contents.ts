@@ -7,6 +7,8 @@
 
 import type { ServerResponse } from "node:http";
 import { accountOf, type Principal } from "../../access/principal.ts";
+import { parseRequest } from "../../api/fields.ts";
+import { readRequest, writeRequest } from "../../api/inodes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { Holding } from "../../base/ledger.ts";
@@ -21,10 +23,8 @@ import { respondJson } from "../http/respond.ts";
 import { ResponseMemory } from "../http/response-memory.ts";
 import { jsonOf, verified } from "./api.ts";
 import { BINARY_HEADERS, failDownload, receiveApiBody, sendDownload } from "./api-body.ts";
-import { parseRequest } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import { inodeCaller } from "./inode-guard.ts";
-import { readRequest, writeRequest } from "./inode-requests.ts";
 
 export interface InodeContentsOptions {
   readonly inodes: NodeInodes;

@@ -3,72 +3,36 @@
  * operators list and end sessions. Reads and writes of bytes: `inode-contents.ts`.
  */
 
-import { MONITOR, OPERATE } from "../../access/access-rule.ts";
+import { fileSessionRoutes } from "../../api/file-sessions.ts";
+import { inodeRoutes } from "../../api/inodes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { InodeCallName } from "../../fs/inodes/inode-service.ts";
+import type { InodeCalls } from "../../fs/inodes/inode-service.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
-import { fields, none, parseRequest } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import { inodeCaller } from "./inode-guard.ts";
-import { inodeRequests, sessionId } from "./inode-requests.ts";
-import type { ApiCall, ApiRoute } from "./route.ts";
+import { type Handlers, serviceHandlers } from "./route.ts";
 
-export function inodeRoutes(inodes: NodeInodes, guard: FileGuard): readonly ApiRoute[] {
-  const route = <Name extends InodeCallName>(name: Name): ApiRoute => ({
-    method: "POST",
-    path: `inodes/${name}`,
-    rule: "handler",
-    carriesData: name === "setxattr",
-    isLongPoll: name === "test-lock",
-    handle: ({ input, signal, request, principal }) => {
-      const parsed = parseRequest(inodeRequests[name], input, `serve inodes/${name}`);
-      return inodes.as(inodeCaller(guard, request, principal)).call(name, parsed, { signal });
-    },
-  });
-  const calls = Object.keys(inodeRequests).map((name) => route(name as InodeCallName)); // the keys of `inodeRequests`
-  return [...calls, ...operatorRoutes(inodes, guard)];
+export function inodeHandlers(inodes: NodeInodes, guard: FileGuard): Handlers<typeof inodeRoutes> {
+  return serviceHandlers<"inodes", InodeCalls>(inodeRoutes, (name, parsed, { signal, request, principal }) =>
+    inodes.as(inodeCaller(guard, request, principal)).call(name, parsed, { signal }),
+  );
 }
 
-function operatorRoutes({ sessions }: NodeInodes, guard: FileGuard): readonly ApiRoute[] {
-  const idIn = ({ names, input }: ApiCall, operation: string): string => {
-    parseRequest(none, input, operation);
-    return parseRequest(fields({ id: sessionId }), { id: names[0] }, operation).id;
-  };
+export function fileSessionHandlers({ sessions }: NodeInodes, guard: FileGuard): Handlers<typeof fileSessionRoutes> {
   const notFound = (id: string): AlthingError =>
     new AlthingError("NOT_FOUND", `Cannot find the session ${id}: it has ended, or never existed`);
-  return [
-    {
-      method: "GET",
-      path: "file-sessions",
-      rule: MONITOR,
-      handle: async ({ input }) => {
-        parseRequest(none, input, "list the sessions");
-        return { sessions: await sessions.list() };
-      },
+  return {
+    list: async () => ({ sessions: await sessions.list() }),
+    locks: async ({ names: { session }, request, principal }) => {
+      const found = await sessions.locks(session);
+      if (found === undefined) throw notFound(session);
+      const { bucket, locks } = found;
+      // Monitoring alone does not reveal the names of files.
+      const mayList = await guard.allows(request, principal, [["s3:ListBucket", `${bucket}/`]]);
+      return { bucket, locks: locks.map((lock) => (mayList ? lock : { ...lock, path: null })) };
     },
-    {
-      method: "GET",
-      path: "file-sessions/{}/locks",
-      rule: MONITOR,
-      handle: async (call) => {
-        const id = idIn(call, "list the locks");
-        const found = await sessions.locks(id);
-        if (found === undefined) throw notFound(id);
-        const { bucket, locks } = found;
-        // Monitoring alone does not reveal the names of files.
-        const mayList = await guard.allows(call.request, call.principal, [["s3:ListBucket", `${bucket}/`]]);
-        return { bucket, locks: locks.map((lock) => (mayList ? lock : { ...lock, path: null })) };
-      },
+    terminate: async ({ names: { session } }) => {
+      if (!(await sessions.end(session))) throw notFound(session);
     },
-    {
-      method: "POST",
-      path: "file-sessions/{}/terminate",
-      rule: OPERATE,
-      handle: async (call) => {
-        const id = idIn(call, "terminate the session");
-        if (!(await sessions.end(id))) throw notFound(id);
-        return {};
-      },
-    },
-  ];
+  };
 }

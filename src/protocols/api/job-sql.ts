@@ -10,15 +10,15 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import * as v from "valibot";
 import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
+import { parseRequest } from "../../api/fields.ts";
+import { jobSqlRoutes, loadRequest, rowsRequest } from "../../api/jobs.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
-import { tableModes } from "../../mapreduce/output-sink.ts";
 import { QUERY, QUERY_SUCCEEDED, queryOf, ROWS_END, tableNameOf } from "../../mapreduce/sql-locations.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { LoadReceipts } from "../../services/load-receipts.ts";
@@ -34,9 +34,8 @@ import { respondJson } from "../http/respond.ts";
 import { discardBody, HttpBody } from "../s3/http-body.ts";
 import { jsonOf, verified } from "./api.ts";
 import { BINARY_HEADERS, failDownload, receiveApiBody, sendDownload } from "./api-body.ts";
-import { boundary, fields, integer, parseRequest, text } from "./fields.ts";
 import { signedDigest } from "./file-guard.ts";
-import type { ApiRoute } from "./route.ts";
+import type { Handlers } from "./route.ts";
 
 export const LOAD_PATH: string = `${API_PREFIX}job-sql/load`;
 export const ROWS_PATH: string = `${API_PREFIX}job-sql/rows`;
@@ -53,15 +52,6 @@ export interface JobSqlOptions {
 const IDLE_MS = 60_000;
 /** As for the header of a job, which contains the query. */
 const QUERY_BYTES_MAX = 256 * 1024;
-
-const job = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
-const target = { table: text, mode: v.picklist(tableModes, "must be append or replace") };
-const query = { input: text, at: integer(1) };
-const checkFields = fields(target);
-const loadFields = fields({ ...target, job });
-const withdrawFields = fields({ table: text, job });
-const rangesFields = fields(query);
-const rowsFields = fields({ ...query, range: v.exactOptional(fields({ from: boundary, to: boundary })) });
 
 /** What a session is opened for. `action` completes "Cannot …". */
 interface Call {
@@ -80,33 +70,27 @@ export class JobSql {
     this.#receipts = new LoadReceipts(options.service, options.http.access);
   }
 
-  routes(): readonly ApiRoute[] {
-    const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
-      ...{ method: "POST", path: `job-sql/${name}`, rule: "handler", carriesData: true, handle },
-    });
-    return [
-      route("check", async ({ input, ...call }) => {
-        const { table, mode } = parseRequest(checkFields, input, "check the table");
+  handlers(): Handlers<typeof jobSqlRoutes> {
+    return {
+      check: async ({ input: { table, mode }, ...call }) => {
         const name = tableNameOf(table);
         const check = (session: JobSession) => session.check({ ...name, mode });
         return { columns: await this.#inSession({ ...call, ...name, action: `write ${table}` }, check) };
-      }),
-      route("withdraw", async ({ input, ...call }) => {
-        const { table, job: id } = parseRequest(withdrawFields, input, "withdraw the load");
+      },
+      withdraw: async ({ input: { table, job: id }, ...call }) => {
         const receipt = this.#receipts.of(call.principal, id, "withdrawn");
         const put = (session: JobSession) => session.putReceipt(receipt);
         const found = await this.#inSession({ ...call, ...tableNameOf(table), action: `write ${table}` }, put);
         await this.#receipts.removeExpired(id);
         return { outcome: this.#receipts.outcomeIn(found ?? receipt.value) };
-      }),
-      route("ranges", async ({ input: request, ...call }) => {
-        const { input, at } = parseRequest(rangesFields, request, "split the query");
+      },
+      ranges: async ({ input: { input, at }, ...call }) => {
         const { database, sql, action } = queryOf(input);
         const snapshot = await this.#snapshot(call.principal, database, at);
         const ranges = await this.#inSession({ ...call, database, action }, (session) => session.ranges(sql, snapshot));
         return { ranges: ranges?.map(({ from, to = from }) => ({ from: toBase64(from), to: toBase64(to) })) ?? null };
-      }),
-    ];
+      },
+    };
   }
 
   /** Call it before the snapshot of a job's input. A new cluster creates its databases only for the first session. */
@@ -139,7 +123,7 @@ export class JobSql {
     const signal = closeOf(response);
     const principal = await this.#options.http.authorize(response.req, "handler", "load a table");
     const given = Object.fromEntries(new URLSearchParams(url.slice(LOAD_PATH.length)));
-    const { table, mode, job: id } = parseRequest(loadFields, given, "load the table");
+    const { table, mode, job: id } = parseRequest(loadRequest, given, "load the table");
     if ((signedDigest(headers) ?? headers["content-md5"]) !== undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${table}: a digest of the body is not supported here`);
     const name = tableNameOf(table);
@@ -180,7 +164,7 @@ export class JobSql {
   }
 
   async #rows(call: Pick<Call, "principal" | "signal">, read: () => unknown, response: ServerResponse): Promise<void> {
-    const { input, at, range } = parseRequest(rowsFields, read(), "read the query");
+    const { input, at, range } = parseRequest(rowsRequest, read(), "read the query");
     const { database, sql, action } = queryOf(input);
     const snapshot = await this.#snapshot(call.principal, database, at);
     const { observer } = this.#options;

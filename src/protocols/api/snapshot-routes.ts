@@ -6,10 +6,10 @@
  * held-snapshot/bounded-age. Only an administrator can create or renew a hold on a snapshot that is older than
  *     `timings.snapshotHoldMs`. So other users delay garbage collection by at most that, plus the TTL of a hold.
  */
-import * as v from "valibot";
-import { OPERATE } from "../../access/access-rule.ts";
+
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
+import { snapshotRoutes } from "../../api/jobs.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { Database } from "../../database/database.ts";
@@ -20,9 +20,8 @@ import { rowInput } from "../../services/job-permissions.ts";
 import type { TableAccess } from "../../services/table-access.ts";
 import { UserQuota } from "../../services/user-quota.ts";
 import type { KeyspaceSource } from "./api.ts";
-import { boundary, fields, integer, none, parseRequest, text } from "./fields.ts";
 import type { JobSql } from "./job-sql.ts";
-import type { ApiRoute } from "./route.ts";
+import type { Handlers } from "./route.ts";
 
 export interface SnapshotSource {
   readonly keyspace: KeyspaceSource;
@@ -37,13 +36,7 @@ export interface SnapshotSource {
 /** The holds of one user. Garbage collection reads all holds before each round. */
 const HOLDS_MAX = 200;
 
-const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
-const holdFields = fields({ id, input: text, at: v.exactOptional(integer(1)) });
-const heartbeatFields = fields({ id, beat: integer(0) });
-const releaseFields = fields({ id });
-const partsFields = fields({ from: boundary, to: boundary, at: integer(1) });
-
-export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
+export function snapshotHandlers(source: SnapshotSource): Handlers<typeof snapshotRoutes> {
   const { keyspace, db, access, tables, jobSql, ageMsMax } = source;
   const rows = holdRows(db);
   /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
@@ -64,24 +57,14 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
     if (access.isAdministrator(principal) || ageMsOf(at, await newSnapshot(keyspace.service)) <= ageMsMax) return;
     throw access.denial(principal, operation, `it is older than timings.snapshotHoldMs (${ageMsMax} ms)`);
   };
-  const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
-    ...{ method: "POST", path: `snapshots/${name}`, rule: "handler", handle },
-  });
-  return [
-    {
-      method: "GET",
-      path: "snapshots",
-      rule: OPERATE,
-      handle: async ({ input }) => {
-        parseRequest(none, input, "list the held snapshots");
-        const [{ sessions }, now] = [await rows.scan(), await newSnapshot(keyspace.service)];
-        const holds = sessions.map(({ id: hold, data: { at, user = null } }) => ({ id: hold, user, at }));
-        return { holds: holds.map((one) => ({ ...one, ageMs: ageMsOf(one.at, now) })).sort((a, b) => a.at - b.at) };
-      },
+  return {
+    list: async () => {
+      const [{ sessions }, now] = [await rows.scan(), await newSnapshot(keyspace.service)];
+      const holds = sessions.map(({ id: hold, data: { at, user = null } }) => ({ id: hold, user, at }));
+      return { holds: holds.map((one) => ({ ...one, ageMs: ageMsOf(one.at, now) })).sort((a, b) => a.at - b.at) };
     },
-    route("hold", async ({ principal, signal, input: request }) => {
+    hold: async ({ principal, signal, input: { id: hold, input, at: given } }) => {
       const operation = "hold a snapshot";
-      const { id: hold, input, at: given } = parseRequest(holdFields, request, operation);
       const resource = rowInput(input);
       await access.whenCurrent(principal, access.allow(principal, "read", resource));
       access.require(principal, "read", resource, operation);
@@ -104,23 +87,18 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
         details: { at },
       });
       return { at };
-    }),
-    route("heartbeat", async ({ principal, input }) => {
-      const { id: hold, beat } = parseRequest(heartbeatFields, input, "renew the held snapshot");
+    },
+    heartbeat: async ({ principal, input: { id: hold, beat } }) => {
       const at = await requireOwn(principal, hold);
       if (at !== undefined) await requireRecent(principal, at, "renew the held snapshot");
       await rows.heartbeat(hold, beat);
-      return {};
-    }),
-    route("release", async ({ principal, input }) => {
-      const { id: hold } = parseRequest(releaseFields, input, "release the held snapshot");
+    },
+    release: async ({ principal, input: { id: hold } }) => {
       if ((await requireOwn(principal, hold)) !== undefined) await rows.end(hold);
-      return {};
-    }),
+    },
     // Tablet boundaries are keys, so the response has only those within rows that the principal may read.
-    route("parts", async ({ principal, input }) => {
+    parts: async ({ principal, input: { at, ...range } }) => {
       const operation = "split the input";
-      const { at, ...range } = parseRequest(partsFields, input, operation);
       const isTable = containsRange(SQL_ROWS, range);
       const isDropped = isTable && (await tables.require(principal, range, timestamp(at))) === "snapshot-only";
       if (!isTable) access.require(principal, "read", { type: "keyspace", ...range }, operation);
@@ -131,10 +109,11 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
         if (from === undefined || to === undefined) return [];
         return { from: toBase64(from), to: toBase64(to), bytes: tablet.leading?.sizeBytes ?? 0 };
       });
-      if (!isDropped || parts.length < 2) return { parts };
+      const [first, last] = [parts[0], parts.at(-1)];
+      if (!isDropped || first === undefined || last === undefined) return { parts };
       // The boundaries are current, so they may be keys of rows that were added under a policy after `at`.
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0);
-      return { parts: [{ from: parts[0]?.from, to: parts.at(-1)?.to, bytes }] };
-    }),
-  ];
+      return { parts: [{ from: first.from, to: last.to, bytes }] };
+    },
+  };
 }

@@ -9,6 +9,9 @@
  * txn-api/check-holds. The condition of a check still holds at commit: SERIALIZABLE validates the read, and the lower
  *     levels lock the key.
  */
+
+import { keyToJson, valueToJson } from "../../api/keys-json.ts";
+import type { ApiStatement, Locking, ResultJson, RowJson, ScanStatement } from "../../api/transactions.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { AlthingError, type CoreError, isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -19,9 +22,7 @@ import type { StepSuccess, TransactionCalls } from "../../database/transaction-c
 import { byteValues } from "../../database/value-codec.ts";
 import { compareEnds, type KeyRange } from "../../keyspace/key-range.ts";
 import type { IsolationLevel, TransactionStep } from "../../txn/transaction-service.ts";
-import { keyToJson, valueToJson } from "./keys-json.ts";
-import type { ApiCall, JsonObject } from "./route.ts";
-import type { ApiStatement, Locking, ScanStatement } from "./transaction-requests.ts";
+import type { ApiCall } from "./route.ts";
 
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 /** Keys that are read in one call. */
@@ -57,9 +58,9 @@ export class StatementRunner {
    * that failed (txn-api/stop-at-failure), and `details.transaction` the state of the transaction: `open`, `failed`
    * (until it rolls back to a savepoint) or `over`.
    */
-  async run(list: readonly ApiStatement[], memory: ApiCall["memory"]): Promise<readonly JsonObject[]> {
+  async run(list: readonly ApiStatement[], memory: ApiCall["memory"]): Promise<readonly ResultJson[]> {
     this.#responseBytes = 0;
-    const results: JsonObject[] = [];
+    const results: ResultJson[] = [];
     while (results.length < list.length) {
       try {
         const next = await this.#next(list, results.length);
@@ -84,7 +85,7 @@ export class StatementRunner {
   }
 
   /** The results of the statement at `from`, and of later ones that can be run in the same call. */
-  async #next(list: readonly ApiStatement[], from: number): Promise<readonly JsonObject[]> {
+  async #next(list: readonly ApiStatement[], from: number): Promise<readonly ResultJson[]> {
     const current = list[from];
     if (this.#failure !== undefined && current?.type !== "roll-back-to") throw this.#failure;
     switch (current?.type) {
@@ -131,7 +132,7 @@ export class StatementRunner {
     this.#savepoints.length = type === "release" ? index : index + 1;
   }
 
-  async #get(gets: readonly Of<"get">[]): Promise<readonly JsonObject[]> {
+  async #get(gets: readonly Of<"get">[]): Promise<readonly ResultJson[]> {
     const keys = gets.map(({ key }) => key);
     const values = await this.#transaction.getMany(keys, lockOf(gets[0]));
     for (const value of values) this.#responseBytes += value?.length ?? 0;
@@ -142,9 +143,9 @@ export class StatementRunner {
   }
 
   /** txn-api/response-limit */
-  async #scan(scan: ScanStatement): Promise<JsonObject> {
+  async #scan(scan: ScanStatement): Promise<ResultJson> {
     const { limit = SCAN_ROWS, reverse = false } = scan;
-    const rows: JsonObject[] = [];
+    const rows: RowJson[] = [];
     const fullRange = this.#rangeOf(scan);
     const parts = fullRange === undefined ? [] : [...partsIn("application", fullRange, reverse)];
     let range = parts.shift();
@@ -210,7 +211,7 @@ export class StatementRunner {
   }
 }
 
-const DONE: readonly JsonObject[] = [{}];
+const DONE: readonly ResultJson[] = [{}];
 
 /** Consecutive gets with the same lock are run in one call. */
 function getsFrom(list: readonly ApiStatement[], from: number): readonly Of<"get">[] {

@@ -1,30 +1,9 @@
 /** Waiting and undecided transactions as JSON, with the sessions, tables and rows of those that belong to SQL. */
+
+import { keyToJson } from "../../api/keys-json.ts";
+import type { TransactionJson } from "../../api/tablets.ts";
 import type { TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
-import type { ClusterSessions, SessionJson } from "../../services/cluster-sessions.ts";
-import type { KeyName } from "../../sql/contract/activity.ts";
-import { type KeyJson, keyToJson } from "./keys-json.ts";
-
-export interface WaitJson {
-  /** The holder. */
-  readonly transaction: string;
-  readonly session?: SessionJson | undefined;
-  readonly key: KeyJson;
-  readonly name?: KeyName | undefined;
-}
-
-export interface TransactionJson {
-  readonly transaction: string;
-  /** Microseconds since 1970, by the cluster's timestamps. */
-  readonly began: number;
-  readonly gateway: number;
-  readonly state: string;
-  readonly session?: SessionJson | undefined;
-  readonly anchor: KeyJson | null;
-  readonly keys: readonly KeyJson[];
-  /** The name of the first of `keys`. */
-  readonly keyName?: KeyName | undefined;
-  readonly waitsFor: readonly WaitJson[];
-}
+import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 
 /** Each node searches its catalogs for each key, so further keys stay unnamed. */
 const NAMED_KEYS_MAX = 200;

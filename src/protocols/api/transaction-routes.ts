@@ -1,5 +1,5 @@
 /**
- * Interactive transactions of the JSON API, which span several requests: begin, run, commit, roll back. A transaction
+ * The transactions of the JSON API. An interactive one spans several requests: begin, run, commit, roll back. It
  * stays on the node where it began.
  * Leaves  handles, the limit and the idle timeout to `database/remote/open-transactions.ts`, statements to
  *         `statement-runner.ts`.
@@ -12,6 +12,8 @@
 
 import { randomBytes } from "node:crypto";
 import type { Authorizer } from "../../access/authorizer.ts";
+import type { ResponseOf } from "../../api/route.ts";
+import { type ApiStatement, type ResultJson, transactionRoutes } from "../../api/transactions.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import type { Resource } from "../../base/ledger.ts";
 import {
@@ -22,12 +24,16 @@ import {
   type ProtocolTransactions,
 } from "../../database/remote/open-transactions.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
+import { TransactionRunner } from "../../database/transaction-runner.ts";
+import { NodeClock } from "../../host/node-clock.ts";
+import { NodeRandom } from "../../host/node-random.ts";
 import { KeyspaceAccess } from "../../services/authorized-service.ts";
 import type { IsolationLevel, TransactionService } from "../../txn/transaction-service.ts";
-import { none, parseRequest } from "./fields.ts";
-import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
+import type { ApiCall, CallOf, Handlers } from "./route.ts";
 import { StatementRunner } from "./statement-runner.ts";
-import { type ApiStatement, beginRequest, commitRequest, stepRequest } from "./transaction-requests.ts";
+
+type Call<Name extends keyof typeof transactionRoutes> = CallOf<(typeof transactionRoutes)[Name]>;
+type Results = ResponseOf<typeof transactionRoutes.run>;
 
 /** An error is the one that the commit failed with. */
 type Outcome = "committed" | "rolled-back" | AlthingError;
@@ -36,7 +42,7 @@ class JsonTransaction implements OpenTransaction<Outcome> {
   readonly calls: TransactionCalls;
   readonly runner: StatementRunner;
   /** txn-api/idempotent-commit: the commit in progress. */
-  committing: Promise<JsonObject> | undefined;
+  committing: Promise<Results> | undefined;
   /** The owner has lost a permission (open-txn/owned). */
   isRevoked = false;
   onEnd: (() => void) | undefined;
@@ -54,12 +60,14 @@ class JsonTransaction implements OpenTransaction<Outcome> {
 
 /** 128 random bits, so that a client cannot guess the handle of another client's transaction. */
 const HANDLE_BYTES = 16;
+const RUN_MS = 30_000;
 
 export class TransactionRoutes {
   readonly #service: TransactionService;
   readonly #transactions: ProtocolTransactions<JsonTransaction, Outcome>;
   readonly #idleMs: number;
   readonly #access: Authorizer;
+  readonly #ports = { clock: new NodeClock(), random: new NodeRandom() };
 
   constructor(service: TransactionService, transactions: OpenTransactions, access: Authorizer, memory: Resource) {
     this.#access = access;
@@ -68,24 +76,35 @@ export class TransactionRoutes {
     this.#idleMs = transactions.idleMs;
   }
 
-  routes(): readonly ApiRoute[] {
-    const route = (path: string, handle: ApiRoute["handle"]): ApiRoute => ({
-      method: "POST",
-      path: `transactions/${path}`,
-      rule: "handler",
-      carriesData: true,
-      handle,
-    });
-    return [
-      route("begin", async (call) => this.#begin(call)),
-      route("{}/run", (call) => this.#run(call)),
-      route("{}/commit", (call) => this.#commit(call)),
-      route("{}/rollback", (call) => this.#rollBack(call)),
-    ];
+  /** `jobSlots`: the number of job tasks that this node runs concurrently. */
+  handlers(jobSlots = 0): Handlers<typeof transactionRoutes> {
+    return {
+      run: (call) => this.#runWhole(call),
+      begin: (call) => this.#begin(call),
+      step: (call) => this.#run(call),
+      commit: (call) => this.#commit(call),
+      rollBack: (call) => this.#rollBack(call),
+      limits: () => ({ ...this.#service.limits, jobSlots }),
+    };
   }
 
-  #begin({ input, principal }: ApiCall): JsonObject {
-    const { isolation = "serializable", idleMs = this.#idleMs } = parseRequest(beginRequest, input, "begin");
+  /** The client has seen no results, so the node retries after conflicts. */
+  async #runWhole({ input, principal, signal, memory }: Call<"run">): Promise<Results> {
+    const { isolation = "serializable", timeoutMs = RUN_MS, statements } = input;
+    const service = new KeyspaceAccess(this.#access, principal).restrict(this.#service);
+    const work = (calls: TransactionCalls): Promise<readonly ResultJson[]> =>
+      new StatementRunner(calls, isolation).run(statements, memory);
+    try {
+      return { results: await new TransactionRunner(service, this.#ports).run(work, { isolation, timeoutMs, signal }) };
+    } catch (error) {
+      if (!isCoreError(error) || error.details["transaction"] === undefined) throw error;
+      const { transaction: _, ...details } = error.details; // after this request there is no open transaction
+      throw new AlthingError(error.code, error.message, { details, cause: error });
+    }
+  }
+
+  #begin({ input, principal }: Call<"begin">): ResponseOf<typeof transactionRoutes.begin> {
+    const { isolation = "serializable", idleMs = this.#idleMs } = input;
     const handle = randomBytes(HANDLE_BYTES).toString("base64url");
     const owner = new KeyspaceAccess(this.#access, principal);
     const name = ownedHandle(owner, handle);
@@ -98,13 +117,12 @@ export class TransactionRoutes {
     return { handle, idleMs };
   }
 
-  #handleOf({ names, principal }: ApiCall): string {
-    return ownedHandle(new KeyspaceAccess(this.#access, principal), names[0] ?? "");
+  #handleOf({ names, principal }: Call<"step" | "commit" | "rollBack">): string {
+    return ownedHandle(new KeyspaceAccess(this.#access, principal), names.handle);
   }
 
-  async #run(call: ApiCall): Promise<JsonObject> {
-    const { input } = call;
-    const { statements } = parseRequest(stepRequest, input, "run the statements");
+  async #run(call: Call<"step">): Promise<Results> {
+    const { statements } = call.input;
     const handle = this.#handleOf(call);
     return await this.#transactions.use(handle, async ({ runner, calls }) => {
       try {
@@ -115,10 +133,9 @@ export class TransactionRoutes {
     });
   }
 
-  async #commit(call: ApiCall): Promise<JsonObject> {
-    const { input } = call;
+  async #commit(call: Call<"commit">): Promise<Results> {
     const handle = this.#handleOf(call);
-    const { statements = [] } = parseRequest(commitRequest, input, "commit");
+    const { statements = [] } = call.input;
     const outcome = this.#transactions.outcomeOf(handle); // txn-api/idempotent-commit
     if (outcome === "committed") return { results: [] };
     if (isCoreError(outcome)) throw outcome;
@@ -142,7 +159,7 @@ export class TransactionRoutes {
     transaction: JsonTransaction,
     statements: readonly ApiStatement[],
     call: ApiCall,
-  ): Promise<JsonObject> {
+  ): Promise<Results> {
     try {
       const results = await this.#runStatements(handle, transaction.runner, statements, call);
       if (transaction.isRevoked) transaction.calls.abort(); // so that the commit fails
@@ -161,19 +178,17 @@ export class TransactionRoutes {
     }
   }
 
-  async #rollBack(call: ApiCall): Promise<JsonObject> {
-    const { input } = call;
+  async #rollBack(call: Call<"rollBack">): Promise<void> {
     const handle = this.#handleOf(call);
-    parseRequest(none, input, "roll back");
     const outcome = this.#transactions.outcomeOf(handle);
     if (outcome === "committed" || hasCode(outcome, "OUTCOME_UNKNOWN")) {
       const reason = outcome === "committed" ? "it was committed" : "its commit was sent, and the outcome is unknown";
       throw new AlthingError("CONFLICT", `Cannot roll back the transaction: ${reason}`);
     }
-    if (outcome !== undefined) return {};
+    if (outcome !== undefined) return;
     return await this.#transactions.use(handle, () => {
       this.#transactions.rollBack(handle);
-      return Promise.resolve({});
+      return Promise.resolve();
     });
   }
 
@@ -182,7 +197,7 @@ export class TransactionRoutes {
     runner: StatementRunner,
     statements: readonly ApiStatement[],
     { memory }: ApiCall,
-  ): Promise<readonly JsonObject[]> {
+  ): Promise<readonly ResultJson[]> {
     try {
       return await runner.run(statements, memory);
     } catch (error) {

@@ -10,195 +10,123 @@
  * user-api/current-password. The token of a login creates a credential only together with the password. Otherwise one
  *     stolen token would be a permanent takeover.
  */
+
 import * as v from "valibot";
-import type { Requirement } from "../../access/access-rule.ts";
+import { MANAGE_USERS } from "../../access/access-rule.ts";
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { unlessEmpty, withoutPermission, withPermission } from "../../access/permissions.ts";
-import { CLUSTER, isWholeUser, type Permission, type Principal } from "../../access/principal.ts";
+import { isWholeUser, type Permission, type Principal } from "../../access/principal.ts";
 import { isOnlyForSql } from "../../access/sql-roles.ts";
 import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
+import { parseRequest } from "../../api/fields.ts";
+import { formatResource, permissionJson } from "../../api/permission-json.ts";
+import type { ResponseOf, Route } from "../../api/route.ts";
+import { proof, type UserJson, userRoutes } from "../../api/users.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
-import { formatResource, permissionJson, permissionList } from "./permission-json.ts";
-import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
+import type { CallOf, GuardedHandler, Handlers } from "./route.ts";
 
-export const MANAGE_USERS: Requirement = ["users", CLUSTER];
-
-const YEAR_MS = 366 * 24 * 3_600_000;
-const permissions = v.optional(permissionList, []);
-const roles = v.optional(v.array(text, "must be a list of role names"), []);
-const pageFields = fields({ after: v.exactOptional(text), limit: v.exactOptional(integerText(1)) });
-const createFields = fields({
-  name: text,
-  admin: v.optional(flag, false),
-  permissions,
-  roles,
-  password: v.exactOptional(text),
-});
-const proof = { currentPassword: v.exactOptional(text) };
 const proofFields = v.looseObject(proof);
-const passwordFields = fields({ ...proof, password: text });
-const changeFields = fields({ admin: v.exactOptional(v.literal(true, "must be true")), permissions, roles });
-const keyFields = fields({ ...proof, id: v.exactOptional(text), secret: v.exactOptional(text) });
-const tokenFields = fields({
-  ...proof,
-  description: v.optional(text, ""),
-  ttlMs: v.exactOptional(integer(1, 100 * YEAR_MS)),
-  permissions: v.exactOptional(permissionList),
-});
 /** A listing decrypts the secrets of keys that are not cached yet, which takes a few microseconds each. */
 const PAGE = 200;
 
-export function userRoutes(users: Users, authenticator: Authenticator): readonly ApiRoute[] {
-  return [...accountRoutes(users, authenticator.access), ...credentialRoutes(users, authenticator)];
-}
-
-function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
-  const change = (verb: "grant" | "revoke"): ApiRoute => ({
-    method: "POST",
-    path: `users/{}/${verb}`,
-    rule: MANAGE_USERS,
-    handle: (call) => changeUser(users, access, call, verb),
-  });
-  return [
-    {
-      method: "GET",
-      path: "users",
-      rule: MANAGE_USERS,
-      handle: ({ input }) => {
-        const { after, limit = PAGE } = parseRequest(pageFields, input, "list the users");
-        const page = users.list({ after, limit: Math.min(limit, PAGE) + 1 });
-        const listed = page.slice(0, Math.min(limit, PAGE));
-        return Promise.resolve({
-          users: listed.map((user) => userJson(users, user)),
-          more: page.length > listed.length,
-        });
-      },
+export function userHandlers(users: Users, authenticator: Authenticator): Handlers<typeof userRoutes> {
+  const { access } = authenticator;
+  /** user-api/self-service. `ownerOf`: the user whose credentials the request changes. */
+  const ofCredentials = <R extends Route>(
+    action: string,
+    ownerOf: (names: CallOf<R>["names"]) => string | undefined,
+    work: (call: CallOf<R>) => Promise<ResponseOf<R>>,
+  ): GuardedHandler<R> => {
+    const needsPassword = !action.endsWith(".remove");
+    const authorize: GuardedHandler<R>["authorize"] = ({ names, principal, input }) => {
+      const [operation, owner] = ["change these credentials", ownerOf(names)];
+      if (!isLoginOf(principal, owner)) access.require(principal, ...MANAGE_USERS, operation);
+      else if (!access.isAuthenticated(principal)) throw access.denial(principal, operation);
+      const role = action.endsWith(".create") ? users.sqlRoles.role(owner ?? "") : undefined;
+      // user-api/sql-roles-stay-sql
+      if (role !== undefined && isOnlyForSql(role))
+        access.require(principal, ...MANAGE_USERS, "create a key or a token for a role from CREATE ROLE");
+      if (needsPassword) currentPasswordIn(input);
+    };
+    const handle = async (call: CallOf<R>): Promise<ResponseOf<R>> => {
+      if (needsPassword) await checkCurrentPassword(authenticator, call.principal, currentPasswordIn(call.input));
+      await users.refresh(); // access/current-before-changing
+      authorize(call); // a client can also delay the check of its password with other logins
+      const event = { category: "permission", action, target: Object.values(call.names).join(" ") } as const;
+      return await access.audited(call.principal, event, () => work(call));
+    };
+    return { authorize, handle };
+  };
+  const named = ({ name }: { readonly name: string }): string => name;
+  return {
+    list: ({ input: { after, limit = PAGE } }) => {
+      const page = users.list({ after, limit: Math.min(limit, PAGE) + 1 });
+      const listed = page.slice(0, Math.min(limit, PAGE));
+      return { users: listed.map((user) => userJson(users, user)), more: page.length > listed.length };
     },
-    {
-      method: "POST",
-      path: "users",
-      rule: MANAGE_USERS,
-      handle: async ({ input, principal }) => {
-        const { admin, roles: named, ...user } = parseRequest(createFields, input, "create the user");
-        const isAdmin = admin || named.includes(ROOT_ROLE);
-        const details = grantDetails(isAdmin, user.permissions, named);
-        const merged = changePermissions([], "grant", user.permissions, "create the user");
-        await access.audited(
-          principal,
-          { category: "permission", action: "user.create", target: user.name, details },
-          () =>
-            users.create({ ...user, isAdmin, permissions: merged, roles: named.filter((role) => role !== ROOT_ROLE) }),
-        );
-        return { name: user.name };
-      },
+    create: async ({ input: { admin, roles, ...user }, principal }) => {
+      const isAdmin = admin || roles.includes(ROOT_ROLE);
+      const details = grantDetails(isAdmin, user.permissions, roles);
+      const permissions = changePermissions([], "grant", user.permissions, "create the user");
+      const event = { category: "permission", action: "user.create", target: user.name, details } as const;
+      await access.audited(principal, event, () =>
+        users.create({ ...user, isAdmin, permissions, roles: roles.filter((role) => role !== ROOT_ROLE) }),
+      );
+      return { name: user.name };
     },
-    {
-      method: "GET",
-      path: "users/{}",
-      rule: "handler",
-      handle: async (call) => {
-        const name = nameOf(call);
-        const { principal } = call;
+    show: {
+      authorize: ({ names: { name }, principal }) => {
         if (!isWholeUser(principal, name)) access.require(principal, ...MANAGE_USERS, `show ${name}`);
-        parseRequest(none, call.input, `show ${name}`);
+      },
+      handle: async ({ names: { name } }) => {
         if (users.user(name) === undefined) await users.refresh(); // another node may have just created the user
         const user = users.user(name);
         if (user === undefined) throw new AlthingError("NOT_FOUND", `Cannot show ${name}: there is no such user`);
         return userJson(users, user);
       },
     },
-    {
-      method: "POST",
-      path: "users/{}/remove",
-      rule: MANAGE_USERS,
-      handle: async (call) => {
-        const name = nameOf(call);
-        parseRequest(none, call.input, `remove ${name}`);
-        const event = { category: "permission", action: "user.remove", target: name } as const;
-        await access.audited(call.principal, event, () => users.remove(name, call.principal));
-        return { name };
-      },
+    remove: async ({ names: { name }, principal }) => {
+      const event = { category: "permission", action: "user.remove", target: name } as const;
+      await access.audited(principal, event, () => users.remove(name, principal));
+      return { name };
     },
-    change("grant"),
-    change("revoke"),
-  ];
-}
-
-function credentialRoutes(users: Users, authenticator: Authenticator): readonly ApiRoute[] {
-  const { access } = authenticator;
-  /** user-api/self-service. `ownerOf`: the user whose credentials the request changes. */
-  const route = (
-    path: string,
-    action: string,
-    work: (name: string, call: ApiCall) => Promise<object>,
-    ownerOf: (name: string) => string | undefined = (name) => name,
-  ): ApiRoute => ({
-    method: "POST",
-    path,
-    rule: "handler",
-    handle: async (call) => {
-      const name = nameOf(call);
-      const { principal } = call;
-      const operation = "change these credentials";
-      const authorize = (): void => {
-        if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, operation);
-        else if (!access.isAuthenticated(principal)) throw access.denial(principal, operation);
-        const role = action.endsWith(".create") ? users.sqlRoles.role(name) : undefined;
-        // user-api/sql-roles-stay-sql
-        if (role !== undefined && isOnlyForSql(role))
-          access.require(principal, ...MANAGE_USERS, "create a key or a token for a role from CREATE ROLE");
-      };
-      authorize();
-      if (!action.endsWith(".remove")) await checkCurrentPassword(authenticator, call);
-      await users.refresh(); // access/current-before-changing
-      authorize(); // a client can also delay the check of its password with other logins
-      const event = {
-        category: "permission",
-        action,
-        target: call.names.map((_, i) => nameOf(call, i)).join(" "),
-      } as const;
-      return await access.audited(principal, event, () => work(name, call));
-    },
-  });
-  return [
-    route("users/{}/password", "user.password", async (name, { input }) => {
-      await users.setPassword(name, parseRequest(passwordFields, input, `set the password of ${name}`).password);
+    grant: (call) => changeUser(users, access, call, "grant"),
+    revoke: (call) => changeUser(users, access, call, "revoke"),
+    setPassword: ofCredentials("user.password", named, async ({ names: { name }, input }) => {
+      await users.setPassword(name, input.password);
       return { name };
     }),
-    route("users/{}/access-keys", "key.create", async (name, { input }) => {
-      const operation = `create an access key for ${name}`;
-      const { id, secret } = parseRequest(keyFields, input, operation);
-      if (id === undefined && secret === undefined) return { ...(await users.createKey(name)) };
-      if (id !== undefined && secret !== undefined) return { ...(await users.createKey(name, { id, secret })) };
-      throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: it needs id and secret, or none of them`);
+    createKey: ofCredentials("key.create", named, async ({ names: { name }, input: { id, secret } }) => {
+      if (id === undefined && secret === undefined) return await users.createKey(name);
+      if (id !== undefined && secret !== undefined) return await users.createKey(name, { id, secret });
+      const reason = "it needs id and secret, or none of them";
+      throw new AlthingError("REQUEST_INVALID", `Cannot create an access key for ${name}: ${reason}`);
     }),
-    route(
-      "access-keys/{}/remove",
+    removeKey: ofCredentials(
       "key.remove",
-      async (id, { input }) => {
-        parseRequest(none, input, `remove the access key ${id}`);
+      ({ id }) => users.accessKey(id)?.user,
+      async ({ names: { id } }) => {
         await users.removeKey(id);
         return { id };
       },
-      (id) => users.accessKey(id)?.user,
     ),
-    route("users/{}/tokens", "token.create", async (user, { input }) => {
-      const { description, ttlMs, permissions: only } = parseRequest(tokenFields, input, `create a token for ${user}`);
+    createToken: ofCredentials("token.create", named, async ({ names: { name: user }, input }) => {
+      const { description, ttlMs, permissions } = input;
       const expiresAtMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;
-      const created = await users.createToken(user, { description, expiresAtMs, permissions: only });
+      const created = await users.createToken(user, { description, expiresAtMs, permissions });
       return { ...created, user, expiresAtMs: expiresAtMs ?? null };
     }),
-    route("users/{}/tokens/{}/remove", "token.remove", async (user, call) => {
-      const id = nameOf(call, 1);
-      parseRequest(none, call.input, `remove the token ${id}`);
-      await users.removeToken(user, id);
+    removeToken: ofCredentials("token.remove", named, async ({ names: { name, id } }) => {
+      await users.removeToken(name, id);
       return { id };
     }),
-  ];
+  };
 }
+
+const currentPasswordIn = (input: unknown): string | undefined =>
+  parseRequest(proofFields, input, "change the credentials").currentPassword;
 
 /** user-api/self-service */
 function isLoginOf(principal: Principal, owner: string | undefined): boolean {
@@ -207,8 +135,11 @@ function isLoginOf(principal: Principal, owner: string | undefined): boolean {
 }
 
 /** user-api/current-password. A password that is not needed is verified too. Fails as `Authenticator.logIn` does. */
-async function checkCurrentPassword(authenticator: Authenticator, { principal, input }: ApiCall): Promise<void> {
-  const { currentPassword } = parseRequest(proofFields, input, "change the credentials");
+async function checkCurrentPassword(
+  authenticator: Authenticator,
+  principal: Principal,
+  currentPassword?: string,
+): Promise<void> {
   const { user, address, credential } = principal;
   if (currentPassword !== undefined) await authenticator.logIn(user, currentPassword, { protocol: "http", address });
   else if (credential.type === "password" && !authenticator.access.allow(principal, ...MANAGE_USERS)) {
@@ -220,12 +151,12 @@ async function checkCurrentPassword(authenticator: Authenticator, { principal, i
 async function changeUser(
   users: Users,
   access: Authorizer,
-  call: ApiCall,
+  call: CallOf<typeof userRoutes.grant | typeof userRoutes.revoke>,
   verb: "grant" | "revoke",
-): Promise<JsonObject> {
-  const name = nameOf(call);
+): Promise<UserJson> {
+  const { name } = call.names;
   const operation = verb === "grant" ? `grant permissions to ${name}` : `revoke permissions from ${name}`;
-  const { admin, permissions: named, roles: namedRoles } = parseRequest(changeFields, call.input, operation);
+  const { admin, permissions: named, roles: namedRoles } = call.input;
   if (admin === undefined && named.length + namedRoles.length === 0)
     throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: no permission or role is specified`);
   const changed = (before: User): User => {
@@ -242,7 +173,7 @@ async function changeUser(
     users.change(name, changed, call.principal),
   );
   const user = users.user(name);
-  return user === undefined ? { name } : userJson(users, user);
+  return user === undefined ? ({ name } as UserJson) : userJson(users, user); // it was removed meanwhile
 }
 
 /** Fails with NOT_FOUND if a revoked permission was not granted for exactly its resource. */
@@ -269,7 +200,7 @@ export function grantDetails(
   return { admin: admin || undefined, permissions: unlessEmpty(listed), roles: unlessEmpty(namedRoles.join(",")) };
 }
 
-function userJson(users: Users, { name, isAdmin, permissions: own, roles: granted }: User): JsonObject {
+function userJson(users: Users, { name, isAdmin, permissions: own, roles: granted }: User): UserJson {
   const password = users.passwordVerifier(name) !== undefined;
   const accessKeys = users.accessKeys(name).map(({ id }) => ({ id, usable: users.accessKey(id) !== undefined }));
   const tokens = users.tokens(name).map(({ id, description, expiresAtMs, permissions: only, isUsable }) => ({
@@ -277,14 +208,4 @@ function userJson(users: Users, { name, isAdmin, permissions: own, roles: grante
     ...{ permissions: only?.map(permissionJson) ?? null, usable: isUsable },
   }));
   return { name, admin: isAdmin, roles: granted, permissions: own.map(permissionJson), password, accessKeys, tokens };
-}
-
-/** Clients may percent-encode characters of a name. */
-export function nameOf({ names }: ApiCall, index = 0): string {
-  const encoded = names[index] ?? "";
-  try {
-    return decodeURIComponent(encoded).slice(0, 128);
-  } catch (cause) {
-    throw new AlthingError("REQUEST_INVALID", "Cannot read the name in the path: invalid percent-encoding", { cause });
-  }
 }

@@ -5,61 +5,21 @@
  *     changes state.
  */
 
-import { OPERATE } from "../../access/access-rule.ts";
-import type { Authorizer } from "../../access/authorizer.ts";
+import { devRoutes, filePageRoutes } from "../../api/console.ts";
+import type { VersionRow } from "../../api/console-pages.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import type { Store } from "../../coordination/store/store.ts";
 import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
-import type { ObjectVersion } from "../../fs/objects/object-store.ts";
-import type { SqlServer } from "../../sql/contract/sql-session.ts";
-import type { TrustedProxies } from "../../wire/trusted-proxies.ts";
-import { fields, integer, oneOf, parseRequest, text } from "../api/fields.ts";
 import type { FileGuard } from "../api/file-guard.ts";
-import type { ApiRoute } from "../api/route.ts";
-import { type DevControl, devActions } from "./dev-control.ts";
-import { keyRoutes } from "./key-routes.ts";
-import { sqlRoutes } from "./sql-routes.ts";
-
-export interface ConsoleRoutesOptions {
-  readonly store?: Store | undefined;
-  readonly access: Authorizer;
-  readonly proxies: TrustedProxies;
-  readonly guard?: FileGuard | undefined;
-  readonly dev?: DevControl | undefined;
-  /** Undefined on a node without SQL. */
-  readonly sql?: SqlServer | undefined;
-}
-
-export interface VersionRow
-  extends Pick<ObjectVersion, "byteCount" | "modifiedMs" | "etag" | "isLatest" | "isDeleteMarker"> {
-  readonly version: string | null;
-  readonly encryption?: "SSE-S3" | "SSE-C" | undefined;
-  /** Omitted without the permission to read it. */
-  readonly lock?: ObjectVersion["lock"];
-}
+import type { Handlers } from "../api/route.ts";
+import type { DevControl } from "./dev-control.ts";
 
 const VERSIONS_MAX = 200;
-const pathFields = fields({ path: text });
-const devFields = fields({ action: oneOf(devActions), node: integer(1) });
-
-export function consoleRoutes({ store, access, proxies, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
-  return [
-    ...(store === undefined ? [] : keyRoutes(store, access)),
-    ...(guard === undefined ? [] : [versionsRoute(guard)]),
-    ...(dev === undefined ? [] : [devRoute(dev)]),
-    ...(sql === undefined ? [] : sqlRoutes({ sql, access, proxies })),
-  ];
-}
 
 /** Lists the versions of one file, newest first. */
-function versionsRoute(guard: FileGuard): ApiRoute {
+export function filePageHandlers(guard: FileGuard): Handlers<typeof filePageRoutes> {
   return {
-    method: "POST",
-    path: "console/versions",
-    rule: "handler",
-    handle: async ({ input, request, principal }) => {
-      const { path } = parseRequest(pathFields, input, "list the versions");
+    versions: async ({ input: { path }, request, principal }) => {
       await guard.check(request, principal, [["s3:ListBucketVersions", path]]);
       const { bucket, key } = bucketAndPrefix("list the versions of", path);
       const page = await guard.objects.listVersions({ bucket, prefix: key, limit: VERSIONS_MAX });
@@ -90,13 +50,9 @@ function falseIfDenied(error: unknown): false {
 }
 
 /** Injects a fault. The supervisor applies it asynchronously, and later node reports show the result. */
-function devRoute(dev: DevControl): ApiRoute {
+export function devHandlers(dev: DevControl): Handlers<typeof devRoutes> {
   return {
-    method: "POST",
-    path: "console/dev",
-    rule: OPERATE,
-    handle: async ({ input }) => {
-      const { action, node } = parseRequest(devFields, input, "control the node");
+    control: ({ input: { action, node } }) => {
       if (dev.states[node] === undefined) {
         throw new AlthingError(
           "NOT_FOUND",
@@ -104,7 +60,6 @@ function devRoute(dev: DevControl): ApiRoute {
         );
       }
       dev.request(action, node);
-      return {};
     },
   };
 }

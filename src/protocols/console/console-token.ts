@@ -6,40 +6,44 @@
  * console/token-ends-with-node. The token for an origin is valid only while the node of that origin holds its port. The
  *     instance comes from the program on that port, and may be another node's. So it must have the member's id.
  */
-import * as v from "valibot";
+
 import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
+import { consoleTokenRoutes } from "../../api/console-token.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { fields, parseRequest, text } from "../api/fields.ts";
-import type { ApiRoute } from "../api/route.ts";
+import type { Handlers } from "../api/route.ts";
 import { type NodeReportOptions, originOf } from "./node-report.ts";
 
-/** Without `node`, the token is for this node. */
-const tokenFields = fields({ node: v.exactOptional(fields({ origin: text, instance: text })) });
 const OPERATION = "issue a token for the console";
 
-export function consoleTokenRoute(authenticator: Authenticator, members: NodeReportOptions["members"]): ApiRoute {
+export function consoleTokenHandlers(
+  authenticator: Authenticator,
+  members: NodeReportOptions["members"],
+): Handlers<typeof consoleTokenRoutes> {
   const { access } = authenticator;
   return {
-    method: "POST",
-    path: "console/token",
-    rule: "handler",
-    handle: async ({ input, principal, request }) => {
-      access.requireIdentity(principal, OPERATION);
-      // Its token could change the user's credentials without the private key (user-api/self-service).
-      if (principal.credential.type === "certificate" && principal.restrictions.length === 0)
-        throw access.denial(principal, OPERATION, "a client with a certificate needs no token");
-      const { node } = parseRequest(tokenFields, input, OPERATION);
-      if (node !== undefined) {
-        const { host = "" } = request.headers;
-        const isThere = (url: string): boolean => originOf(url, host).includes(node.origin);
-        const member = (await members()).find(({ clientUrls }) => clientUrls.some(isThere));
-        // console/token-ends-with-node
-        if (member === undefined || !node.instance.startsWith(`${member.id}-`))
-          throw new AlthingError("NOT_FOUND", `Cannot ${OPERATION}: the instance is not of the member at that origin`);
-      }
-      const audience = node?.instance ?? authenticator.instance;
-      if (audience === undefined) throw new AlthingError("CLOSED", `Cannot ${OPERATION}: the node is shutting down`);
-      return { token: access.issueToken(principal, { ttlMs: LOGIN_TTL_MS, audience }) };
+    issue: {
+      authorize: ({ principal }) => {
+        access.requireIdentity(principal, OPERATION);
+        // Its token could change the user's credentials without the private key (user-api/self-service).
+        if (principal.credential.type === "certificate" && principal.restrictions.length === 0)
+          throw access.denial(principal, OPERATION, "a client with a certificate needs no token");
+      },
+      handle: async ({ input: { node }, principal, request }) => {
+        if (node !== undefined) {
+          const { host = "" } = request.headers;
+          const isThere = (url: string): boolean => originOf(url, host).includes(node.origin);
+          const member = (await members()).find(({ clientUrls }) => clientUrls.some(isThere));
+          // console/token-ends-with-node
+          if (member === undefined || !node.instance.startsWith(`${member.id}-`))
+            throw new AlthingError(
+              "NOT_FOUND",
+              `Cannot ${OPERATION}: the instance is not of the member at that origin`,
+            );
+        }
+        const audience = node?.instance ?? authenticator.instance;
+        if (audience === undefined) throw new AlthingError("CLOSED", `Cannot ${OPERATION}: the node is shutting down`);
+        return { token: access.issueToken(principal, { ttlMs: LOGIN_TTL_MS, audience }) };
+      },
     },
   };
 }

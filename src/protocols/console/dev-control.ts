@@ -1,4 +1,5 @@
 /** Fault injection from the console. It is available only in `althing dev`. */
+import type { DevAction } from "../../api/dev-actions.ts";
 import type { Network } from "../../ports/network.ts";
 
 /** A node's link to the `althing dev` supervisor. */
@@ -9,6 +10,3 @@ export interface DevControl {
   /** Wraps the network so that the supervisor can partition it. */
   around(network: Network): Network;
 }
-
-export const devActions = ["kill", "start", "restart", "pause", "resume", "cut", "join"] as const;
-export type DevAction = (typeof devActions)[number];

@@ -3,6 +3,7 @@ import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { keyPageRoutes } from "../../api/console.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { logIndex, sessionId, term } from "../../base/ids.ts";
@@ -13,7 +14,8 @@ import { Store } from "../../coordination/store/store.ts";
 import { fakePorts } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { memoryEngineOpener } from "../../storage/engine/memory-engine.ts";
-import { keyRoutes } from "./key-routes.ts";
+import { bindRoutes } from "../api/route.ts";
+import { keyPageHandlers } from "./key-routes.ts";
 
 test.each(["console/keys", "console/leases"])(
   "kv-store/no-read-in-install: %s fails with a retryable error while a snapshot is being installed",
@@ -22,7 +24,9 @@ test.each(["console/keys", "console/leases"])(
     const newStore = async (name: string) =>
       new Store({ ...ports, engine: await memoryEngineOpener(ports).open(name) });
     const [leader, store] = [await newStore("leader"), await newStore("follower")];
-    const route = keyRoutes(store, memoryAccess().access).find((one) => one.path === path);
+    const route = bindRoutes(keyPageRoutes, keyPageHandlers(store, memoryAccess().access)).find(
+      (one) => one.path === path,
+    );
     const [request, { signal }] = [new IncomingMessage(new Socket()), new AbortController()];
     const list = () => route?.handle({ names: [], input: {}, signal, principal: NODE, request });
     const arrival = new Deferred<void>();
@@ -47,7 +51,9 @@ test("kv-store/sliced-command: a page never shows half of a deletion", async () 
   const deletion = command(CommandTag.deleteRange, DeleteRangeRequest, { key: utf8("a"), rangeEnd: utf8("z") });
   const steps = store.applyInSlices(deletion, point, new SliceMeter(1));
   expect(steps?.next().done).toBe(false);
-  const route = keyRoutes(store, memoryAccess().access).find(({ path }) => path === "console/keys");
+  const route = bindRoutes(keyPageRoutes, keyPageHandlers(store, memoryAccess().access)).find(
+    ({ path }) => path === "console/keys",
+  );
   const [request, { signal }] = [new IncomingMessage(new Socket()), new AbortController()];
   const page = route?.handle({ names: [], input: {}, signal, principal: NODE, request });
   if (steps !== undefined) runToEnd(steps);

@@ -5,9 +5,10 @@
  * Names are byte strings (one character per byte), as in the index, so that binary keys survive JSON.
  */
 
-import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { ALL_ETCD_KEYS } from "../../access/principal.ts";
+import { keyPageRoutes } from "../../api/console.ts";
+import type { KeyRow, LeaseRow } from "../../api/console-pages.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Steps } from "../../base/slices.ts";
 import type { FolderRow } from "../../coordination/store/folder-page.ts";
@@ -15,39 +16,7 @@ import type { Lease } from "../../coordination/store/lease-table.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
 import { REPLACED, type Store } from "../../coordination/store/store.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
-import { fields, integerText, none, parseRequest, text } from "../api/fields.ts";
-import type { ApiRoute } from "../api/route.ts";
-
-export interface KeyRow {
-  /** A folder ends in `/`. */
-  readonly name: string;
-  readonly isFolder: boolean;
-  /** Set for keys only: the last modification revision, the version, and the lease id ("0" for none). */
-  readonly revision?: number;
-  readonly version?: number;
-  readonly lease?: string;
-}
-
-export interface KeyPage {
-  readonly rows: readonly KeyRow[];
-  readonly next: string | null;
-  readonly revision: number;
-  /** The key count of the whole store, including deleted keys that are not compacted yet. */
-  readonly total: number;
-}
-
-export interface LeaseRow {
-  readonly id: string;
-  /** The time to live in seconds. */
-  readonly ttl: number;
-  readonly keyCount: number;
-  readonly keys: readonly { readonly name: string; readonly created: number }[];
-}
-
-export interface LeasePage {
-  readonly leases: readonly LeaseRow[];
-  readonly total: number;
-}
+import type { Handlers } from "../api/route.ts";
 
 const ROWS_MAX = 500;
 const LEASES_MAX = 200;
@@ -55,43 +24,25 @@ const LEASES_MAX = 200;
 const LEASE_KEYS = 5;
 const LEASE_KEY_BYTES = 1_024;
 
-const pageFields = fields({
-  prefix: v.optional(v.pipe(text, v.regex(/^[^\u0100-\uffff]*$/, "must have one character per byte")), ""),
-  from: v.exactOptional(text),
-  limit: v.exactOptional(integerText(1)),
-});
-
-export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[] {
-  return [
-    {
-      method: "GET",
-      path: "console/keys",
-      rule: "handler",
-      handle: async ({ input, principal }): Promise<KeyPage> => {
-        const { prefix, from, limit = ROWS_MAX } = parseRequest(pageFields, input, "list the keys");
-        const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
-        access.require(principal, "read", keys, "list the keys");
-        return await readWhole(store, "list the keys", () => {
-          const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
-          const { revision, keyCount: total } = store;
-          return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
-        });
-      },
+export function keyPageHandlers(store: Store, access: Authorizer): Handlers<typeof keyPageRoutes> {
+  return {
+    keys: async ({ input: { prefix, from, limit = ROWS_MAX }, principal }) => {
+      const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
+      access.require(principal, "read", keys, "list the keys");
+      return await readWhole(store, "list the keys", () => {
+        const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
+        const { revision, keyCount: total } = store;
+        return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
+      });
     },
-    {
-      method: "GET",
-      path: "console/leases",
-      rule: ["read", ALL_ETCD_KEYS],
-      handle: async ({ input }): Promise<LeasePage> => {
-        parseRequest(none, input, "list the leases");
-        const { leases } = store;
-        return await readWhole(store, "list the leases", () => ({
-          leases: leases.first(LEASES_MAX).map(leaseOf),
-          total: leases.size,
-        }));
-      },
+    leases: async () => {
+      const { leases } = store;
+      return await readWhole(store, "list the leases", () => ({
+        leases: leases.first(LEASES_MAX).map(leaseOf),
+        total: leases.size,
+      }));
     },
-  ];
+  };
 }
 
 /** Runs `read` between two commands (kv-store/sliced-command), on a complete state (kv-store/no-read-in-install). */

@@ -7,7 +7,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { MONITOR } from "../../access/access-rule.ts";
+import { type NodeJson, nodeReport } from "../../api/node.ts";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { DirectoryUsage } from "../../host/directory-usage.ts";
@@ -77,7 +77,7 @@ export class NodeReport {
     }
     const query = new URL(request.url ?? "", "http://node").searchParams;
     this.#http
-      .authorize(request, MONITOR, "read the node's status")
+      .authorize(request, nodeReport.rule, nodeReport.operation)
       .then(() => this.#report(numberOf(query.get("second")), numberOf(query.get("event"))))
       .then(
         (report) => respondJson(response, 200, JSON.stringify(report, bigintAsString)),
@@ -92,7 +92,12 @@ export class NodeReport {
     return urls.flatMap((url) => originOf(url, host));
   }
 
-  async #report(second: number, event: number): Promise<object> {
+  async #report(
+    second: number,
+    event: number,
+  ): Promise<
+    Omit<NodeJson, "status" | "members"> & { readonly status: StatusResponse; readonly members: readonly Member[] }
+  > {
     const { id, name, cluster, version, invocation, traffic, events, dev } = this.#options;
     const [status, members] = await Promise.all([this.#options.status(), this.#options.members()]);
     const confinement = await this.#options.jobConfinement?.().catch(() => undefined); // not known yet

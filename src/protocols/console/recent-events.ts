@@ -5,30 +5,8 @@
  * console/coalesced-events. Splits in quick succession are coalesced into one event, and so are merges. Otherwise
  *     thousands of them would evict all other events.
  */
+import type { ClusterEvent, ClusterEventType } from "../../api/node.ts";
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
-
-export type ClusterEventType =
-  | "node-started"
-  | "leader-won"
-  | "leader-lost"
-  | "node-lost"
-  | "node-back"
-  | "disk-full"
-  | "disk-has-space"
-  | "disk-stalled"
-  | "tablet-split"
-  | "tablet-merged";
-
-export interface ClusterEvent {
-  /** A sequence number that increases across restarts of the node. */
-  readonly number: number;
-  readonly atMs: number;
-  readonly type: ClusterEventType;
-  /** The node that the event concerns. */
-  readonly node: number;
-  /** The term of the new leader. */
-  readonly term?: number;
-}
 
 /** The most recently reported resources of the node. */
 export interface Resources {

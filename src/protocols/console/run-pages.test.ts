@@ -4,6 +4,8 @@ import type { IncomingMessage } from "node:http";
 import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { sagaPageRoutes } from "../../api/console.ts";
+import type { SagaRun } from "../../api/console-pages.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { textValues } from "../../database/value-codec.ts";
 import { key, pack } from "../../mapreduce/cluster/job-rows.ts";
@@ -13,7 +15,8 @@ import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { saga } from "../../saga/saga.ts";
 import { SagaRig } from "../../saga/testing/saga-rig.ts";
 import { SagaAccess } from "../../services/saga-access.ts";
-import { type SagaRun, sagaPageRoutes } from "./run-routes.ts";
+import { bindRoutes } from "../api/route.ts";
+import { sagaPageHandlers } from "./run-routes.ts";
 
 const id = "größe-𝄞";
 const NO_LIMIT = Number.POSITIVE_INFINITY;
@@ -50,7 +53,7 @@ test.each([
   [20, 11, true],
 ])("the page of a run with %i large results shows the last %i steps", async (count, shown, isTruncated) => {
   const { rig, cluster } = await runWith(Array.from({ length: count }, () => 700_000));
-  const routes = sagaPageRoutes(new SagaAccess(cluster.db, memoryAccess().access), rig);
+  const routes = bindRoutes(sagaPageRoutes, sagaPageHandlers(new SagaAccess(cluster.db, memoryAccess().access), rig));
   const route = routes.find(({ path }) => path === "console/sagas/{}");
   const { signal } = new AbortController();
   const call = { names: [encodeURIComponent(id)], input: {}, request: {} as IncomingMessage, signal };

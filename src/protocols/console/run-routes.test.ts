@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { sagaPageRoutes } from "../../api/console.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
@@ -17,7 +18,8 @@ import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { saga } from "../../saga/saga.ts";
 import { SagaAccess } from "../../services/saga-access.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { sagaPageRoutes } from "./run-routes.ts";
+import { bindRoutes } from "../api/route.ts";
+import { sagaPageHandlers } from "./run-routes.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 /** The number of corrupt values tried per row. Long runs try all of them. */
@@ -66,7 +68,10 @@ test("garbage in a row of a saga fails at most the request that reads it", async
           for (const row of [...valid, garbage]) tx.put(row[0], row[1]);
         }),
       );
-      const routes = sagaPageRoutes(new SagaAccess(damaged.db, access), { ...ports, clock: damaged.link.clock });
+      const routes = bindRoutes(
+        sagaPageRoutes,
+        sagaPageHandlers(new SagaAccess(damaged.db, access), { ...ports, clock: damaged.link.clock }),
+      );
       for (const route of routes.filter(({ path }) => path.startsWith("console/sagas"))) {
         const answer = route.handle({
           ...call,
@@ -103,7 +108,7 @@ test("a decision applies only to the approval that the page showed", async () =>
     await cluster.pass(30_000);
     return engine;
   };
-  const routes = sagaPageRoutes(new SagaAccess(cluster.db, memoryAccess().access), ports);
+  const routes = bindRoutes(sagaPageRoutes, sagaPageHandlers(new SagaAccess(cluster.db, memoryAccess().access), ports));
   const route = routes.find(({ path }) => path.endsWith("/decide"));
   const call = { names: ["r"], request: {} as IncomingMessage, signal: new AbortController().signal, principal: NODE };
   const decide = (path: string, ok: boolean): Promise<unknown> =>

@@ -3,12 +3,15 @@ import { Socket } from "node:net";
 import { expect, test, vi } from "vitest";
 import { NODE, type Principal } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { sqlPageRoutes } from "../../api/console.ts";
+import type { SqlOutcome, SqlOutline } from "../../api/console-pages.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { TrustedProxies } from "../../wire/trusted-proxies.ts";
+import { bindRoutes } from "../api/route.ts";
 import { recordSecurity, securityOf } from "../connection-security.ts";
-import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
+import { sqlPageHandlers } from "./sql-routes.ts";
 
 const { users, access, addUser } = memoryAccess();
 const memory = new MemoryServer([], { roles: users.sqlRoles });
@@ -19,7 +22,9 @@ function call(
   input: object,
   options: { readonly principal?: Principal; readonly signal?: AbortSignal; readonly request?: IncomingMessage } = {},
 ): Promise<unknown> {
-  const route = sqlRoutes({ sql: memory.server, access, proxies }).find((one) => one.method === method);
+  const route = bindRoutes(sqlPageRoutes, sqlPageHandlers({ sql: memory.server, access, proxies })).find(
+    (one) => one.method === method,
+  );
   const signal = options.signal ?? new AbortController().signal;
   const { request = new IncomingMessage(new Socket()) } = options;
   return memory.until(

@@ -5,14 +5,15 @@
  * console/sql-result-limit. A response has at most `ROWS_MAX` rows and about `BYTES_MAX` bytes, regardless of the
  *     result size.
  */
+
 import type { IncomingMessage } from "node:http";
-import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
+import { sqlPageRoutes } from "../../api/console.ts";
+import type { SqlFailure, SqlOutcome, SqlOutline, SqlTable } from "../../api/console-pages.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { SessionPermissions } from "../../services/sql-permissions.ts";
 import type { ClientConnection } from "../../sql/contract/activity.ts";
-import type { RelationOutline } from "../../sql/contract/outline.ts";
 import type {
   RowsResult,
   SqlResult,
@@ -22,47 +23,13 @@ import type {
 } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { TrustedProxies } from "../../wire/trusted-proxies.ts";
-import { fields, parseRequest, text } from "../api/fields.ts";
-import type { ApiRoute } from "../api/route.ts";
+import type { Handlers } from "../api/route.ts";
 import { connectionOf } from "../pg/client-connection.ts";
 
 export interface SqlRoutesOptions {
   readonly sql: SqlServer;
   readonly access: Authorizer;
   readonly proxies: TrustedProxies;
-}
-
-export interface SqlOutline {
-  readonly databases: readonly string[];
-  /** The first `RELATIONS_MAX` of `total`. */
-  readonly relations: readonly RelationOutline[];
-  readonly total: number;
-}
-
-export interface SqlTable {
-  readonly columns: readonly { readonly name: string; readonly type: string }[];
-  readonly rows: readonly (readonly (string | null)[])[];
-  /** True if the statement returned more rows than `rows` contains. */
-  readonly isTruncated: boolean;
-  /** The command tag, such as `UPDATE 5`. Empty if the result was not read to its end. */
-  readonly tag: string;
-}
-
-export interface SqlFailure {
-  readonly sqlState: string;
-  readonly message: string;
-  readonly detail?: string | undefined;
-  readonly hint?: string | undefined;
-  /** The 1-based position in the SQL text, in code points. */
-  readonly position?: number | undefined;
-}
-
-export interface SqlOutcome {
-  /** One result for each statement that succeeded. */
-  readonly results: readonly SqlTable[];
-  readonly notices: readonly string[];
-  readonly ms: number;
-  readonly failure: SqlFailure | null;
 }
 
 export const ROWS_MAX = 1_000;
@@ -76,37 +43,20 @@ const NOTICES_MAX = 100;
 const MESSAGE_MAX = 10_000;
 const RELATIONS_MAX = 1_000;
 
-const outlineFields = fields({ database: v.optional(text, "althing") });
-const runFields = fields({ database: v.optional(text, "althing"), text });
-
-export function sqlRoutes({ sql, access, proxies }: SqlRoutesOptions): readonly ApiRoute[] {
-  return [
-    {
-      method: "GET",
-      path: "console/sql",
-      rule: "handler",
-      handle: async ({ input, principal }): Promise<SqlOutline> => {
-        const { database: name } = parseRequest(outlineFields, input, "list the tables");
-        for (const action of ["connect", "read"] as const)
-          access.require(principal, action, { type: "database", name }, "list the tables");
-        const found = await outline(sql, name);
-        const mayConnect = (one: string): boolean =>
-          access.allow(principal, "connect", { type: "database", name: one });
-        return { ...found, databases: found.databases.filter(mayConnect) };
-      },
+export function sqlPageHandlers({ sql, access, proxies }: SqlRoutesOptions): Handlers<typeof sqlPageRoutes> {
+  return {
+    outline: async ({ input: { database: name }, principal }) => {
+      for (const action of ["connect", "read"] as const)
+        access.require(principal, action, { type: "database", name }, "list the tables");
+      const found = await outline(sql, name);
+      const mayConnect = (one: string): boolean => access.allow(principal, "connect", { type: "database", name: one });
+      return { ...found, databases: found.databases.filter(mayConnect) };
     },
-    {
-      method: "POST",
-      path: "console/sql",
-      rule: "handler",
-      carriesData: true,
-      handle: async ({ input, signal, principal, request: message }): Promise<SqlOutcome> => {
-        const request = parseRequest(runFields, input, "run the statements");
-        access.require(principal, "connect", { type: "database", name: request.database }, "run the statements");
-        return await run({ sql, access }, principal, { ...request, connection: transportOf(message, proxies) }, signal);
-      },
+    run: async ({ input, signal, principal, request }) => {
+      access.require(principal, "connect", { type: "database", name: input.database }, "run the statements");
+      return await run({ sql, access }, principal, { ...input, connection: transportOf(request, proxies) }, signal);
     },
-  ];
+  };
 }
 
 /** Behind a trusted proxy, the TLS of the client counts, because bucket policies test it. Its cipher is unknown. */

@@ -2,12 +2,12 @@
  * `GET debug`: the process, configuration, log and metrics of the node that receives the request
  * (design/consensus.md#monitoring).
  */
+
 import { availableParallelism, freemem, loadavg, release, totalmem } from "node:os";
-import { OPERATE } from "../../access/access-rule.ts";
+import { debugRoutes } from "../../api/node.ts";
 import type { NodeConfig } from "../../config/node-config.ts";
 import type { RecentLog } from "../../host/observers/recent-log.ts";
-import { none, parseRequest } from "../../protocols/api/fields.ts";
-import type { ApiRoute } from "../../protocols/api/route.ts";
+import type { Handlers } from "../../protocols/api/route.ts";
 
 export interface DebugSources {
   readonly config: NodeConfig;
@@ -20,13 +20,12 @@ const OPTIONS = [
   ...["priority", "limits", "timings", "snapshotBytesPerSecond", "walSegmentBytes", "autoCompaction"],
 ];
 
-export function debugRoute({ config, log }: DebugSources, metrics: () => Promise<{ readonly text: string }>): ApiRoute {
+export function debugHandlers(
+  { config, log }: DebugSources,
+  metrics: () => Promise<{ readonly text: string }>,
+): Handlers<typeof debugRoutes> {
   return {
-    method: "GET",
-    path: "debug",
-    rule: OPERATE,
-    handle: async ({ input }) => {
-      parseRequest(none, input, "collect the diagnostics");
+    collect: async () => {
       const { platform, arch, version } = process;
       return {
         process: {

@@ -1,4 +1,5 @@
 /** The public port on loopback, with only the protocols whose services a test provides. Guests may do everything. */
+
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { Ledger } from "../../base/ledger.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
@@ -7,15 +8,32 @@ import { ETCD_VERSION } from "../../coordination/coordination.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import type { Subscriptions } from "../../node/events/subscriptions.ts";
 import { noopObserver } from "../../ports/observer.ts";
+import { FileGuard } from "../../protocols/api/file-guard.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
-import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, s3, shuffleCopy } from "../protocols.ts";
+import {
+  acceptorProtocols,
+  apiParts,
+  type DataServices,
+  fileContents,
+  jsonApi,
+  keyspaceHandlers,
+  objectHandlers,
+  s3,
+  shuffleCopy,
+} from "../protocols.ts";
 
 export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & {
   readonly subscriptions?: Subscriptions;
   readonly s3Settings?: ClusterSettings;
 };
+
+function partialApi(port: Port, keyspace: DataServices["keyspace"], objects?: DataServices["objects"]): Protocol {
+  const parts = apiParts(port, keyspace);
+  const guard = objects && new FileGuard(parts.http, objects);
+  return jsonApi(port, parts, { ...keyspaceHandlers(port, parts, { guard }), ...(guard && objectHandlers(guard)) });
+}
 
 export function openTestServer(
   options: TestServerOptions & Pick<ProtocolServerOptions, "coordination">,
@@ -24,7 +42,7 @@ export function openTestServer(
   const protocolsOf = (port: Port): readonly Protocol[] => {
     return [
       ...acceptorProtocols(port),
-      keyspace && keyspaceApi(port, { keyspace, ...(objects && { objects }) }),
+      keyspace && partialApi(port, keyspace, objects),
       objects && fileContents(port, { objects }),
       keyspace && runs && shuffleCopy(port, { runs, keyspace }),
       objects && s3(port, { objects, settings: options.s3Settings, events: subscriptions && { subscriptions } }),

@@ -73,7 +73,7 @@ export function valueOf(random: Prng, schema: Shape, sample: unknown, known: Kno
   return sample !== undefined && random.chance(0.8) ? sample : keyOrValue(random);
 }
 
-/** The forms of `protocols/api/keys-json.ts`, which a schema does not describe. */
+/** The forms of `api/keys-json.ts`, which a schema does not describe. */
 function keyOrValue(random: Prng): unknown {
   const text = random.chance(0.7) ? `a/${random.below(4)}` : edgeString(random);
   const part = random.pick<unknown>([1.5, true, null, { bigint: text }, { base64: "/w==" }, { date: text }, [text]]);

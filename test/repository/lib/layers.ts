@@ -19,7 +19,7 @@ export const layers: readonly (readonly string[])[] = [
   ["database"],
   ["sql", "fs", "mapreduce", "saga", "tm"],
   ["node"],
-  ["sim", "host"],
+  ["sim", "host", "api"],
   ["wire"],
   ["services"],
   ["protocols", "client"],

@@ -12,9 +12,18 @@
  * A response writes bytes as `text` if they are UTF-8, otherwise as `base64`.
  * Source  RFC 4648, section 4 (base64; only the canonical encoding is accepted); RFC 8259, section 8.1 (JSON is UTF-8).
  */
-import { BytesError, fromValidUtf8, utf8 } from "../../base/bytes.ts";
-import { decodeKey, encodeKey, type Key } from "../../database/database-key.ts";
-import { float64, type Tuple, type TupleElement } from "../../keyspace/tuple.ts";
+import { BytesError, equalBytes, fromValidUtf8, utf8 } from "../base/bytes.ts";
+import { decodeKey, encodeKey, type Key } from "../database/database-key.ts";
+import { float64, type Tuple, type TupleElement } from "../keyspace/tuple.ts";
+
+/** Only Node.js runs this module, and its base64 is many times faster than `base/base64.ts`. */
+declare const Buffer: {
+  from(text: string, encoding: "base64"): Uint8Array & { toString(encoding: "base64"): string };
+  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(encoding: "base64"): string };
+};
+
+const toBase64 = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 
 export type BytesJson = { readonly text: string } | { readonly base64: string };
 export type PartJson =
@@ -46,7 +55,7 @@ function keyOf(stored: Uint8Array): Key | undefined {
   try {
     const key = decodeKey(stored);
     // Decoding replaces invalid UTF-8, so encoding the text again gives other bytes.
-    return Buffer.compare(encodeKey("show", key, stored.length), stored) === 0 ? key : undefined;
+    return equalBytes(encodeKey("show", key, stored.length), stored) ? key : undefined;
   } catch {
     return undefined;
   }
@@ -100,8 +109,4 @@ export function bytesOfText(text: string): Uint8Array | undefined {
 export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, "base64");
   return bytes.toString("base64") === text ? bytes : undefined;
-}
-
-function toBase64(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 }

@@ -11,14 +11,15 @@
  *
  * In keys, `%XX` is a byte. `%`, `*`, a dot next to another dot, and a leading `[` or `stored:` must be written so.
  */
+
 import * as v from "valibot";
-import { actionsOf } from "../../access/permissions.ts";
-import { type Action, ALL_ETCD_KEYS, CLUSTER, type Permission, type Resource } from "../../access/principal.ts";
-import { BytesError, concatBytes, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { hasCode } from "../../base/errors.ts";
-import { encodeKey, encodeSpan, type Key } from "../../database/database-key.ts";
-import { EVERY_KEY, equalRanges, type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
-import { fields, type Schema, text } from "./fields.ts";
+import { actionsOf } from "../access/permissions.ts";
+import { type Action, ALL_ETCD_KEYS, CLUSTER, type Permission, type Resource } from "../access/principal.ts";
+import { BytesError, concatBytes, equalBytes, fromUtf8, utf8 } from "../base/bytes.ts";
+import { hasCode } from "../base/errors.ts";
+import { encodeKey, encodeSpan, type Key } from "../database/database-key.ts";
+import { EVERY_KEY, equalRanges, type KeyRange, prefixRange } from "../keyspace/key-range.ts";
+import { fields, list, type Schema, text } from "./fields.ts";
 import { keyToJson, tupleOf } from "./keys-json.ts";
 
 export interface PermissionJson {
@@ -30,8 +31,8 @@ const FORMS = "cluster, etcd:KEYS, keyspace:KEYS, database:NAME, bucket:NAME[/PR
 const KEY_BYTES_MAX = 4_096;
 const STORED = "stored:";
 
-const permission: Schema<Permission> = v.pipe(
-  fields({ actions: v.array(text, "must be a list of actions"), resource: text }),
+const permission: Schema<Permission, PermissionJson> = v.pipe(
+  fields({ actions: list(text, "must be a list of actions"), resource: text }),
   v.rawTransform(({ dataset: { value }, addIssue, NEVER }): Permission => {
     try {
       const resource = parseResource(value.resource);
@@ -44,7 +45,7 @@ const permission: Schema<Permission> = v.pipe(
   }),
 );
 
-export const permissionList: Schema<readonly Permission[]> = v.array(permission, "must be a list of permissions");
+export const permissionList = list(permission, "must be a list of permissions");
 
 export function permissionJson({ actions, resource }: Permission): PermissionJson {
   return { actions, resource: formatResource(resource) };

@@ -1,4 +1,5 @@
-/** The schemas of the requests of `fs/inodes/inode-service.ts`. Limits with an errno of their own are checked there. */
+/** The calls of `fs/inodes/inode-service.ts`. Limits with an errno of their own are checked there. */
+
 import * as v from "valibot";
 import {
   ANCESTORS_MAX,
@@ -13,34 +14,32 @@ import {
   TIME_SECONDS_MAX,
   WRITE_BYTES_MAX,
   WRITE_RANGES_MAX,
-} from "../../fs/inodes/inode-service.ts";
-import { CLIENT_NAME_MAX } from "../../fs/sessions/client-session.ts";
-import { fields, flag, integer, oneOf, type Schema, text } from "./fields.ts";
+} from "../fs/inodes/inode-service.ts";
+import { CLIENT_NAME_MAX } from "../fs/sessions/client-session.ts";
+import { fields, flag, integer, matching, oneOf, optional, type Schema, textUpTo } from "./fields.ts";
+import { serviceRoutes } from "./route.ts";
 
 const upTo = (length: number): Schema<string> =>
   v.pipe(
-    text,
-    v.maxLength(length, `must have at most ${length} characters`),
+    textUpTo(length),
     v.check((value) => value.isWellFormed(), "must be valid Unicode"),
   );
-const matching = (pattern: RegExp, what: string): Schema<string> => v.pipe(text, v.regex(pattern, `must be ${what}`));
-const optional = <T>(schema: Schema<T>) => v.exactOptional(schema);
 
 /** Above the limits of a path and a name, so that exceeding those gives ENAMETOOLONG. */
 const path = upTo(16_384);
 const offset = integer(0);
 const uint32 = integer(0, 2 ** 32 - 1);
-const inode = matching(/^(?:0|[1-9]\d{0,19})$/, "an inode number in decimal");
+const inode = matching(/^(?:0|[1-9]\d{0,19})$/, "must be an inode number in decimal");
 const base64: Schema<string> = v.pipe(
   upTo(128 * 1024),
   v.check((value) => value.length % 4 === 0 && /^[\d+/A-Za-z]*={0,2}$/.test(value), "must be base64"),
 );
-export const sessionId: Schema<string> = matching(/^[\da-f]{24}$/, "the id of a session");
+export const sessionId: Schema<string> = matching(/^[\da-f]{24}$/, "must be the id of a session");
 
-const inBucket = { bucket: matching(/^[\w.-]{1,255}$/, "the name of a bucket") };
+const inBucket = { bucket: matching(/^[\w.-]{1,255}$/, "must be the name of a bucket") };
 const inSession = { ...inBucket, session: sessionId };
 const sequenced = { ...inSession, slot: integer(0, SESSION_SLOTS - 1), sequence: integer(0) };
-const inodes = (max: number): Schema<readonly string[]> =>
+const inodes = (max: number): Schema<readonly string[], unknown> =>
   v.pipe(v.array(inode, "must be a list of inodes"), v.maxLength(max, `has over ${max} inodes`));
 const file = fields({ path, inode, ancestors: optional(inodes(ANCESTORS_MAX)) });
 const entry = { parent: file, name: path };
@@ -56,7 +55,7 @@ const attributes = {
 const keep = optional(inodes(KEEP_MAX));
 
 const range = { kind: oneOf(["flock", "posix"]), owner: upTo(64), from: offset, to: optional(offset) };
-const lockOf = <Lock extends Pick<FileLock, "from" | "to">>(schema: Schema<Lock>): Schema<Lock> =>
+const lockOf = <Lock extends Pick<FileLock, "from" | "to">>(schema: Schema<Lock, unknown>): Schema<Lock, unknown> =>
   v.pipe(
     schema,
     v.check(({ from, to }) => to === undefined || from < to, "must end after it begins"),
@@ -64,7 +63,7 @@ const lockOf = <Lock extends Pick<FileLock, "from" | "to">>(schema: Schema<Lock>
 const lock = lockOf<FileLock>(fields({ ...range, type: oneOf(["read", "write"]), pid: uint32 }));
 
 /** Complete for every call: a new one does not compile without its fields. */
-export const inodeRequests: { readonly [Name in InodeCallName]: Schema<InodeCalls[Name]["request"]> } = {
+const requests: { readonly [Name in InodeCallName]: Schema<InodeCalls[Name]["request"], unknown> } = {
   resolve: fields({ ...inBucket, path }),
   lookup: fields({ ...inBucket, ...entry }),
   getattr: fields({ ...inBucket, file, forWriting: optional(flag) }),
@@ -116,14 +115,14 @@ export const inodeRequests: { readonly [Name in InodeCallName]: Schema<InodeCall
   "test-lock": fields({ ...inSession, file, lock, waitMs: optional(integer(0, LOCK_WAIT_MS_MAX)) }),
 };
 
-export const readRequest: Schema<InodeRead> = fields({ ...inBucket, file, from: offset, to: offset });
+export const readRequest: Schema<InodeRead, unknown> = fields({ ...inBucket, file, from: offset, to: offset });
 
 const writtenRange = fields({
   offset: v.union([offset, v.literal("end")], 'must be an integer of at least 0, or "end"'),
   byteCount: integer(0, WRITE_BYTES_MAX),
 });
 
-export const writeRequest: Schema<InodeWrite> = fields({
+export const writeRequest: Schema<InodeWrite, unknown> = fields({
   ...sequenced,
   ...attributes,
   file,
@@ -131,4 +130,9 @@ export const writeRequest: Schema<InodeWrite> = fields({
     v.array(writtenRange, "must be a list of ranges"),
     v.maxLength(WRITE_RANGES_MAX, `has over ${WRITE_RANGES_MAX} ranges`),
   ),
+});
+
+export const inodeRoutes = serviceRoutes<"inodes", InodeCalls>("inodes", requests, {
+  setxattr: { carriesData: true },
+  "test-lock": { isLongPoll: true },
 });

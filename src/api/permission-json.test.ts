@@ -1,10 +1,10 @@
 /** The notation of resources. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { Grants } from "../../access/grants.ts";
-import type { Resource } from "../../access/principal.ts";
-import { BytesError, utf8 } from "../../base/bytes.ts";
-import { encodeKey, type Key } from "../../database/database-key.ts";
+import { Grants } from "../access/grants.ts";
+import type { Resource } from "../access/principal.ts";
+import { BytesError, utf8 } from "../base/bytes.ts";
+import { encodeKey, type Key } from "../database/database-key.ts";
 import { formatResource, parseResource } from "./permission-json.ts";
 
 test.each([

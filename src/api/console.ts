@@ -1,0 +1,125 @@
+/** The routes that only the console uses. They are not a public API, and may change in any release. */
+
+import * as v from "valibot";
+import { OPERATE } from "../access/access-rule.ts";
+import { ALL_ETCD_KEYS } from "../access/principal.ts";
+import { JobStore } from "../mapreduce/cluster/job-store.ts";
+import { overlapPolicies, type ScheduleView } from "../saga/schedules/schedule-rows.ts";
+import type { JobRow, KeyPage, LeasePage, SagaRun, SqlOutcome, SqlOutline, VersionRow } from "./console-pages.ts";
+import { devActions } from "./dev-actions.ts";
+import {
+  fields,
+  flag,
+  integer,
+  integerText,
+  list,
+  matching,
+  nullable,
+  oneOf,
+  optional,
+  record,
+  text,
+  typed,
+  unchecked,
+} from "./fields.ts";
+import { route } from "./route.ts";
+import { runQuery } from "./saga-runs.ts";
+import { sagaRoutes } from "./sagas.ts";
+
+const namespace = optional(text);
+const limit = optional(integerText(1));
+const database = v.optional(text, "althing");
+
+export const keyPageRoutes = {
+  keys: route("GET console/keys", "handler", "list the keys", {
+    request: fields({
+      prefix: v.optional(matching(/^[^\u0100-\uffff]*$/, "must have one character per byte"), ""),
+      ...{ from: optional(text), limit },
+    }),
+    response: typed<KeyPage>(),
+  }),
+  leases: route("GET console/leases", ["read", ALL_ETCD_KEYS], "list the leases", { response: typed<LeasePage>() }),
+};
+
+export const filePageRoutes = {
+  versions: route("POST console/versions", "handler", "list the versions", {
+    request: fields({ path: text }),
+    response: record({ versions: list(typed<VersionRow>()) }),
+  }),
+};
+
+export const sqlPageRoutes = {
+  outline: route("GET console/sql", "handler", "list the tables", {
+    request: fields({ database }),
+    response: typed<SqlOutline>(),
+  }),
+  run: route("POST console/sql", "handler", "run the statements", {
+    carriesData: true,
+    request: fields({ database, text }),
+    response: typed<SqlOutcome>(),
+  }),
+};
+
+export const jobPageRoutes = {
+  list: route("GET console/jobs", "handler", "list the jobs", {
+    request: fields({ limit }),
+    response: record({ jobs: list(typed<JobRow>()) }),
+  }),
+  show: route("GET console/jobs/{shown}", "handler", "get the job", {
+    response: record({
+      job: typed<JobRow>(),
+      tasks: unchecked<Awaited<ReturnType<JobStore["tasks"]>>>(),
+      lines: list(text),
+      isTruncated: flag,
+    }),
+  }),
+};
+
+const changeRun = <Verb extends string, E extends v.ObjectEntries>(verb: Verb, entries: E) =>
+  route(`POST console/sagas/{shown}/${verb}`, "handler", `${verb} the run`, {
+    request: fields({ namespace, ...entries }),
+  });
+
+export const sagaPageRoutes = {
+  list: route("GET console/sagas", "handler", "list the runs", {
+    request: runQuery,
+    response: sagaRoutes.list.response,
+  }),
+  show: route("GET console/sagas/{shown}", "handler", "get the run", {
+    request: fields({ namespace }),
+    response: typed<SagaRun>(),
+  }),
+  retry: changeRun("retry", {}),
+  resume: changeRun("resume", {}),
+  pause: changeRun("pause", {}),
+  compensate: changeRun("compensate", {}),
+  skip: changeRun("skip", { path: text }),
+  decide: changeRun("decide", { path: text, ok: flag }),
+};
+
+const changeSchedule = <Verb extends string, E extends v.ObjectEntries>(verb: Verb, entries: E) =>
+  route(`POST console/schedules/${verb}`, "handler", `${verb} the schedule`, {
+    request: fields({ namespace, id: text, ...entries }),
+  });
+const definition = {
+  ...{ saga: optional(text), input: optional(v.unknown()) },
+  ...{ timeZone: optional(text), overlap: optional(oneOf(overlapPolicies)) },
+};
+
+export const schedulePageRoutes = {
+  list: route("GET console/schedules", "handler", "list the schedules", {
+    request: fields({ namespace, from: optional(text) }),
+    response: record({ schedules: list(typed<ScheduleView>()), next: nullable(text) }),
+  }),
+  create: changeSchedule("create", { ...definition, cron: text }),
+  update: changeSchedule("update", { ...definition, cron: optional(text) }),
+  pause: changeSchedule("pause", {}),
+  resume: changeSchedule("resume", {}),
+  delete: changeSchedule("delete", {}),
+};
+
+export const devRoutes = {
+  control: route("POST console/dev", OPERATE, "control the node", {
+    request: fields({ action: oneOf(devActions), node: integer(1) }),
+  }),
+};

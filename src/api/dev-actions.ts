@@ -1,0 +1,3 @@
+/** The faults that the console can inject into a cluster of `althing dev`. */
+export const devActions = ["kill", "start", "restart", "pause", "resume", "cut", "join"] as const;
+export type DevAction = (typeof devActions)[number];
