@@ -2,13 +2,15 @@
  * `npm run bench backup`: backups and restores compared with `pg_dump -Fc` and `pg_restore`, and the latency of
  * clients.
  */
+
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import * as v from "valibot";
-import { jobViewSchema } from "../src/api/backups.ts";
+import { backupRoutes, type JobView } from "../src/api/backups.ts";
+import type { InputOf } from "../src/api/route.ts";
 import { type Manifest, manifestSchema } from "../src/backup/format/manifest.ts";
 import { Prng } from "../src/base/prng.ts";
 import { sleep } from "../test/e2e/lib/until.ts";
@@ -115,7 +117,7 @@ async function measureAlthing(setup: Setup, checksum: string): Promise<string> {
   const backUp = async (name: string, incremental: boolean): Promise<Manifest> =>
     v.parse(
       manifestSchema,
-      await runJob(own, "jobs", { target: targetOf(name), incremental, keepHistoryMs: 3_600_000 }),
+      await runJob(own, backupRoutes.create, { target: targetOf(name), incremental, keepHistoryMs: 3_600_000 }),
     );
   const timedBackup = async (work: string, incremental: boolean) => {
     let saved = { id: "", bytes: 0, rawBytes: 0 };
@@ -138,7 +140,7 @@ async function measureAlthing(setup: Setup, checksum: string): Promise<string> {
     const latency = setup.isShort ? "" : await compareLatencies(own, rows, () => backUp("second", false));
     rmSync(join(directory, "second"), { recursive: true, force: true });
     const request = { target: targetOf("chain"), backup: id, database: own.database, newName: "restored" };
-    report("`restore database`", await timed(own, () => runJob(own, "restores", request)), { rawBytes });
+    report("`restore database`", await timed(own, () => runJob(own, backupRoutes.restore, request)), { rawBytes });
     await verify("restored");
     if (setup.isShort) return latency;
     await own.close();
@@ -195,10 +197,14 @@ async function timedProgram(system: System, program: string, args: readonly stri
 }
 
 /** Returns the result of the job. */
-async function runJob(system: System, path: "jobs" | "restores", request: object): Promise<unknown> {
+async function runJob<R extends typeof backupRoutes.create | typeof backupRoutes.restore>(
+  system: System,
+  route: R,
+  input: InputOf<R>,
+): Promise<unknown> {
   const api = apiOf(system);
-  let job = await api.post(`backups/${path}`, request, jobViewSchema);
-  for (; job.finishedAtMs === null; job = await api.get(`backups/jobs/${job.id}`, jobViewSchema)) await sleep(POLL_MS);
+  let job: JobView = await api.call(route, input);
+  for (; job.finishedAtMs === null; job = await api.call(backupRoutes.job, { backup: job.id })) await sleep(POLL_MS);
   if (job.state !== "succeeded") throw new Error(job.error?.message ?? job.state);
   return job.result;
 }

@@ -1,4 +1,4 @@
-/** The calls of `fs/files/file-service.ts`. Their retries are in `client/http-files.ts`. */
+/** The calls of `fs/files/file-service.ts`. */
 
 import * as v from "valibot";
 import { MONITOR } from "../access/access-rule.ts";
@@ -7,6 +7,7 @@ import { isRecordOfStrings } from "../fs/files/attribute-checks.ts";
 import type { FileCallName, FileCalls } from "../fs/files/file-service.ts";
 import { isOrigin } from "../fs/files/traced-service.ts";
 import { fields, flag, integer, oneOf, optional, record, type Schema, text } from "./fields.ts";
+import { callKinds } from "./file-effects.ts";
 import { route, serviceRoutes } from "./route.ts";
 
 /** The permission check would take the rest as a prefix, and hidden buckets have a slash in their names. */
@@ -29,7 +30,7 @@ const corsRule = fields({
 });
 
 /** Complete for every call: a new one does not compile without its fields. */
-const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["request"], unknown> } = {
+export const fileRequests = {
   buckets: fields({}),
   "create-bucket": fields(bucket),
   /** It must be empty. */
@@ -129,13 +130,18 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
     ...traced,
   }),
   "abort-upload": fields(upload),
-};
+} satisfies { readonly [Name in FileCallName]: Schema<FileCalls[Name]["request"], unknown> };
 
-export const fileRoutes = serviceRoutes<"files", FileCalls>("files", requests, {
-  health: { rule: MONITOR },
-  remove: { carriesData: true },
-  "complete-upload": { carriesData: true },
-});
+export const fileRoutes = serviceRoutes<"files", FileCalls>(
+  "files",
+  fileRequests,
+  {
+    health: { rule: MONITOR },
+    remove: { carriesData: true },
+    "complete-upload": { carriesData: true },
+  },
+  (name) => (callKinds[name] === "setting" ? "once" : callKinds[name]),
+);
 
 export const linkRoutes = {
   /**

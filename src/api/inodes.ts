@@ -132,7 +132,12 @@ export const writeRequest: Schema<InodeWrite, unknown> = fields({
   ),
 });
 
-export const inodeRoutes = serviceRoutes<"inodes", InodeCalls>("inodes", requests, {
-  setxattr: { carriesData: true },
-  "test-lock": { isLongPoll: true },
-});
+export const inodeRoutes = serviceRoutes<"inodes", InodeCalls>(
+  "inodes",
+  requests,
+  {
+    setxattr: { carriesData: true },
+    "test-lock": { isLongPoll: true },
+  },
+  () => "idempotent",
+); // by its session, slot and sequence

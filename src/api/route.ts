@@ -3,12 +3,14 @@ import type { AccessRule } from "../access/access-rule.ts";
 import { fields, type Schema, typed } from "./fields.ts";
 import type { Line, NamesIn, Sent } from "./request-line.ts";
 
+type Effect = "read" | "idempotent" | "once";
+
 export interface RouteOptions {
   /**
    * Whether a client may repeat the request after an unknown outcome. A `read` changes nothing. Default: `read` for a
    * GET, and otherwise `once`.
    */
-  readonly effect?: "read" | "idempotent" | "once";
+  readonly effect?: Effect;
   /** The body contains keys with values, so it may be as large as a transaction. */
   readonly carriesData?: boolean;
   /** An integer beyond 2^53 in the body is read as a `bigint`, and not rounded. */
@@ -75,10 +77,15 @@ export function serviceRoutes<Prefix extends string, T extends Calls<T>>(
   prefix: Prefix,
   requests: { readonly [Name in keyof T]: Schema<T[Name]["request"], unknown> },
   options: { readonly [_ in keyof T]?: RouteOptions & { readonly rule?: AccessRule } },
+  effectOf: (name: keyof T) => Effect,
 ): ServiceRoutes<Prefix, T> {
   const routes = Object.entries<Schema<unknown>>(requests).map(([name, request]) => [
     name,
-    route(`POST ${prefix}/${name}`, "handler", `serve ${prefix}/${name}`, { request, ...options[name as keyof T] }),
+    route(`POST ${prefix}/${name}`, "handler", `serve ${prefix}/${name}`, {
+      request,
+      effect: effectOf(name as keyof T),
+      ...options[name as keyof T],
+    }),
   ]);
   return Object.fromEntries(routes) as ServiceRoutes<Prefix, T>; // it has the keys of `requests`
 }

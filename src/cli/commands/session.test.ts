@@ -2,6 +2,7 @@
 // @slow
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import type { SessionJson } from "../../api/sessions.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { SecuredNode } from "../../server/testing/secured-node.ts";
 import type { CliResult } from "../testing/run-cli.ts";
