@@ -35,6 +35,8 @@ const chapters: readonly (readonly [folder: string, title: string])[] = [
   ["saga", "Sagas"],
   ["tm", "The transaction manager"],
   ["host", "Node.js"],
+  ["wire", "Wire formats"],
+  ["services", "Access to services"],
   ["protocols", "Protocols"],
   ["client", "Clients"],
   ["jobs", "The job runtime"],

@@ -1,4 +1,4 @@
-/** What a request needs before it is served. */
+/** What a request needs before it is served, and how long a login lasts. */
 import { type Action, CLUSTER, type Resource } from "./principal.ts";
 
 export type Requirement = readonly [action: Action, resource: Resource];
@@ -21,3 +21,6 @@ export const BACKUP: Requirement = ["backup", CLUSTER];
 export const AUDIT: Requirement = ["audit", CLUSTER];
 
 export const MANAGE_USERS: Requirement = ["users", CLUSTER];
+
+/** The lifetime of the token that a login returns. */
+export const LOGIN_TTL_MS: number = 12 * 3_600_000;

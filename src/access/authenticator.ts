@@ -87,8 +87,6 @@ export interface PasswordLogin {
   finish(isProven: boolean): Principal;
 }
 
-/** The lifetime of the token that a login returns. */
-export const LOGIN_TTL_MS: number = 12 * 3_600_000;
 const VERIFIED_TOKENS_MAX = 1_000;
 
 /** The audience of the token in a download link. */

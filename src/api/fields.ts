@@ -1,11 +1,8 @@
 /** The schemas from which requests and responses are built. */
 
 import * as v from "valibot";
-import { BytesError, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { suggest } from "../base/suggest.ts";
-import { encodeKey, type Key } from "../database/database-key.ts";
-import { type BytesJson, bytesOfText, fromBase64, type KeyJson, type PartJson, tupleOf } from "./keys-json.ts";
 
 /** A client sends `Json`, and the handler receives `T`. */
 export type Schema<T, Json = T> = v.GenericSchema<Json, T>;
@@ -25,68 +22,6 @@ export function fields<E extends v.ObjectEntries>(entries: E): Fields<E> {
 /** Any JSON value, which the handler validates. */
 export const unchecked = <T>(): Schema<T> => v.any();
 
-type Decoder<T> = (json: unknown) => T | undefined;
-
-/** An object with exactly one of these fields, whose name gives the value's encoding. See `keys-json.ts`. */
-function oneForm<T, Json>(forms: Readonly<Record<string, Decoder<T>>>): Schema<T, Json> {
-  const names = Object.keys(forms);
-  const message = `must be an object with one of ${names.join(", ")}`;
-  return v.pipe(
-    unchecked<Json>(),
-    v.metadata({ forms: names }),
-    v.rawTransform(({ dataset, addIssue, NEVER }): T => {
-      const given: unknown = dataset.value;
-      const isObject = typeof given === "object" && given !== null && !Array.isArray(given);
-      const [[name, json] = [], ...more] = isObject ? Object.entries(given) : [];
-      const read = name === undefined || !Object.hasOwn(forms, name) || more.length > 0 ? undefined : forms[name];
-      if (read === undefined) {
-        addIssue({ message });
-        return NEVER;
-      }
-      try {
-        const value = read(json);
-        if (value !== undefined) return value;
-        addIssue({ message: `has no valid ${name}` });
-      } catch (error) {
-        if (!(error instanceof BytesError)) throw error;
-        addIssue({ message: `has no valid ${name}: ${error.message}` });
-      }
-      return NEVER;
-    }),
-  );
-}
-
-const isString = (json: unknown): json is string => typeof json === "string";
-const base64 = (json: unknown): Uint8Array | undefined => (isString(json) ? fromBase64(json) : undefined);
-
-const keyForms: Readonly<Record<string, Decoder<Key>>> = {
-  text: (json) => (isString(json) && json.isWellFormed() ? json : undefined),
-  tuple: (json) => (Array.isArray(json) ? tupleOf(json) : undefined),
-  base64,
-};
-
-export const key: Schema<Key, KeyJson> = oneForm(keyForms);
-
-/** The boundary of a tablet: a key, or any stored bytes. */
-export const boundary: Schema<Uint8Array, KeyJson> = oneForm({
-  ...Object.fromEntries(
-    Object.entries(keyForms).map(([name, read]): [string, Decoder<Uint8Array>] => [
-      name,
-      (json) => {
-        const found = read(json);
-        return found === undefined ? undefined : encodeKey("split there", found, Number.POSITIVE_INFINITY);
-      },
-    ]),
-  ),
-  stored: base64,
-});
-
-export const value: Schema<Uint8Array, BytesJson | { readonly json: unknown }> = oneForm({
-  text: (json) => (isString(json) ? bytesOfText(json) : undefined),
-  base64,
-  json: (json) => utf8(JSON.stringify(json)),
-});
-
 export function integer(min: number, max: number = Number.MAX_SAFE_INTEGER): Schema<number> {
   const message = `must be an integer ${max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`}`;
   return v.pipe(v.number(message), v.safeInteger(message), v.minValue(min, message), v.maxValue(max, message));
@@ -95,14 +30,12 @@ export function integer(min: number, max: number = Number.MAX_SAFE_INTEGER): Sch
 /** An integer in a query string, where it travels as text. */
 export function integerText(min: number, max: number = Number.MAX_SAFE_INTEGER): Schema<number, number | string> {
   const message = `must be an integer of at least ${min}`;
-  const digits = v.pipe(unchecked<number | string>(), v.transform(String), v.regex(/^\d{1,15}$/, message));
-  return v.pipe(
-    digits,
-    v.transform(Number),
-    v.integer(),
-    v.minValue(min, message),
-    v.maxValue(max, `must be at most ${max}`),
-  );
+  const bounds = [
+    v.minValue<number, number, string>(min, message),
+    v.maxValue<number, number, string>(max, `must be at most ${max}`),
+  ] as const;
+  const schema = v.pipe(matching(/^\d{1,15}$/, message), v.transform(Number), v.integer(), ...bounds);
+  return schema as Schema<number, number | string>; // `encodeRequest` writes numbers as text
 }
 
 export const optional = v.exactOptional;
@@ -158,13 +91,3 @@ export function parseRequest<T>(schema: Schema<T, unknown>, input: unknown, oper
 
 /** The maximum number of characters of a request that an error message quotes. */
 const QUOTED_MAX = 200;
-
-const bytesJson = [record({ text }), record({ base64: text })] as const;
-
-export const valueJson: Schema<BytesJson> = v.union(bytesJson);
-
-export const keyJson: Schema<KeyJson> = v.union([
-  ...bytesJson,
-  record({ tuple: list(unchecked<PartJson>()) }),
-  record({ stored: text }),
-]);

@@ -2,7 +2,7 @@
 import type { FileCallName } from "../fs/files/file-service.ts";
 
 /**
- * http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between.
+ * `once`: a retry could fail, or undo a change that another client made in between (http-files/idempotent-retries).
  * `setting`: `read` if the request only names a bucket or a path, and otherwise `once`.
  */
 export const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once" | "setting">> = {

@@ -1,8 +1,7 @@
 /** The calls of `fs/files/file-service.ts`. */
 
 import * as v from "valibot";
-import { MONITOR } from "../access/access-rule.ts";
-import { LOGIN_TTL_MS } from "../access/authenticator.ts";
+import { LOGIN_TTL_MS, MONITOR } from "../access/access-rule.ts";
 import { isRecordOfStrings } from "../fs/files/attribute-checks.ts";
 import type { FileCallName, FileCalls } from "../fs/files/file-service.ts";
 import { isOrigin } from "../fs/files/traced-service.ts";

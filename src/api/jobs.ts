@@ -5,7 +5,6 @@ import { OPERATE } from "../access/access-rule.ts";
 import type { JobView } from "../mapreduce/cluster/job-rows.ts";
 import { tableModes } from "../mapreduce/output-sink.ts";
 import {
-  boundary,
   fields,
   flag,
   integer,
@@ -21,6 +20,7 @@ import {
   textUpTo,
   typed,
 } from "./fields.ts";
+import { boundary } from "./key-fields.ts";
 import { route } from "./route.ts";
 
 const effect = "idempotent";

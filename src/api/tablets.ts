@@ -3,21 +3,8 @@
 import * as v from "valibot";
 import { MONITOR, OPERATE } from "../access/access-rule.ts";
 import type { TabletLeaderInfo } from "../node/tablets/keyspace-admin.ts";
-import {
-  boundary,
-  fields,
-  flag,
-  integer,
-  integerText,
-  keyJson,
-  list,
-  nullable,
-  number,
-  optional,
-  record,
-  text,
-  typed,
-} from "./fields.ts";
+import { fields, flag, integer, integerText, list, nullable, number, optional, record, text, typed } from "./fields.ts";
+import { boundary, keyJson } from "./key-fields.ts";
 import { route } from "./route.ts";
 import { keyName, session } from "./sessions.ts";
 

@@ -8,8 +8,6 @@ import {
   fields,
   flag,
   integer,
-  key,
-  keyJson,
   list,
   nullable,
   number,
@@ -19,9 +17,8 @@ import {
   shortName,
   text,
   unchecked,
-  value,
-  valueJson,
 } from "./fields.ts";
+import { key, keyJson, value, valueJson } from "./key-fields.ts";
 import type { Sent } from "./request-line.ts";
 import { route } from "./route.ts";
 

@@ -1,8 +1,7 @@
 /** The decision logs of transaction managers, and the prepared transactions of SQL. */
 
 import * as v from "valibot";
-import { IN_DOUBT_MAX } from "../tm/log/decision-log.ts";
-import type { ScanResult, Survey, TransactionReport } from "../tm/log/operator-reports.ts";
+import { IN_DOUBT_MAX, type ScanResult, type Survey, type TransactionReport } from "../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE } from "../tm/namespace.ts";
 import {
   fields,

@@ -1,8 +1,7 @@
-/** Users, roles, their credentials, and the tokens with which nodes join. */
+/** Users, roles, their credentials, and logins. */
 
 import * as v from "valibot";
-import { MANAGE_USERS } from "../access/access-rule.ts";
-import { LOGIN_TTL_MS } from "../access/authenticator.ts";
+import { LOGIN_TTL_MS, MANAGE_USERS } from "../access/access-rule.ts";
 import {
   fields,
   flag,

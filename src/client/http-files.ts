@@ -11,6 +11,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
+import { callKinds } from "../api/file-effects.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type {
@@ -65,42 +66,6 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
     currentRun: attemptScope.current,
   });
 }
-
-/**
- * `once`: a retry could fail, or undo a change that another client made in between (http-files/idempotent-retries).
- * `setting`: `read` if the request only names a bucket or a path, and otherwise `once`.
- */
-const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once" | "setting">> = {
-  buckets: "read",
-  "create-bucket": "once",
-  "remove-bucket": "once",
-  stat: "read",
-  list: "read",
-  copy: "once",
-  rename: "once",
-  remove: "once", // unless it has a token,
-  usage: "read",
-  quota: "setting",
-  quotas: "read",
-  snapshots: "read",
-  "make-snapshot": "once",
-  "remove-snapshot": "once",
-  erasure: "setting",
-  "trash-days": "setting",
-  cors: "setting",
-  presign: "read",
-  "object-lock": "setting",
-  trash: "read",
-  restore: "once",
-  "empty-trash": "once",
-  locate: "read",
-  health: "read",
-  uploads: "read",
-  "start-upload": "idempotent",
-  parts: "read",
-  "complete-upload": "idempotent",
-  "abort-upload": "idempotent",
-};
 
 /** A node sends nothing while it adds up a large folder, or encrypts a copy. */
 export const IDLE_TIMEOUT_MS = 30_000;

@@ -5,7 +5,9 @@
  * table-load/within-retention. A load is neither repeated nor withdrawn once its receipt may have expired, as after a
  *     long suspension of this process. It would be loaded twice, or reported as failed.
  */
+
 import * as v from "valibot";
+import { jobSqlRoutes } from "../api/jobs.ts";
 import { AlthingError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import { Failover } from "../client/http/failover.ts";
@@ -46,8 +48,7 @@ export class TableSink implements OutputSink {
   }
 
   async check(): Promise<readonly string[]> {
-    const response = v.object({ columns: v.array(v.string()) });
-    return (await apiOf(this.#endpoints).post("job-sql/check", this.#target, response, { reads: true })).columns;
+    return (await apiOf(this.#endpoints).call(jobSqlRoutes.check, this.#target)).columns;
   }
 
   async deliver(job: string, output: StagedOutput, signal: AbortSignal | undefined): Promise<void> {
@@ -100,7 +101,7 @@ export class TableSink implements OutputSink {
   async withdraw(job: string): Promise<"delivered" | "withdrawn"> {
     this.#checkRetention();
     const request = { table: this.#target.table, job };
-    return (await apiOf(this.#endpoints).post("job-sql/withdraw", request, settled, { idempotent: true })).outcome;
+    return (await apiOf(this.#endpoints).call(jobSqlRoutes.withdraw, request)).outcome;
   }
 
   /** table-load/within-retention */

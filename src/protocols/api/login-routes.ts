@@ -1,6 +1,7 @@
 /** Logins, short-lived tokens and the admission of guests in the JSON API. See `docs/reference/http-api.md`. */
 
-import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
+import { LOGIN_TTL_MS } from "../../access/access-rule.ts";
+import type { Authenticator } from "../../access/authenticator.ts";
 import { checkPermissions } from "../../access/permissions.ts";
 import { actionsOn, CLUSTER } from "../../access/principal.ts";
 import { USER_PERMISSIONS_MAX } from "../../access/user-rows.ts";

@@ -7,7 +7,8 @@
  *     instance comes from the program on that port, and may be another node's. So it must have the member's id.
  */
 
-import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
+import { LOGIN_TTL_MS } from "../../access/access-rule.ts";
+import type { Authenticator } from "../../access/authenticator.ts";
 import { consoleTokenRoutes } from "../../api/console-token.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Handlers } from "../api/route.ts";

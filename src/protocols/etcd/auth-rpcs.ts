@@ -3,7 +3,9 @@
  * and leaves a role's other permissions as they are. An administrator has the role `root`.
  * Source  etcd 3.4, `auth/store.go` (the order of checks, and their errors).
  */
-import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
+
+import { LOGIN_TTL_MS } from "../../access/access-rule.ts";
+import type { Authenticator } from "../../access/authenticator.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { withoutPermission, withPermission } from "../../access/permissions.ts";
 import { actionsOn, isWholeUser, type Permission, type Principal } from "../../access/principal.ts";

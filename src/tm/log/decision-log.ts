@@ -24,6 +24,7 @@ import type {
   ResolveOptions,
   ScanReport,
 } from "./log-views.ts";
+import { IN_DOUBT_MAX } from "./operator-reports.ts";
 import {
   type Decision,
   type EpochRecord,
@@ -40,7 +41,6 @@ import {
   type ResourceScan,
 } from "./records.ts";
 
-export const IN_DOUBT_MAX = 1_000;
 export const NOTE_CHARS_MAX = 1_000;
 /** Limits the size of a response, because a client can write large rows. */
 const EPOCHS_PER_READ = 16;

@@ -12,17 +12,18 @@ import type { Database } from "../../database/database.ts";
 import type { LivenessPorts } from "../../database/liveness.ts";
 import { sleep } from "../../ports/clock.ts";
 import { parseTxId } from "../xid.ts";
-import { DecisionLog, IN_DOUBT_MAX, NOTE_CHARS_MAX } from "./decision-log.ts";
+import { DecisionLog, NOTE_CHARS_MAX } from "./decision-log.ts";
 import { SESSION_TIMINGS } from "./log-rows.ts";
 import type { BranchView, InDoubtTransaction, ManagerView } from "./log-views.ts";
-import type {
-  BranchReport,
-  InDoubtReport,
-  LogReport,
-  ManagerReport,
-  ScanResult,
-  Survey,
-  TransactionReport,
+import {
+  type BranchReport,
+  IN_DOUBT_MAX,
+  type InDoubtReport,
+  type LogReport,
+  type ManagerReport,
+  type ScanResult,
+  type Survey,
+  type TransactionReport,
 } from "./operator-reports.ts";
 import { shortened } from "./records.ts";
 

@@ -97,3 +97,5 @@ export interface ScanResult {
     readonly error: string | null;
   }[];
 }
+
+export const IN_DOUBT_MAX = 1_000;

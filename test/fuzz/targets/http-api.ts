@@ -109,7 +109,7 @@ export const api: Target = async (probe) => {
     usedSchemas.length = 0;
     const unknownField = hasBody ? { path, body: '{"?":1}' } : { path: `${path}?%3F=1` };
     await client.send(requestBytes({ method, headers: base, ...unknownField }));
-    schemas.set(title, usedSchemas[0]);
+    schemas.set(title, usedSchemas.at(-1)); // the one that has rejected the field
   }
   let [live, sequence]: [object, number] = [{}, 0];
   const inSession = (random: Prng, { title }: Route, value: unknown): unknown => {
