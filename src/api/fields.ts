@@ -51,10 +51,10 @@ export const textUpTo = (length: number, message = `must have at most ${length} 
 
 export const matching = (pattern: RegExp, message: string): Schema<string> => v.pipe(text, v.regex(pattern, message));
 
-/** An object in a response. A newer node may add fields. */
+/** An object in a response. A newer node may add fields. The cast holds because no field is transformed. */
 export const record = <E extends v.ObjectEntries>(
   entries: E,
-): Schema<Readonly<v.InferOutput<v.ObjectSchema<E, undefined>>>> => v.object(entries) as never; // responses have no transformations
+): Schema<Readonly<v.InferOutput<v.ObjectSchema<E, undefined>>>> => v.object(entries) as never;
 
 /** An object in a response whose type is declared elsewhere. Clients verify the fields that are listed. */
 export const typed = <T extends object>(entries: { readonly [K in keyof T]?: v.GenericSchema } = {}): Schema<T> =>

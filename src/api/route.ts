@@ -55,7 +55,8 @@ export function route<const L extends Line, Json = object, Request = object, Res
   options: RouteOptions & { readonly request?: Schema<Request, Json>; readonly response?: Schema<Response> } = {},
 ): Route<L, NoInfer<Json>, NoInfer<Request>, NoInfer<Response>> {
   const effect = line.startsWith("GET") ? "read" : "once";
-  return { line, rule, operation, effect, ...defaults, ...options } as Route<L, Json, Request, Response>; // the defaults agree
+  // The defaults of the type parameters are the types of `defaults`.
+  return { line, rule, operation, effect, ...defaults, ...options } as Route<L, Json, Request, Response>;
 }
 
 /** For a request that changes nothing, although others of its route may. */

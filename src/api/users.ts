@@ -124,7 +124,10 @@ export const loginRoutes = {
   }),
   /** `cluster` lists the caller's actions on the cluster. */
   whoami: route("GET whoami", "authenticated", "identify the caller", { response: identity }),
-  /** Needs no permission. The token is restricted to `permissions`, and ends with the caller's credentials, or within 12 hours. */
+  /**
+   * Needs no permission. The token is restricted to `permissions`, and ends with the caller's credentials, or within 12
+   * hours.
+   */
   narrow: route("POST tokens/narrow", "handler", "issue a token", {
     request: fields({ ttlMs: integer(1, LOGIN_TTL_MS), permissions: permissionList }),
     response: record({ token: text }),

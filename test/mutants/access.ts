@@ -261,8 +261,8 @@ export const accessMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/user-routes.ts",
-        find: 'if (!action.endsWith(".remove")) await',
-        replace: 'if (action === "user.password") await',
+        find: 'needsPassword = !action.endsWith(".remove");',
+        replace: 'needsPassword = action === "user.password";',
       },
     ],
     why: "a stolen login creates a token that survives a change of the password",

@@ -4,8 +4,8 @@
  *
  *     GET /_althing/v1/runs/2/3f2a9c01b7de?ranges=map-00003.0.1.7/run-0/0/262144,map-00005.0.1.9/run-0/0/1000
  *
- * shuffle-copy/abort-on-failure. If a response fails partway, the connection is aborted, so that the task cannot mistake it
- *     for complete.
+ * shuffle-copy/abort-on-failure. If a response fails partway, the connection is aborted, so that the task cannot
+ *     mistake it for complete.
  * shuffle-copy/own-job. A task reads only the map output of its own job.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
