@@ -96,12 +96,13 @@ function tableOf(rows: readonly Described[]): string {
   const lines = rows.map(({ method, path, route, description, request, response }) => {
     const fields = shapeOf(request, shown);
     const line = `\`${method} ${path.replace(NAME, (_, name: string) => name.toUpperCase())}\``;
-    const result = response === undefined ? "server-sent events" : `\`${shapeOf(response, shown) || "{}"}\``;
+    const shape = response === undefined ? undefined : shapeOf(response, shown);
+    const result = shape === undefined ? "server-sent events" : `\`${shape === "" ? "{}" : shape}\``;
     const needs = hasPermissions ? [permissionOf(route)?.replace(/.+/, "`$&`") ?? ""] : [];
     return [
       fields === "" ? line : `${line}<br>\`${fields}\``,
       ...needs,
-      `${result}${description && `<br>${description}`}`,
+      description === "" ? result : `${result}<br>${description}`,
     ];
   });
   const titles = ["Request", ...(hasPermissions ? ["Needs"] : []), "Response"];
@@ -146,12 +147,13 @@ function operationOf({ id, method, path, route, description, request, response }
     permission === undefined ? "" : `Needs the permission \`${permission}\`.`,
     method === "POST" && route.effect !== "once" ? "It is safe to repeat." : "",
   ];
+  const explanation = notes.filter((note) => note !== "").join(" ");
   const content = response === undefined ? { "text/event-stream": { schema: text } } : json(response);
   return {
     operationId: id,
     tags: [id.split(".")[0]],
     summary: route.operation.replace(/^serve /, ""),
-    description: notes.filter((note) => note !== "").join(" ") || undefined,
+    description: explanation === "" ? undefined : explanation,
     security: route.rule === "public" ? [] : undefined,
     parameters: inPath.length + inQuery.length === 0 ? undefined : [...inPath, ...inQuery],
     requestBody: method === "GET" ? undefined : { required: required.length > 0, content: json(request) },

@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import { OPERATE } from "../access/access-rule.ts";
 import { ALL_ETCD_KEYS } from "../access/principal.ts";
-import { JobStore } from "../mapreduce/cluster/job-store.ts";
+import type { JobStore } from "../mapreduce/cluster/job-store.ts";
 import { overlapPolicies, type ScheduleView } from "../saga/schedules/schedule-rows.ts";
 import type { JobRow, KeyPage, LeasePage, SagaRun, SqlOutcome, SqlOutline, VersionRow } from "./console-pages.ts";
 import { devActions } from "./dev-actions.ts";

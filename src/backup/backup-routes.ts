@@ -13,7 +13,7 @@
 import { OPERATE } from "../access/access-rule.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import { CLUSTER } from "../access/principal.ts";
-import { backupRoutes } from "../api/backups.ts";
+import type { backupRoutes } from "../api/backups.ts";
 import { AlthingError } from "../base/errors.ts";
 import { timestamp } from "../base/timestamp.ts";
 import { featureVersions } from "../config/cluster-version.ts";

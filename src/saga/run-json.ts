@@ -57,6 +57,7 @@ export function failureJson(data: string): object | undefined {
 const NAMED_WAITS_MAX = 10;
 
 function waitText({ type, name, untilMs }: RunWait): string {
+  // oxlint-disable-next-line no-restricted-globals -- it formats a given time, and reads no clock
   const time = new Date(untilMs ?? Number.NaN).toJSON()?.replace(/\.\d+Z$/, "Z"); // null unless it is a valid time
   const until = time === undefined ? "" : ` until ${time}`;
   const texts = {

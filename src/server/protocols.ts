@@ -56,7 +56,7 @@ import { jobPageHandlers, sagaPageHandlers } from "../protocols/console/run-rout
 import { schedulePageHandlers } from "../protocols/console/schedule-routes.ts";
 import { sqlPageHandlers } from "../protocols/console/sql-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
-import { HttpAccess } from "../protocols/http/http-access.ts";
+import type { HttpAccess } from "../protocols/http/http-access.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";

@@ -1,7 +1,7 @@
 /** Requests that create a credential. After a login with a password, the node asks for that password again. */
 
 import type { InputOf, ResponseOf } from "../../api/route.ts";
-import { userRoutes } from "../../api/users.ts";
+import type { userRoutes } from "../../api/users.ts";
 import { hasCode } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";

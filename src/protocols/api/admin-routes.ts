@@ -6,7 +6,8 @@
  */
 
 import { keyToJson } from "../../api/keys-json.ts";
-import { type TabletJson, tabletRoutes } from "../../api/tablets.ts";
+import type { tabletRoutes } from "../../api/tablets.ts";
+import { type TabletJson } from "../../api/tablets.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { nodeId } from "../../base/ids.ts";
 import type { KeyspaceAdmin, TabletInfo } from "../../node/tablets/keyspace-admin.ts";

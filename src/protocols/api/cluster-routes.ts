@@ -1,16 +1,16 @@
 /** The routes that only call a service of the cluster, and the check before a stop as a probe. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { auditRoutes } from "../../api/audit.ts";
-import { clusterRoutes } from "../../api/cluster.ts";
-import { sessionRoutes } from "../../api/sessions.ts";
-import { ReplicatedSettings } from "../../coordination/replicated-settings.ts";
-import { ClusterAudit } from "../../node/cluster-audit.ts";
-import { MasterKeyRotation } from "../../node/master-key-rotation.ts";
+import type { auditRoutes } from "../../api/audit.ts";
+import type { clusterRoutes } from "../../api/cluster.ts";
+import type { sessionRoutes } from "../../api/sessions.ts";
+import type { ReplicatedSettings } from "../../coordination/replicated-settings.ts";
+import type { ClusterAudit } from "../../node/cluster-audit.ts";
+import type { MasterKeyRotation } from "../../node/master-key-rotation.ts";
 import type { Replication } from "../../node/replication/replication.ts";
-import { TabletScrub } from "../../node/scrub/tablet-scrub.ts";
-import { ClusterVersion } from "../../node/version/cluster-version.ts";
-import { ClusterSessions } from "../../services/cluster-sessions.ts";
+import type { TabletScrub } from "../../node/scrub/tablet-scrub.ts";
+import type { ClusterVersion } from "../../node/version/cluster-version.ts";
+import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 import { respondText } from "../http/respond.ts";
 import type { Handlers } from "./route.ts";
 

@@ -7,7 +7,8 @@
 
 import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import { isUser } from "../../access/principal.ts";
-import { eventRoutes, type ListedSubscription } from "../../api/events.ts";
+import type { eventRoutes } from "../../api/events.ts";
+import { type ListedSubscription } from "../../api/events.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { LogStatus } from "../../database/changes/change-logs.ts";
 import { bucketOf, type Subscription, unknownSubscription } from "../../node/events/subscription-rows.ts";

@@ -1,6 +1,7 @@
 /** The calls of `fs/files/file-service.ts` as routes, such as `POST files/stat`. Contents: `file-contents.ts`. */
 
-import { fileRoutes, linkRoutes } from "../../api/files.ts";
+import type { linkRoutes } from "../../api/files.ts";
+import { fileRoutes } from "../../api/files.ts";
 import type { FileCalls } from "../../fs/files/file-service.ts";
 import { requestTokenIn, TOKEN_HEADER } from "../../fs/files/request-tokens.ts";
 import type { StoredFiles } from "../../fs/files/stored-files.ts";

@@ -3,7 +3,7 @@
  * operators list and end sessions. Reads and writes of bytes: `inode-contents.ts`.
  */
 
-import { fileSessionRoutes } from "../../api/file-sessions.ts";
+import type { fileSessionRoutes } from "../../api/file-sessions.ts";
 import { inodeRoutes } from "../../api/inodes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { InodeCalls } from "../../fs/inodes/inode-service.ts";

@@ -3,7 +3,7 @@
  * Leaves  permissions to `job-access.ts`.
  */
 
-import { jobRoutes } from "../../api/jobs.ts";
+import type { jobRoutes } from "../../api/jobs.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type JobHeader, unpack } from "../../mapreduce/cluster/job-rows.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";

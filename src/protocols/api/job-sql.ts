@@ -12,7 +12,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
 import { parseRequest } from "../../api/fields.ts";
-import { jobSqlRoutes, loadRequest, rowsRequest } from "../../api/jobs.ts";
+import type { jobSqlRoutes } from "../../api/jobs.ts";
+import { loadRequest, rowsRequest } from "../../api/jobs.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";

@@ -3,7 +3,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { JoinTokens } from "../../access/join-tokens.ts";
 import { isUser } from "../../access/principal.ts";
-import { joinRoutes } from "../../api/join.ts";
+import type { joinRoutes } from "../../api/join.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Handlers } from "./route.ts";
 

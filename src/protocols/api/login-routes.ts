@@ -6,7 +6,7 @@ import { checkPermissions } from "../../access/permissions.ts";
 import { actionsOn, CLUSTER } from "../../access/principal.ts";
 import { USER_PERMISSIONS_MAX } from "../../access/user-rows.ts";
 import type { Users } from "../../access/users.ts";
-import { loginRoutes } from "../../api/users.ts";
+import type { loginRoutes } from "../../api/users.ts";
 import type { ApiCall, Handlers } from "./route.ts";
 
 export function loginHandlers(authenticator: Authenticator, users: Users): Handlers<typeof loginRoutes> {

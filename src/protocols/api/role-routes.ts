@@ -5,7 +5,8 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
 import type { Role, Users } from "../../access/users.ts";
 import { permissionJson } from "../../api/permission-json.ts";
-import { type RoleJson, roleRoutes } from "../../api/users.ts";
+import type { roleRoutes } from "../../api/users.ts";
+import { type RoleJson } from "../../api/users.ts";
 import type { CallOf, Handlers } from "./route.ts";
 import { changePermissions, grantDetails } from "./user-routes.ts";
 

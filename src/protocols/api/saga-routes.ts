@@ -3,7 +3,8 @@
  * Leaves  permissions to `services/saga-access.ts`.
  */
 
-import { PAGE_RUNS, sagaRoutes } from "../../api/sagas.ts";
+import type { sagaRoutes } from "../../api/sagas.ts";
+import { PAGE_RUNS } from "../../api/sagas.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Ports } from "../../ports/ports.ts";

@@ -9,7 +9,7 @@
 
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
-import { snapshotRoutes } from "../../api/jobs.ts";
+import type { snapshotRoutes } from "../../api/jobs.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { Database } from "../../database/database.ts";

@@ -13,7 +13,8 @@
 import { randomBytes } from "node:crypto";
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { ResponseOf } from "../../api/route.ts";
-import { type ApiStatement, type ResultJson, transactionRoutes } from "../../api/transactions.ts";
+import type { transactionRoutes } from "../../api/transactions.ts";
+import { type ApiStatement, type ResultJson } from "../../api/transactions.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import type { Resource } from "../../base/ledger.ts";
 import {

@@ -10,7 +10,8 @@
 import { MONITOR, OPERATE } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
-import { type InDoubtJson, type PreparedJson, twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
+import type { twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
+import { type InDoubtJson, type PreparedJson } from "../../api/two-phase-commit.ts";
 import type { Database } from "../../database/database.ts";
 import type { LivenessPorts } from "../../database/liveness.ts";
 import type { Clock } from "../../ports/clock.ts";

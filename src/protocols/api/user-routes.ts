@@ -23,7 +23,8 @@ import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users
 import { parseRequest } from "../../api/fields.ts";
 import { formatResource, permissionJson } from "../../api/permission-json.ts";
 import type { ResponseOf, Route } from "../../api/route.ts";
-import { proof, type UserJson, userRoutes } from "../../api/users.ts";
+import type { userRoutes } from "../../api/users.ts";
+import { proof, type UserJson } from "../../api/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { CallOf, GuardedHandler, Handlers } from "./route.ts";
 

@@ -5,7 +5,7 @@
  *     changes state.
  */
 
-import { devRoutes, filePageRoutes } from "../../api/console.ts";
+import type { devRoutes, filePageRoutes } from "../../api/console.ts";
 import type { VersionRow } from "../../api/console-pages.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";

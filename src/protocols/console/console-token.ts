@@ -9,7 +9,7 @@
 
 import { LOGIN_TTL_MS } from "../../access/access-rule.ts";
 import type { Authenticator } from "../../access/authenticator.ts";
-import { consoleTokenRoutes } from "../../api/console-token.ts";
+import type { consoleTokenRoutes } from "../../api/console-token.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Handlers } from "../api/route.ts";
 import { type NodeReportOptions, originOf } from "./node-report.ts";

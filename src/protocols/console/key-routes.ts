@@ -7,7 +7,7 @@
 
 import type { Authorizer } from "../../access/authorizer.ts";
 import { ALL_ETCD_KEYS } from "../../access/principal.ts";
-import { keyPageRoutes } from "../../api/console.ts";
+import type { keyPageRoutes } from "../../api/console.ts";
 import type { KeyRow, LeaseRow } from "../../api/console-pages.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Steps } from "../../base/slices.ts";

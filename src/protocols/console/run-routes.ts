@@ -1,6 +1,6 @@
 /** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
 
-import { jobPageRoutes, sagaPageRoutes } from "../../api/console.ts";
+import type { jobPageRoutes, sagaPageRoutes } from "../../api/console.ts";
 import type { JobRow } from "../../api/console-pages.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";

@@ -3,7 +3,7 @@
  * Leaves  permissions to `services/saga-access.ts`.
  */
 
-import { schedulePageRoutes } from "../../api/console.ts";
+import type { schedulePageRoutes } from "../../api/console.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { Schedules } from "../../saga/schedules/schedules.ts";

@@ -9,7 +9,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
-import { sqlPageRoutes } from "../../api/console.ts";
+import type { sqlPageRoutes } from "../../api/console.ts";
 import type { SqlFailure, SqlOutcome, SqlOutline, SqlTable } from "../../api/console-pages.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { SessionPermissions } from "../../services/sql-permissions.ts";

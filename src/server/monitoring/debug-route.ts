@@ -4,7 +4,7 @@
  */
 
 import { availableParallelism, freemem, loadavg, release, totalmem } from "node:os";
-import { debugRoutes } from "../../api/node.ts";
+import type { debugRoutes } from "../../api/node.ts";
 import type { NodeConfig } from "../../config/node-config.ts";
 import type { RecentLog } from "../../host/observers/recent-log.ts";
 import type { Handlers } from "../../protocols/api/route.ts";
