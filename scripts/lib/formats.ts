@@ -1,9 +1,11 @@
 /**
  * Fingerprints of the stored and wire formats, taken from the source text. A module's fingerprint covers, in order:
- * its calls of `ByteWriter`, `ByteReader` and `DataView`; its protobuf fields; its version, magic and tag constants; its
- * table of short field names; and the fields of the types that it parses from JSON, with all types that these refer to.
+ * its declarations of `base/codec.ts`; its calls of `ByteWriter`, `ByteReader` and `DataView`; its protobuf fields; its
+ * version, magic and tag constants; its table of short field names; and the fields of the types that it parses from
+ * JSON, with all types that these refer to.
  *
- * Comments, local names and control flow do not count. So a new meaning of unchanged bytes is not detected, and a
+ * Comments do not count, nor do local names and control flow outside declarations.
+ * So a new meaning of unchanged bytes is not detected, and a
  * refactoring that reorders calls is.
  */
 import { hash } from "node:crypto";
@@ -20,6 +22,9 @@ type Sources = ReadonlyMap<string, string>;
 const LAYERS =
   /^src\/(access|backup|consensus|coordination|database|fs|group|host\/(lmdb|network)|jobs|keyspace|mapreduce|node|ring|saga|server|sql|storage|tm|txn)\//;
 
+/** A constant of a module. In formatted code it ends before the next line that starts with a letter. */
+const CONSTANT = /^(?:export )?const [^]*?(?=^[a-z]|(?![^]))/gm;
+const LIMIT = /^(?:export )?const [A-Z_]*(?:MAX|MIN|MS|BYTES|ROWS)\b/;
 const BYTE_CALL =
   /\.(?:u8|u16|u32|u53|u64|f64|varint|raw|rawText|bytes|text|[gs]et(?:Big)?(?:Uint|Int|Float)\d+)\((?:\d\w*(?=[,)]))?/g;
 const PROTOBUF_FIELD = /\b(?:field|repeated)\(\d+, [^,)]+/g;
@@ -30,7 +35,7 @@ const TAG =
 const TAG_TABLE = /^(?:export )?const [A-Z]\w+ = \{[\w\s:,]*\d,?\s*\} as const/gm;
 const SHORT_NAMES = /^const shortNames\b[^]*?^\};/gm;
 const JSON_TYPE =
-  /JSON\.parse\(.*\) as ([^;\n]+)|\b(?:decode|decodeCatalogValue|jsonOf|objectOf|parseStored|unpack|SessionRows)<([^(\n]+)>/g;
+  /JSON\.parse\(.*\) as ([^;\n]+)|\b(?:decode|decodeCatalogValue|jsonOf|objectOf|parseStored|unpack|SessionRows)<([^(\n]+)>|\bc\.json<(.+?)>\(/g;
 
 /** The fingerprint of each module that has a format, by path. */
 export function fingerprints(given: Sources): ReadonlyMap<string, string> {
@@ -42,8 +47,10 @@ export function fingerprints(given: Sources): ReadonlyMap<string, string> {
     if (!LAYERS.test(path)) continue;
     const all = (pattern: RegExp): readonly string[] => text.match(pattern) ?? [];
     const calls = /\b(?:ByteWriter|ByteReader|DataView)\b/.test(text) ? all(BYTE_CALL) : [];
-    const codec = [...calls, ...all(PROTOBUF_FIELD)];
-    const roots = [...text.matchAll(JSON_TYPE)].map(([, cast, argument]) => cast ?? argument ?? "");
+    // Declarations refer to other constants by name, so all of them count.
+    const declared = /^import \* as c .*\/codec\.ts/m.test(text) ? all(CONSTANT).filter((one) => !LIMIT.test(one)) : [];
+    const codec = [...declared, ...calls, ...all(PROTOBUF_FIELD)];
+    const roots = [...text.matchAll(JSON_TYPE)].map(([, cast, argument, sent]) => cast ?? argument ?? sent ?? "");
     const types = typesReachedFrom(roots.join(" "), path, sources, new Set());
     const tags = [...all(codec.length > 0 ? TAG : TAG_TABLE), ...all(SHORT_NAMES)];
     const parts = [...codec, ...tags, ...all(VERSION_CONSTANT), ...types];
