@@ -31,7 +31,7 @@ import { Gateway } from "../src/txn/gateway/gateway.ts";
 import { TabletLeader } from "../src/txn/tablet/tablet-leader.ts";
 import type { Routing, TabletLink } from "../src/txn/tablet-link.ts";
 import type { TabletRequest, TabletResponse } from "../src/txn/tablet-protocol.ts";
-import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from "../src/txn/tablet-wire.ts";
+import { tabletRequest, tabletResponse } from "../src/txn/tablet-wire.ts";
 import { defaultTxnLimits } from "../src/txn/txn-limits.ts";
 import { contentOf, keyOf } from "./lib/s3-jobs.ts";
 import { EMPTY_SHA256, S3Signer, sha256Hex } from "./lib/s3-signer.ts";
@@ -89,9 +89,11 @@ class OneTablet implements TabletLink {
     _timeoutMs: number,
     done: (answer: TabletResponse) => void,
   ): () => void {
-    const bytes = encodeRequest(request);
+    const bytes = tabletRequest.encode(request);
     if (this.#waiting.length === 0) setImmediate(() => this.#flush());
-    this.#waiting.push(() => done(decodeResponse(encodeResponse(this.#answer(decodeRequest(bytes))))));
+    this.#waiting.push(() =>
+      done(tabletResponse.decode(tabletResponse.encode(this.#answer(tabletRequest.decode(bytes))))),
+    );
     return () => undefined;
   }
 

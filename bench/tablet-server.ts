@@ -28,7 +28,7 @@ import { TabletMachine } from "../src/txn/tablet/tablet-machine.ts";
 import { TabletServer } from "../src/txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../src/txn/tablet-link.ts";
 import type { TabletRequest, TabletResponse, TabletWork, TransactionId } from "../src/txn/tablet-protocol.ts";
-import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from "../src/txn/tablet-wire.ts";
+import { tabletRequest, tabletResponse } from "../src/txn/tablet-wire.ts";
 import { transactionId } from "../src/txn/transaction-id.ts";
 import { MemoryNetwork } from "./lib/memory-ports.ts";
 
@@ -145,8 +145,8 @@ function load(server: TabletServer, story: Story, forMs: number): Promise<number
           count++;
           return again();
         }
-        server.handle(decodeRequest(encodeRequest(step.value)), 5_000, (response) => {
-          go(steps.next(decodeResponse(encodeResponse(response))));
+        server.handle(tabletRequest.decode(tabletRequest.encode(step.value)), 5_000, (response) => {
+          go(steps.next(tabletResponse.decode(tabletResponse.encode(response))));
         });
       };
       go(steps.next());

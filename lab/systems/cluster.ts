@@ -11,7 +11,7 @@ import { CALLS_GROUP, CallService } from "../../src/group/peers/node-calls.ts";
 import { FIRST_TABLET } from "../../src/keyspace/tablet-map.ts";
 import { AlthingNode } from "../../src/node/node.ts";
 import { SERVED } from "../../src/node/tablets/tablet-call-wire.ts";
-import { decodeRoutedRequest } from "../../src/node/tablets/tablet-router.ts";
+import { sentRequest } from "../../src/node/tablets/tablet-router.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
@@ -19,7 +19,7 @@ import type { CallResult, SimClient } from "../../src/sim/sim-client.ts";
 import { type SimCommand, SteeredRun } from "../../src/sim/steered-run.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { TabletRequest, TabletResponse } from "../../src/txn/tablet-protocol.ts";
-import { decodeResponse } from "../../src/txn/tablet-wire.ts";
+import { tabletResponse } from "../../src/txn/tablet-wire.ts";
 import { commandText } from "./command-text.ts";
 import { type Emit, LINK } from "./group-exhibit.ts";
 import { type LogEvent, type PacketView, packetView, type RunOptions, type Table } from "./system.ts";
@@ -194,10 +194,10 @@ export function clusterPacket(
       const service = input.varint();
       if (service === CallService.blobs && inner.request.length > BLOB_CALL_BYTES) return tablets.blobs;
       if (service !== CallService.tablets) return undefined;
-      return tablets.request(decodeRoutedRequest(input.raw(input.remaining)).request);
+      return tablets.request(sentRequest.read(input).request);
     }
     const isAnswer = inner.type === "reply" && inner.ok && inner.body[0] === SERVED;
-    return isAnswer ? tablets.answer(decodeResponse(inner.body.subarray(1))) : undefined;
+    return isAnswer ? tablets.answer(tabletResponse.decode(inner.body.subarray(1))) : undefined;
   });
 }
 

@@ -2,13 +2,12 @@
  * Lists of permissions: how they are changed, validated and encoded. A list has one entry per resource, which keeps it
  * readable and each grant revocable.
  */
-import { type ByteReader, BytesError, ByteWriter, compareBytes, utf8 } from "../base/bytes.ts";
+import { compareBytes, utf8 } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
-import { decodeRange, encodeRange, isEmptyRange } from "../keyspace/key-range.ts";
-import { type Action, actionsOn, type Permission, type Resource, type ResourceType } from "./principal.ts";
+import { isEmptyRange, keyRange } from "../keyspace/key-range.ts";
+import { type Action, actionsOn, type Permission, type Resource } from "./principal.ts";
 
-/** The position of a type is its stored tag: append only. */
-const types: readonly ResourceType[] = ["etcd", "keyspace", "database", "bucket", "saga", "queue", "cluster"];
 /** The maximum length of an S3 object key, and of the other prefixes and names. */
 const NAME_BYTES_MAX = 1_024;
 
@@ -45,9 +44,8 @@ const permissionsOn = (permissions: readonly Permission[], resource: Resource): 
 
 function compareResources(a: Resource, b: Resource): number {
   if (a.type !== b.type) return types.indexOf(a.type) - types.indexOf(b.type);
-  const encoded = (resource: Resource): Uint8Array => writeResource(new ByteWriter(), resource).finish();
   const byStart = compareBytes(startOf(a), startOf(b));
-  return byStart === 0 ? compareBytes(encoded(a), encoded(b)) : byStart;
+  return byStart === 0 ? compareBytes(storedResource.encode(a), storedResource.encode(b)) : byStart;
 }
 
 function startOf(resource: Resource): Uint8Array {
@@ -84,57 +82,35 @@ function problemOf({ actions, resource }: Permission): string | undefined {
   return length === 0 || length > NAME_BYTES_MAX ? `a name has 1 to ${NAME_BYTES_MAX} bytes` : undefined;
 }
 
-export function writePermissions(out: ByteWriter, permissions: readonly Permission[]): ByteWriter {
-  out.varint(permissions.length);
-  for (const { actions, resource } of permissions) {
-    const bits = actionsOf(resource).reduce((sum, action, bit) => sum | (actions.includes(action) ? 1 << bit : 0), 0);
-    writeResource(out, resource).varint(bits);
-  }
-  return out;
-}
+const keysOf = (type: "etcd" | "keyspace") =>
+  new c.Codec<c.Variant<Resource, typeof type>>(
+    (out, keys) => ("key" in keys ? out.u8(0).bytes(keys.key) : keyRange.write(out.u8(1), keys)),
+    (input) => (c.flag.read(input) ? { type, ...keyRange.read(input) } : { type, key: input.bytes() }),
+  );
 
-/** Throws `BytesError`. */
-export function readPermissions(input: ByteReader): readonly Permission[] {
-  return readList(input, () => {
-    const resource = readResource(input);
-    const bits = input.varint();
-    return { actions: actionsOf(resource).filter((_, bit) => (bits & (1 << bit)) !== 0), resource };
-  });
-}
+const resources: c.Variants<Resource> = {
+  etcd: keysOf("etcd"),
+  keyspace: keysOf("keyspace"),
+  database: { name: c.text },
+  bucket: { name: c.text, prefix: c.text },
+  saga: { name: c.text },
+  queue: { name: c.text },
+  cluster: {},
+};
+const types = Object.keys(resources);
+const storedResource = c.union<Resource>(resources);
 
-/** Reads a count and that many items. The list is not preallocated, because a corrupt count could be huge. */
-export function readList<Item>(input: ByteReader, read: () => Item): readonly Item[] {
-  const items: Item[] = [];
-  for (let left = input.varint(); left > 0; left--) items.push(read());
-  return items;
-}
+/** The actions are bits, in the order of `actionsOf`. */
+export const permissionList: c.Codec<readonly Permission[]> = c.list(
+  c.pair(storedResource, c.varint).map<Permission>(
+    ({ actions, resource }) => [
+      resource,
+      actionsOf(resource).reduce((sum, action, bit) => sum | (actions.includes(action) ? 1 << bit : 0), 0),
+    ],
+    ([resource, bits]) => ({ actions: actionsOf(resource).filter((_, bit) => (bits & (1 << bit)) !== 0), resource }),
+  ),
+);
 
 /** Optional fields are stored as an empty string or as 0. */
 export const unlessEmpty = <T extends string | number>(value: T): T | undefined =>
   value === "" || value === 0 ? undefined : value;
-
-function writeResource(out: ByteWriter, resource: Resource): ByteWriter {
-  out.u8(types.indexOf(resource.type));
-  if ("key" in resource) out.u8(0).bytes(resource.key);
-  else if ("from" in resource) encodeRange(out.u8(1), resource);
-  else if ("name" in resource) out.text(resource.name);
-  return "prefix" in resource ? out.text(resource.prefix) : out;
-}
-
-function readResource(input: ByteReader): Resource {
-  const type = types[input.u8()];
-  if (type === undefined) throw new BytesError("a permission on an unknown type of resource");
-  switch (type) {
-    case "etcd":
-    case "keyspace":
-      return input.u8() === 0 ? { type, key: input.bytes() } : { type, ...decodeRange(input) };
-    case "bucket":
-      return { type, name: input.text(), prefix: input.text() };
-    case "database":
-    case "saga":
-    case "queue":
-      return { type, name: input.text() };
-    case "cluster":
-      return { type };
-  }
-}

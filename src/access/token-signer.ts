@@ -14,13 +14,14 @@
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import { equalSecrets } from "./equal-secrets.ts";
-import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
-import type { Credential, Principal } from "./principal.ts";
+import { permissionList } from "./permissions.ts";
+import type { Principal } from "./principal.ts";
 
 /** Lets secret scanners and people recognize a token. */
 export const TOKEN_PREFIX = "alt_";
@@ -33,9 +34,6 @@ const SALT_ROW = "token-key";
 /** Versions of keys: that of one process, and the cluster's before the first rotation. */
 const LOCAL_KEY = 0;
 const FIRST_KEY = 1;
-
-/** The position of a type is its tag: append only. */
-const credentialTypes = ["none", "guest", "node", "password", "certificate", "access-key", "token"] as const;
 
 export interface TokenSignerOptions {
   readonly ports: { readonly kernels: Kernels; readonly random: Random };
@@ -166,42 +164,27 @@ function unlessMalformed<T>(decode: () => T): T | undefined {
   }
 }
 
-export function encodePrincipal(principal: Principal): Uint8Array {
-  const { user, credential, address, expiresAtMs = 0, restrictions, audience = "" } = principal;
-  const out = new ByteWriter().u8(VERSION).text(user).text(address).u53(Math.floor(expiresAtMs));
-  out.u8(credentialTypes.indexOf(credential.type));
-  if ("serial" in credential) out.u53(credential.serial);
-  if ("id" in credential) out.text(credential.id);
-  out.varint(restrictions.length);
-  for (const permissions of restrictions) writePermissions(out, permissions);
-  return out.text(audience).finish();
-}
+const storedPrincipal = c.versioned(
+  VERSION,
+  c.struct<Principal>({
+    user: c.text,
+    address: c.text,
+    expiresAtMs: c.nonZero(c.u53.map(Math.floor, Number)),
+    credential: c.union({
+      none: {},
+      guest: {},
+      node: {},
+      password: { serial: c.u53 },
+      certificate: { serial: c.u53 },
+      "access-key": { serial: c.u53, id: c.text },
+      token: { serial: c.u53, id: c.text },
+    }),
+    restrictions: c.list(permissionList),
+    audience: c.nonEmptyText,
+    ...c.unsent("tokenKey"),
+  }),
+);
 
+export const encodePrincipal = (principal: Principal): Uint8Array => storedPrincipal.encode(principal);
 /** Throws `BytesError`. */
-export function decodePrincipal(bytes: Uint8Array): Principal {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a principal of another version");
-  const [user, address, expiresAtMs] = [input.text(), input.text(), unlessEmpty(input.u53())];
-  const credential = readCredential(input);
-  const restrictions = readList(input, () => readPermissions(input));
-  const audience = input.text();
-  input.end();
-  return { user, credential, address, expiresAtMs, restrictions, ...(audience === "" ? {} : { audience }) };
-}
-
-function readCredential(input: ByteReader): Credential {
-  const type = credentialTypes[input.u8()];
-  if (type === undefined) throw new BytesError("a credential of an unknown type");
-  switch (type) {
-    case "none":
-    case "guest":
-    case "node":
-      return { type };
-    case "password":
-    case "certificate":
-      return { type, serial: input.u53() };
-    case "access-key":
-    case "token":
-      return { type, serial: input.u53(), id: input.text() };
-  }
-}
+export const decodePrincipal = (bytes: Uint8Array): Principal => storedPrincipal.decode(bytes);

@@ -5,9 +5,9 @@
  * Owns    the encoding, and the validation of names, passwords and keys.
  */
 
-import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
-import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
+import { permissionList } from "./permissions.ts";
 import type { SqlAttributes } from "./sql-roles.ts";
 import type { Role, TokenInfo, User } from "./users.ts";
 
@@ -77,73 +77,43 @@ export interface KeyRecord {
 }
 
 const VERSION = 2;
-const IS_ADMIN = 1;
 
-export function encodeUser(user: Omit<UserRecord, "name">): Uint8Array {
-  const { roles, keys, tokens } = user;
-  const out = new ByteWriter().u8(VERSION).u8(user.isAdmin ? IS_ADMIN : 0);
-  out.u53(user.serial).u53(user.passwordSerial);
-  out.text(user.verifier ?? "");
-  writePermissions(out, user.permissions).varint(roles.length);
-  for (const { name, serial } of roles) out.text(name).u53(serial);
-  out.varint(keys.length);
-  for (const id of keys) out.text(id);
-  out.varint(tokens.length);
-  for (const { id, description, signer, expiresAtMs = 0, permissions } of tokens) {
-    out.text(id).text(description).u32(signer).u53(expiresAtMs);
-    if (permissions === undefined) out.u8(0);
-    else writePermissions(out.u8(1), permissions);
-  }
-  if (user.sql !== undefined) out.text(JSON.stringify(user.sql));
-  return out.finish();
-}
+const storedUser = c.versioned(
+  VERSION,
+  c.struct<Omit<UserRecord, "name">>({
+    isAdmin: c.flag,
+    serial: c.u53,
+    passwordSerial: c.u53,
+    verifier: c.nonEmptyText,
+    permissions: permissionList,
+    roles: c.list(c.struct({ name: c.text, serial: c.u53 })),
+    keys: c.list(c.text),
+    tokens: c.list(
+      c.struct({
+        id: c.text,
+        description: c.text,
+        signer: c.u32,
+        expiresAtMs: c.nonZero(c.u53),
+        permissions: c.optional(permissionList),
+      }),
+    ),
+    sql: c.trailing(c.text.map<SqlAttributes>(JSON.stringify, (text) => JSON.parse(text) as SqlAttributes)), // written here
+  }),
+);
+const storedRole = c.versioned(
+  VERSION,
+  c.struct<Omit<RoleRecord, "name">>({ serial: c.u53, permissions: permissionList }),
+);
+const storedKey = c.versioned(VERSION, c.struct<KeyRecord>({ user: c.text, sealed: c.rest }));
+
+export const encodeUser = (user: Omit<UserRecord, "name">): Uint8Array => storedUser.encode(user);
+export const encodeRole = (role: Omit<RoleRecord, "name">): Uint8Array => storedRole.encode(role);
+export const encodeKey = (key: KeyRecord): Uint8Array => storedKey.encode(key);
 
 /** Throws `BytesError`, as do the other decoders. */
-export function decodeUser(name: string, bytes: Uint8Array): UserRecord {
-  const input = readerOf(bytes);
-  return {
-    name,
-    isAdmin: (input.u8() & IS_ADMIN) !== 0,
-    serial: input.u53(),
-    passwordSerial: input.u53(),
-    verifier: unlessEmpty(input.text()),
-    permissions: readPermissions(input),
-    roles: readList(input, () => ({ name: input.text(), serial: input.u53() })),
-    keys: readList(input, () => input.text()),
-    tokens: readList(input, () => ({
-      id: input.text(),
-      description: input.text(),
-      signer: input.u32(),
-      expiresAtMs: unlessEmpty(input.u53()),
-      permissions: input.u8() === 0 ? undefined : readPermissions(input),
-    })),
-    sql: input.remaining === 0 ? undefined : (JSON.parse(input.text()) as SqlAttributes), // from `encodeUser`
-  };
-}
-
-export function encodeRole({ serial, permissions }: Omit<RoleRecord, "name">): Uint8Array {
-  return writePermissions(new ByteWriter().u8(VERSION).u53(serial), permissions).finish();
-}
-
-export function decodeRole(name: string, bytes: Uint8Array): RoleRecord {
-  const input = readerOf(bytes);
-  return { name, serial: input.u53(), permissions: readPermissions(input) };
-}
-
-export function encodeKey({ user, sealed }: KeyRecord): Uint8Array {
-  return new ByteWriter().u8(VERSION).text(user).raw(sealed).finish();
-}
-
-export function decodeKey(bytes: Uint8Array): KeyRecord {
-  const input = readerOf(bytes);
-  return { user: input.text(), sealed: input.raw(input.remaining) };
-}
-
-function readerOf(bytes: Uint8Array): ByteReader {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a user, role or access key of another version");
-  return input;
-}
+export const decodeUser = (name: string, bytes: Uint8Array): UserRecord => ({ name, ...storedUser.decode(bytes) });
+export const decodeRole = (name: string, bytes: Uint8Array): RoleRecord => ({ name, ...storedRole.decode(bytes) });
+export const decodeKey = (bytes: Uint8Array): KeyRecord => storedKey.decode(bytes);
 
 /** Fails with REQUEST_INVALID, as do the checks below. */
 export function checkName(kind: "user" | "role", name: string): void {

@@ -11,10 +11,11 @@
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
-import { type LogIndex, logIndex, nodeId, type SessionId, term } from "../base/ids.ts";
+import * as c from "../base/codec.ts";
+import { type LogIndex, logIndex, type SessionId, term } from "../base/ids.ts";
 import { runToEnd, type SliceMeter, type Steps, unlimited } from "../base/slices.ts";
-import { type Configuration, decodeConfiguration, encodeConfiguration } from "../consensus/contract/configuration.ts";
-import type { LogStart } from "../consensus/contract/core.ts";
+import type { Configuration } from "../consensus/contract/configuration.ts";
+import { logStart, type LogStart } from "../consensus/contract/core.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import { decodeParts } from "./batch.ts";
 import type { PeerAddress } from "./peers/peer-address.ts";
@@ -45,16 +46,7 @@ export interface MetaHead {
   readonly retained?: LogStart;
 }
 
-export function encodeStart(out: ByteWriter, start: LogStart): void {
-  out.varint(start.index).varint(start.term).u32(start.chain).bytes(encodeConfiguration(start.configuration));
-}
-
-export function decodeStart(input: ByteReader): LogStart {
-  const index = logIndex(input.varint());
-  const startTerm = term(input.varint());
-  const chain = input.u32();
-  return { index, term: startTerm, chain, configuration: decodeConfiguration(input.bytes()) };
-}
+const leavingVoters = c.list(c.struct<PeerAddress>({ id: c.nodeId, address: c.text, incarnation: c.u53 }));
 
 export class GroupReplica<Result, Query, QueryResult> {
   readonly machine: StateMachine<Result, Query, QueryResult>;
@@ -156,12 +148,9 @@ export class GroupReplica<Result, Query, QueryResult> {
     assert(isComplete, "group/sessions-with-state: a checkpoint is taken at the applied point", { start: start.index });
     const version = retained !== undefined ? 3 : leaving.length === 0 ? 1 : 2;
     const out = new ByteWriter(1024).u8(version);
-    encodeStart(out, start);
-    if (version > 1) {
-      out.varint(leaving.length);
-      for (const { id, address, incarnation } of leaving) out.varint(id).text(address).u53(incarnation);
-    }
-    if (retained !== undefined) encodeStart(out, retained);
+    logStart.write(out, start);
+    if (version > 1) leavingVoters.write(out, leaving);
+    if (retained !== undefined) logStart.write(out, retained);
     return out.bytes(this.sessions.encode(this.machine.results)).finish();
   }
 
@@ -183,7 +172,7 @@ export class GroupReplica<Result, Query, QueryResult> {
  */
 export function encodeBootstrapMeta(configuration: Configuration): Uint8Array {
   const out = new ByteWriter(1024).u8(1);
-  encodeStart(out, { index: logIndex(1), term: term(1), chain: 0, configuration });
+  logStart.write(out, { index: logIndex(1), term: term(1), chain: 0, configuration });
   return out.bytes(new Sessions<never>(1).encode(noResults)).finish();
 }
 
@@ -202,12 +191,7 @@ export function startOfMeta(meta: Uint8Array): LogStart {
 function decodeHead(input: ByteReader): MetaHead {
   const version = input.u8();
   if (version === 0 || version > META_VERSION_MAX) throw new BytesError("unknown version of a checkpoint");
-  const start = decodeStart(input);
-  const leaving: PeerAddress[] = [];
-  for (let left = version === 1 ? 0 : input.varint(); left > 0; left--) {
-    const id = input.varint();
-    if (id === 0) throw new BytesError("a voter without an id");
-    leaving.push({ id: nodeId(id), address: input.text(), incarnation: input.u53() });
-  }
-  return version < 3 ? { start, leaving } : { start, leaving, retained: decodeStart(input) };
+  const start = logStart.read(input);
+  const leaving = version === 1 ? [] : leavingVoters.read(input);
+  return version < 3 ? { start, leaving } : { start, leaving, retained: logStart.read(input) };
 }

@@ -4,6 +4,7 @@
  * range has no end.
  */
 import { type ByteReader, type ByteWriter, compareBytes, EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
+import { Codec } from "../base/codec.ts";
 
 export interface KeyRange {
   /** Inclusive. Empty: from the first possible key. */
@@ -100,3 +101,5 @@ export function decodeRange(input: ByteReader): KeyRange {
   const from = input.bytes().slice();
   return { from, to: input.u8() === 0 ? undefined : input.bytes().slice() };
 }
+
+export const keyRange: Codec<KeyRange> = new Codec(encodeRange, decodeRange);

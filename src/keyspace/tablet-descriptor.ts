@@ -12,11 +12,11 @@
  * The last two are written in one update of the directory. If they were written one after the other, a crash in between
  * would leave the keys from "m" on without a tablet.
  */
-import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
-import { readGroupId, readNodeId } from "../base/wire-ids.ts";
-import { type Configuration, decodeConfiguration, encodeConfiguration } from "../consensus/contract/configuration.ts";
-import { decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
+import { type Configuration, sizedConfiguration } from "../consensus/contract/configuration.ts";
+import { keyRange, type KeyRange } from "./key-range.ts";
 
 export interface TabletDescriptor {
   readonly tablet: GroupId;
@@ -47,68 +47,48 @@ export type TabletChange =
   | { readonly type: "merged"; readonly left: GroupId };
 
 const VERSION = 1;
-const PINNED = 1;
-const BOOTSTRAP = 2;
-const STICKY_END = 4;
-const changes = { none: 0, split: 1, merge: 2, merged: 3 } as const;
 
-/** Format: version, flags, tablet, range, epoch, replicas, the bootstrap configuration if there is one, change. */
+const change = c.union<TabletChange | { readonly type: "none" }>({
+  none: {},
+  split: { at: c.copiedBytes, child: c.groupId, isSticky: c.flag },
+  merge: { right: c.groupId },
+  merged: { left: c.groupId },
+});
+
+/** The bootstrap configuration follows if its flag is set, and then the change. */
+const head = c.versioned(
+  VERSION,
+  c.struct<Omit<TabletDescriptor, "bootstrap" | "change"> & { hasBootstrap: boolean }>({
+    ...c.flags("pinned", "hasBootstrap", "hasStickyEnd"),
+    tablet: c.groupId,
+    range: keyRange,
+    epoch: c.varint,
+    replicas: c.list(c.nodeId),
+  }),
+);
+
 export function encodeDescriptor(descriptor: TabletDescriptor): Uint8Array {
-  const { tablet, range, epoch, replicas, pinned, hasStickyEnd, bootstrap, change } = descriptor;
-  const flags = (pinned ? PINNED : 0) | (bootstrap === undefined ? 0 : BOOTSTRAP) | (hasStickyEnd ? STICKY_END : 0);
-  const out = new ByteWriter(64).u8(VERSION).u8(flags);
-  encodeRange(out.varint(tablet), range);
-  out.varint(epoch).varint(replicas.length);
-  for (const id of replicas) out.varint(id);
-  if (bootstrap !== undefined) out.bytes(encodeConfiguration(bootstrap));
-  switch (change?.type) {
-    case undefined:
-      return out.u8(changes.none).finish();
-    case "split":
-      return out
-        .u8(changes.split)
-        .bytes(change.at)
-        .varint(change.child)
-        .u8(change.isSticky ? 1 : 0)
-        .finish();
-    case "merge":
-      return out.u8(changes.merge).varint(change.right).finish();
-    case "merged":
-      return out.u8(changes.merged).varint(change.left).finish();
-  }
+  const out = new ByteWriter(64);
+  head.write(out, { ...descriptor, hasBootstrap: descriptor.bootstrap !== undefined });
+  if (descriptor.bootstrap !== undefined) sizedConfiguration.write(out, descriptor.bootstrap);
+  change.write(out, descriptor.change ?? { type: "none" });
+  return out.finish();
 }
 
 /** Decodes the output of `encodeDescriptor` into a copy. Throws `BytesError`. */
 export function decodeDescriptor(bytes: Uint8Array): TabletDescriptor {
   const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a tablet's descriptor of another version");
-  const flags = input.u8();
-  if (flags > (PINNED | BOOTSTRAP | STICKY_END)) throw new BytesError("unknown flags of a tablet");
-  const tablet = readGroupId(input);
-  const range = decodeRange(input);
-  const epoch = input.varint();
-  const replicas: NodeId[] = [];
-  for (let left = input.varint(); left > 0; left--) replicas.push(readNodeId(input));
-  const bootstrap = (flags & BOOTSTRAP) === 0 ? undefined : decodeConfiguration(input.bytes());
-  const change = decodeChange(input);
-  input.end();
-  const pinned = (flags & PINNED) !== 0;
-  const hasStickyEnd = (flags & STICKY_END) !== 0;
-  return { tablet, range, epoch, replicas, pinned, hasStickyEnd, bootstrap, change };
-}
-
-function decodeChange(input: ByteReader): TabletChange | undefined {
-  const kind = input.u8();
-  switch (kind) {
-    case changes.none:
-      return undefined;
-    case changes.split:
-      return { type: "split", at: input.bytes().slice(), child: readGroupId(input), isSticky: input.u8() === 1 };
-    case changes.merge:
-      return { type: "merge", right: readGroupId(input) };
-    case changes.merged:
-      return { type: "merged", left: readGroupId(input) };
-    default:
-      throw new BytesError(`unknown change ${kind} of a tablet`);
-  }
+  const { tablet, range, epoch, replicas, pinned, hasStickyEnd, hasBootstrap } = head.read(input);
+  const bootstrap = hasBootstrap ? sizedConfiguration.read(input) : undefined;
+  const last = change.decode(c.rest.read(input));
+  return {
+    tablet,
+    range,
+    epoch,
+    replicas,
+    pinned,
+    hasStickyEnd,
+    bootstrap,
+    change: last.type === "none" ? undefined : last,
+  };
 }

@@ -6,10 +6,10 @@
  */
 import type { ChainReport } from "../access/audit/audit-chain.ts";
 import type { AuditQuery, ChainRecord, NodeAudit } from "../access/audit/node-audit.ts";
-import { fromUtf8, utf8 } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import * as c from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
+import { defineCall } from "../group/peers/typed-call.ts";
 
 export interface ClusterAuditOptions {
   readonly audit: Pick<NodeAudit, "list" | "verify">;
@@ -28,6 +28,7 @@ type Request =
   | { readonly type: "list"; readonly query: AuditQuery }
   | { readonly type: "verify"; readonly expected: string | undefined };
 
+const auditCall = defineCall(CallService.audit, c.json<Request>(), c.json<readonly (ChainRecord | ChainReport)[]>());
 /** A verification, or a search for rare events, reads the whole log. */
 const TIMEOUT_MS = 50_000;
 
@@ -37,11 +38,9 @@ export class ClusterAudit {
   constructor(options: ClusterAuditOptions) {
     this.#options = options;
     const { audit, calls } = options;
-    calls.handle(CallService.audit, async (bytes) => {
-      const request = JSON.parse(fromUtf8(bytes)) as Request; // written by `#collect` of a member
-      const result = await (request.type === "list" ? audit.list(request.query) : audit.verify(request.expected));
-      return utf8(JSON.stringify(result));
-    });
+    auditCall.handle(calls, (request) =>
+      request.type === "list" ? audit.list(request.query) : audit.verify(request.expected),
+    );
   }
 
   /** The newest matching records of all nodes, newest first by the clock of each node. */
@@ -56,19 +55,12 @@ export class ClusterAudit {
 
   async #collect<T>(request: Request): Promise<AuditResult<T>> {
     const { calls, nodes } = this.#options;
-    const bytes = utf8(JSON.stringify(request));
-    const unavailable: { node: number; reason: string }[] = [];
-    const itemsOf = async (node: NodeId): Promise<AuditResult<T>["items"]> => {
-      try {
-        const response = await calls.call(node, CallService.audit, bytes, { timeoutMs: TIMEOUT_MS });
-        return (JSON.parse(fromUtf8(response)) as readonly T[]).map((item) => ({ ...item, node })); // from the handler
-      } catch (error) {
-        if (!(error instanceof AlthingError)) throw error;
-        unavailable.push({ node, reason: error.message });
-        return [];
-      }
-    };
-    const items = (await Promise.all(nodes().map(itemsOf))).flat();
+    const results = await auditCall.each(calls, nodes(), request, { timeoutMs: TIMEOUT_MS });
+    // The request decides the type of the items.
+    const items = results.flatMap(({ node, response = [] }) => response.map((item) => ({ ...(item as T), node })));
+    const unavailable = results.flatMap(({ node, error }) =>
+      error === undefined ? [] : [{ node, reason: error.message }],
+    );
     return { items, unavailable: unavailable.sort((a, b) => a.node - b.node) };
   }
 }

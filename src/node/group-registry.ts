@@ -17,9 +17,9 @@
 
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../base/ids.ts";
-import { readGroupId } from "../base/wire-ids.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
@@ -27,8 +27,6 @@ import { readSmallFile, replaceFile } from "./small-files.ts";
 export const GROUPS_FILE = "groups";
 const MAGIC = 0x414c_4752; // "ALGR"
 const VERSION = 1;
-/** Four numbers of at least one byte each. */
-const ENTRY_BYTES_LEAST = 4;
 
 /** The promises of a group's destroyed replicas (group-registry/promises-outlive). */
 export interface PastPromises {
@@ -189,12 +187,19 @@ export async function readReplicas(
   }
 }
 
-function encode(replicas: ReadonlyMap<GroupId, ReplicaRecord>, nextLog: number, kernels: Kernels): Uint8Array {
-  const out = new ByteWriter(64 + replicas.size * 24).u32(MAGIC).u8(VERSION).varint(nextLog).varint(replicas.size);
-  for (const [group, replica] of replicas) {
-    out.varint(group).varint(replica.type === "hosted" ? replica.log : 0);
-    out.varint(replica.promises.index).varint(replica.promises.term);
-  }
+/** The log id of a destroyed replica is zero. */
+const replicaRecord = c.pair(c.varint, c.struct<PastPromises>({ index: c.logIndex, term: c.term })).map<ReplicaRecord>(
+  (replica) => [replica.type === "hosted" ? replica.log : 0, replica.promises],
+  ([log, stored]) => {
+    const promises = stored.index === 0 && stored.term === 0 ? NO_PROMISES : stored;
+    return log === 0 ? { type: "destroyed", promises } : { type: "hosted", log: groupId(log), promises };
+  },
+);
+const content = c.struct<Content>({ nextLog: c.varint, replicas: c.mapOf(c.list(c.pair(c.groupId, replicaRecord))) });
+
+function encode(replicas: Content["replicas"], nextLog: number, kernels: Kernels): Uint8Array {
+  const out = new ByteWriter(64 + replicas.size * 24).u32(MAGIC).u8(VERSION);
+  content.write(out, { nextLog, replicas });
   const body = out.finish();
   return new ByteWriter(body.length + 4).raw(body).u32(kernels.crc32(body)).finish();
 }
@@ -214,24 +219,7 @@ function decode(bytes: Uint8Array, kernels: Kernels): Content {
         `Cannot read the list of groups: a newer version of Althing wrote it (format ${version}); start that version`,
       );
     }
-    const nextLog = input.varint();
-    const count = input.varint();
-    if (count > input.remaining / ENTRY_BYTES_LEAST) throw corrupt("more groups than bytes");
-    const replicas = new Map<GroupId, ReplicaRecord>();
-    for (let i = 0; i < count; i++) {
-      const group = readGroupId(input);
-      const log = input.varint();
-      const index = input.varint();
-      const voted = input.varint();
-      const promises: PastPromises =
-        index === 0 && voted === 0 ? NO_PROMISES : { index: logIndex(index), term: term(voted) };
-      replicas.set(
-        group,
-        log === 0 ? { type: "destroyed", promises } : { type: "hosted", log: groupId(log), promises },
-      );
-    }
-    input.end();
-    return { replicas, nextLog };
+    return content.decode(c.rest.read(input));
   } catch (error) {
     if (error instanceof BytesError) throw corrupt(error.message);
     throw error;

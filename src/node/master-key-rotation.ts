@@ -4,11 +4,12 @@
  * master-key/all-nodes-first. A rotation changes to a key only if every member that stores data has it. A node without
  *     it could neither read nor write encrypted objects.
  */
-import { fromUtf8, utf8 } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Keyring, KeyringStatus } from "../fs/encryption/keyring.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
+import { defineCall } from "../group/peers/typed-call.ts";
 
 export interface NodeKeys {
   readonly node: number;
@@ -30,13 +31,15 @@ export interface MasterKeyRotationOptions {
   readonly nodes: () => readonly NodeId[];
 }
 
+const masterKeysCall = defineCall(CallService.masterKeys, c.nothing, c.json<readonly string[]>());
+
 export class MasterKeyRotation {
   readonly #options: MasterKeyRotationOptions;
 
   constructor(options: MasterKeyRotationOptions) {
     this.#options = options;
     const { calls, keyring } = options;
-    calls.handle(CallService.masterKeys, async () => utf8(JSON.stringify(await keyring.masterKeyIds())));
+    masterKeysCall.handle(calls, () => keyring.masterKeyIds());
   }
 
   async status(): Promise<EncryptionStatus> {
@@ -67,17 +70,8 @@ export class MasterKeyRotation {
     return { ...(await keyring.rotate(newest)), nodes };
   }
 
-  #nodeKeys(): Promise<readonly NodeKeys[]> {
-    const { calls, nodes } = this.#options;
-    const keysOf = async (node: NodeId): Promise<NodeKeys> => {
-      try {
-        const response = await calls.call(node, CallService.masterKeys, new Uint8Array(0));
-        return { node, keys: JSON.parse(fromUtf8(response)) as readonly string[], error: null }; // from the handler
-      } catch (error) {
-        if (!(error instanceof AlthingError)) throw error;
-        return { node, keys: [], error: error.message };
-      }
-    };
-    return Promise.all(nodes().map(keysOf));
+  async #nodeKeys(): Promise<readonly NodeKeys[]> {
+    const results = await masterKeysCall.each(this.#options.calls, this.#options.nodes());
+    return results.map(({ node, response = [], error }) => ({ node, keys: response, error: error?.message ?? null }));
   }
 }

@@ -3,6 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../base/bytes.ts";
+import type { Codec } from "../base/codec.ts";
 import { userAccount } from "../base/ledger.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
@@ -20,14 +21,7 @@ import {
   type VersionedValue,
   type Write,
 } from "./tablet-protocol.ts";
-import {
-  decodeDeadlockMessage,
-  decodeRequest,
-  decodeResponse,
-  encodeDeadlockMessage,
-  encodeRequest,
-  encodeResponse,
-} from "./tablet-wire.ts";
+import { deadlockMessage, tabletRequest, tabletResponse } from "./tablet-wire.ts";
 import { transactionId } from "./transaction-id.ts";
 
 const key: fc.Arbitrary<Uint8Array> = fc.uint8Array({ maxLength: 12 });
@@ -237,19 +231,18 @@ interface Sort {
   readonly decode: (bytes: Uint8Array) => unknown;
 }
 
-function sortOf<Message>(
-  name: string,
-  some: fc.Arbitrary<Message>,
-  encode: (message: Message) => Uint8Array,
-  decode: (bytes: Uint8Array) => Message,
-): Sort {
-  return { name, sent: some.map((given) => ({ given, bytes: encode(given) })), decode };
+function sortOf<Message>(name: string, some: fc.Arbitrary<Message>, codec: Codec<Message>): Sort {
+  return {
+    name,
+    sent: some.map((given) => ({ given, bytes: codec.encode(given) })),
+    decode: (bytes) => codec.decode(bytes),
+  };
 }
 
 const sorts: readonly Sort[] = [
-  sortOf("Request", request, encodeRequest, decodeRequest),
-  sortOf("Answer", response, (each) => encodeResponse(each), decodeResponse),
-  sortOf("DeadlockMessage", message, encodeDeadlockMessage, decodeDeadlockMessage),
+  sortOf("tabletRequest", request, tabletRequest),
+  sortOf("tabletResponse", response, tabletResponse),
+  sortOf("deadlockMessage", message, deadlockMessage),
 ];
 
 /** undefined: the bytes were accepted. */
@@ -262,7 +255,7 @@ function rejectionOf(decode: (bytes: Uint8Array) => unknown, bytes: Uint8Array):
   }
 }
 
-describe.each(sorts)("decode$name()", ({ sent, decode }) => {
+describe.each(sorts)("decode() of $name", ({ sent, decode }) => {
   test("is inverse to its encoder", () => {
     fc.assert(
       fc.property(sent, ({ given, bytes }) => {
@@ -306,33 +299,34 @@ describe.each(sorts)("decode$name()", ({ sent, decode }) => {
   });
 });
 
-describe("encodeRequest()", () => {
+describe("tabletRequest.encode()", () => {
   const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
   const lockFor = (waitMs: number): TabletRequest => {
     return { type: "lock", transaction, key: new Uint8Array(1), strength: "share", waitMs };
   };
 
   test("rounds a wait up, and keeps an infinite one", () => {
-    expect(decodeRequest(encodeRequest(lockFor(0.2)))).toEqual(lockFor(1));
-    expect(decodeRequest(encodeRequest(lockFor(Number.POSITIVE_INFINITY)))).toEqual(lockFor(Number.MAX_SAFE_INTEGER));
+    expect(tabletRequest.decode(tabletRequest.encode(lockFor(0.2)))).toEqual(lockFor(1));
+    expect(tabletRequest.decode(tabletRequest.encode(lockFor(Number.POSITIVE_INFINITY)))).toEqual(
+      lockFor(Number.MAX_SAFE_INTEGER),
+    );
   });
 
-  test("reserves enough bytes immediately, and does not copy values when it decodes", () => {
+  test("keeps the field `value` of a deletion", () => {
+    const deletion: Write = { key: new Uint8Array(1), value: undefined, strength: "no-key-update" };
+    const work: TabletWork = { writes: [deletion], locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
+    const request: TabletRequest = { type: "one-phase-commit", transaction, at: timestamp(9), work };
+    expect(tabletRequest.decode(tabletRequest.encode(request))).toStrictEqual(request);
+  });
+
+  test("wastes no memory, and does not copy values when it decodes", () => {
     const written: Write = { key: new Uint8Array(26), value: new Uint8Array(100_000), strength: "update" };
     const work: TabletWork = { writes: [written], locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
-    const bytes = encodeRequest({ type: "one-phase-commit", transaction, at: timestamp(9), work });
+    const bytes = tabletRequest.encode({ type: "one-phase-commit", transaction, at: timestamp(9), work });
     expect(bytes.buffer.byteLength).toBeLessThan(100_200);
-    const decoded = decodeRequest(bytes);
+    const decoded = tabletRequest.decode(bytes);
     const [first] = decoded.type === "one-phase-commit" ? decoded.work.writes : [];
     expect(first?.value?.buffer).toBe(bytes.buffer);
-  });
-});
-
-describe("encodeAnswer()", () => {
-  test("leaves the first byte to the carrier", () => {
-    const bytes = encodeResponse({ type: "yes" }, 7);
-    expect(bytes[0]).toBe(7);
-    expect(decodeResponse(bytes.subarray(1))).toEqual({ type: "yes" });
   });
 });
 
@@ -341,6 +335,6 @@ describe("counts", () => {
     // A read of 2^40 keys.
     const count = [0x80, 0x80, 0x80, 0x80, 0x80, 0x20];
     const bytes = Uint8Array.of(1, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, ...count);
-    expect(() => decodeRequest(bytes)).toThrow("1099511627776 elements do not fit into 0 bytes");
+    expect(() => tabletRequest.decode(bytes)).toThrow("1099511627776 elements do not fit into 0 bytes");
   });
 });

@@ -8,12 +8,13 @@
  * (`paxos/configuration-change.ts`).
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { isReplacement, type NodeId, nodeId } from "../../base/ids.ts";
+import { BytesError } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
+import { isReplacement, type NodeId } from "../../base/ids.ts";
 import { memberQuorums } from "../quorum/member-quorums.ts";
 import type { CustomQuorums } from "../quorum/quorum-spec.ts";
 import type { QuorumVerdict } from "../quorum/quorum-system.ts";
-import { decodeQuorums, encodeQuorums } from "../quorum/spec-codec.ts";
+import { quorumSpec } from "../quorum/spec-codec.ts";
 import { requireState } from "../quorum/state-quorums.ts";
 
 export type MemberRole = "voter" | "learner";
@@ -135,32 +136,52 @@ export function configurationQuorums(configuration: Configuration): QuorumVerdic
 /** The encoding of a configuration without custom quorums, which omits them. */
 const VERSION_MAJORITY = 1;
 const VERSION_QUORUMS = 2;
-const VOTER = 1;
-const PROMOTE = 2;
-/** Versions without acceptor support reject this flag, rather than count on a state that does not exist. */
-const ACCEPTOR = 4;
 
-export function encodeConfiguration(configuration: Configuration): Uint8Array {
-  const { quorums } = configuration;
-  const version = quorums === undefined ? VERSION_MAJORITY : VERSION_QUORUMS;
-  const out = new ByteWriter().u8(version).varint(configuration.members.length);
-  for (const m of configuration.members) {
-    out.varint(m.id).u53(m.incarnation);
-    out.u8((m.role === "voter" ? VOTER : 0) | (m.promote ? PROMOTE : 0) | (m.acceptor === true ? ACCEPTOR : 0));
-    out.text(m.name).text(m.address).varint(m.clientUrls.length);
-    for (const url of m.clientUrls) out.text(url);
-  }
-  out.varint(configuration.outgoing.length);
-  for (const id of configuration.outgoing) out.varint(id);
-  return (quorums === undefined ? out : encodeQuorums(out, quorums)).finish();
-}
+const member = c
+  .struct<Omit<Member, "role" | "promote"> & { readonly isVoter?: boolean; readonly promote?: boolean }>({
+    id: c.nodeId,
+    incarnation: c.u53,
+    // Versions without acceptor support reject the last flag, rather than count on a state that does not exist.
+    ...c.marks("isVoter", "promote", "acceptor"),
+    name: c.text,
+    address: c.text,
+    clientUrls: c.list(c.text),
+  })
+  .map<Member>(
+    (given) => ({ ...given, isVoter: given.role === "voter" }),
+    ({ id, incarnation, isVoter, promote = false, ...rest }) => ({
+      id,
+      incarnation,
+      role: isVoter === true ? "voter" : "learner",
+      promote,
+      ...rest,
+    }),
+  );
+
+const unchecked = c.struct<Configuration>({
+  members: c.list(member),
+  outgoing: c.list(c.nodeId),
+  quorums: c.trailing(
+    quorumSpec.check((spec) => spec.type !== "majority", "a configuration with majorities does not state its quorums"),
+  ),
+});
+const versionOf = ({ quorums }: Configuration): number => (quorums === undefined ? VERSION_MAJORITY : VERSION_QUORUMS);
+const stored = c
+  .pair(c.u8, unchecked)
+  .check(([version, read]) => version === versionOf(read), "unknown configuration version");
+
+export const encodeConfiguration = (configuration: Configuration): Uint8Array =>
+  stored.encode([versionOf(configuration), configuration]);
+
+/** With its length. */
+export const sizedConfiguration: c.Codec<Configuration> = c.bytes.map(encodeConfiguration, decodeConfiguration);
 
 /**
  * Throws `BytesError` unless the bytes are a valid configuration as `encodeConfiguration` writes it. Quorums that do
  * not match the voters, or two of which do not intersect, are invalid too.
  */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
-  const configuration = readConfiguration(bytes);
+  const [, configuration] = stored.decode(bytes);
   const fault = faultOf(configuration);
   if (fault !== undefined) throw new BytesError(`not a configuration: ${fault}`);
   return configuration;
@@ -171,53 +192,11 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
  * executes the change chooses and checks their quorums. Throws `BytesError`.
  */
 export function decodeRequestedMembers(bytes: Uint8Array): readonly Member[] {
-  const { members, outgoing, quorums } = readConfiguration(bytes);
+  const [, { members, outgoing, quorums }] = stored.decode(bytes);
   const fault = faultOfMembers(members, outgoing);
   if (fault !== undefined) throw new BytesError(`not a set of members: ${fault}`);
   if (quorums !== undefined || outgoing.length > 0) throw new BytesError("members only");
   return members;
-}
-
-function readConfiguration(bytes: Uint8Array): Configuration {
-  const input = new ByteReader(bytes);
-  const version = input.u8();
-  if (version !== VERSION_MAJORITY && version !== VERSION_QUORUMS) {
-    throw new BytesError("unknown configuration version");
-  }
-  const members: Member[] = [];
-  for (let left = input.varint(); left > 0; left--) members.push(decodeMember(input));
-  const outgoing: NodeId[] = [];
-  for (let left = input.varint(); left > 0; left--) outgoing.push(decodeId(input));
-  const configuration: Configuration =
-    version === VERSION_MAJORITY ? { members, outgoing } : { members, outgoing, quorums: decodeCustomQuorums(input) };
-  input.end();
-  return configuration;
-}
-
-function decodeMember(input: ByteReader): Member {
-  const id = decodeId(input);
-  const incarnation = input.u53();
-  const flags = input.u8();
-  if (flags > (VOTER | PROMOTE | ACCEPTOR)) throw new BytesError("unknown flags of a member");
-  const name = input.text();
-  const address = input.text();
-  const clientUrls: string[] = [];
-  for (let left = input.varint(); left > 0; left--) clientUrls.push(input.text());
-  const role = (flags & VOTER) !== 0 ? "voter" : "learner";
-  const member: Member = { id, incarnation, role, promote: (flags & PROMOTE) !== 0, name, address, clientUrls };
-  return (flags & ACCEPTOR) === 0 ? member : { ...member, acceptor: true };
-}
-
-function decodeCustomQuorums(input: ByteReader): CustomQuorums {
-  const quorums = decodeQuorums(input);
-  if (quorums.type === "majority") throw new BytesError("a configuration with majorities does not state its quorums");
-  return quorums;
-}
-
-function decodeId(input: ByteReader): NodeId {
-  const id = input.varint();
-  if (id < 1) throw new BytesError("node ids begin at 1");
-  return nodeId(id);
 }
 
 /** Asserts that ids are sorted and unique, that any members include a voter, and that the quorums are safe. */

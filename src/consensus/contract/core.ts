@@ -15,9 +15,10 @@
  *     to the WAL.
  *  6. Serve a granted read from a state that has applied at least the granted index.
  */
+import * as c from "../../base/codec.ts";
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
 import type { QuorumSpec } from "../quorum/quorum-spec.ts";
-import type { Configuration, Member } from "./configuration.ts";
+import { type Configuration, type Member, sizedConfiguration } from "./configuration.ts";
 import type { LogRecord } from "./record.ts";
 
 /** The point at which a log begins. The state machine contains everything up to `index`. */
@@ -27,6 +28,13 @@ export interface LogStart {
   readonly chain: number;
   readonly configuration: Configuration;
 }
+
+export const logStart: c.Codec<LogStart> = c.struct({
+  index: c.logIndex,
+  term: c.term,
+  chain: c.u32,
+  configuration: sizedConfiguration,
+});
 
 export type Input =
   | { readonly type: "tick" }

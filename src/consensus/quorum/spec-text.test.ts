@@ -1,10 +1,10 @@
 /** Quorum specifications as text and as bytes: each can be read back, and anything else is rejected. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, BytesError } from "../../base/bytes.ts";
 import { nodeId } from "../../base/ids.ts";
 import type { QuorumSpec } from "./quorum-spec.ts";
-import { decodeQuorums, encodeQuorums, hasOnlyIntegers } from "./spec-codec.ts";
+import { hasOnlyIntegers, quorumSpec } from "./spec-codec.ts";
 import { formatQuorums, parseQuorums } from "./spec-text.ts";
 
 fc.configureGlobal({ seed: 1608 });
@@ -100,15 +100,15 @@ describe("parseQuorums() and formatQuorums()", () => {
   });
 });
 
-describe("encodeQuorums() and decodeQuorums()", () => {
+describe("quorumSpec", () => {
   test("round-trip every specification, and reject every truncated one", () => {
     fc.assert(
       fc.property(specs, fc.nat(), (spec, cut) => {
-        const bytes = encodeQuorums(new ByteWriter(), spec).finish();
+        const bytes = quorumSpec.encode(spec);
         const input = new ByteReader(bytes);
-        expect(decodeQuorums(input)).toEqual(spec);
+        expect(quorumSpec.read(input)).toEqual(spec);
         input.end();
-        expect(() => decodeQuorums(new ByteReader(bytes.subarray(0, cut % bytes.length)))).toThrow(BytesError);
+        expect(() => quorumSpec.read(new ByteReader(bytes.subarray(0, cut % bytes.length)))).toThrow(BytesError);
       }),
     );
   });
@@ -118,7 +118,7 @@ describe("encodeQuorums() and decodeQuorums()", () => {
     ["a voter with id 0", [3, 1, 1, 0]],
     ["a count beyond the bytes", [3, 0x7f, 1]],
   ])("rejects %s", (_, bytes) => {
-    expect(() => decodeQuorums(new ByteReader(new Uint8Array(bytes)))).toThrow(BytesError);
+    expect(() => quorumSpec.read(new ByteReader(new Uint8Array(bytes)))).toThrow(BytesError);
   });
 
   test("hasOnlyIntegers() finds numbers that the encoding cannot hold", () => {

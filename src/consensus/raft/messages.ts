@@ -5,9 +5,9 @@
  * `round` numbers the leader's heartbeat rounds within a term. A response echoes the number, so an old response never
  * confirms a new read (`linearizable-reads.ts`).
  */
-import { ByteReader, BytesError } from "../../base/bytes.ts";
-import { type LogIndex, logIndex, type Term, term } from "../../base/ids.ts";
-import { messageWriter } from "../../base/slab.ts";
+import { type ByteReader, BytesError } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
+import { type LogIndex, logIndex, type Term } from "../../base/ids.ts";
 import { decodeConfiguration } from "../contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 
@@ -86,130 +86,50 @@ export type RaftMessage =
   | VoteResponse
   | TimeoutNow;
 
-const tags = {
-  append: 1,
-  "append-response": 2,
-  heartbeat: 3,
-  "heartbeat-response": 4,
-  vote: 5,
-  "vote-response": 6,
-  "timeout-now": 7,
-} as const satisfies Record<RaftMessage["type"], number>;
-
 const ENTRY_OVERHEAD = 24;
 
+/** Written by hand, because every entry passes through it. Indexes are consecutive, so they are not sent. */
+const append = new c.Codec<AppendRequest>(
+  (out, message) => {
+    out.varint(message.term).varint(message.round).varint(message.previousIndex).varint(message.previousTerm);
+    out.varint(message.commit).varint(message.entries.length);
+    for (const e of message.entries) out.u8(e.kind).varint(e.term).u32(e.chain).u32(e.bodyCrc).bytes(e.body);
+  },
+  (input) => {
+    const [term, round, previousIndex] = [c.term.read(input), input.varint(), c.logIndex.read(input)];
+    const [previousTerm, commit, count] = [c.term.read(input), c.logIndex.read(input), c.readCount(input)];
+    if (previousIndex + count > Number.MAX_SAFE_INTEGER) throw new BytesError("log index beyond 2^53");
+    const entries: LogRecord[] = [];
+    for (let i = 1; i <= count; i++) entries.push(readEntry(input, logIndex(previousIndex + i)));
+    return { type: "append", term, round, previousIndex, previousTerm, commit, entries };
+  },
+);
+
+const { term, logIndex: index } = c;
+const variants: c.Variants<RaftMessage> = {
+  append,
+  "append-response": { term, round: c.varint, match: index, rejectedIndex: index, hintIndex: index, hintTerm: term },
+  heartbeat: { term, round: c.varint, commit: index },
+  "heartbeat-response": { term, round: c.varint, last: index },
+  vote: { term, ...c.flags("pre", "transfer"), lastIndex: index, lastTerm: term, boundTo: c.u53 },
+  "vote-response": { term, ...c.flags("pre", "granted"), requestTerm: term },
+  "timeout-now": { term },
+};
+const raftMessage = c.union<RaftMessage>(variants, 1);
+
 export function encodeRaftMessage(message: RaftMessage): Uint8Array {
-  switch (message.type) {
-    case "append": {
-      let size = 64;
-      for (const entry of message.entries) size += entry.body.length + ENTRY_OVERHEAD;
-      const out = messageWriter(size).u8(tags.append).varint(message.term).varint(message.round);
-      out.varint(message.previousIndex).varint(message.previousTerm).varint(message.commit);
-      out.varint(message.entries.length);
-      // Indexes are consecutive from previousIndex + 1, so they are not sent.
-      for (const e of message.entries) out.u8(e.kind).varint(e.term).u32(e.chain).u32(e.bodyCrc).bytes(e.body);
-      return out.finish();
-    }
-    case "append-response": {
-      const out = messageWriter(32).u8(tags["append-response"]).varint(message.term).varint(message.round);
-      return out
-        .varint(message.match)
-        .varint(message.rejectedIndex)
-        .varint(message.hintIndex)
-        .varint(message.hintTerm)
-        .finish();
-    }
-    case "heartbeat":
-      return messageWriter(24)
-        .u8(tags.heartbeat)
-        .varint(message.term)
-        .varint(message.round)
-        .varint(message.commit)
-        .finish();
-    case "heartbeat-response": {
-      const out = messageWriter(24).u8(tags["heartbeat-response"]).varint(message.term);
-      return out.varint(message.round).varint(message.last).finish();
-    }
-    case "vote": {
-      const out = messageWriter(32).u8(tags.vote).varint(message.term);
-      out.u8((message.pre ? 1 : 0) | (message.transfer ? 2 : 0));
-      return out.varint(message.lastIndex).varint(message.lastTerm).u53(message.boundTo).finish();
-    }
-    case "vote-response": {
-      const out = messageWriter(24).u8(tags["vote-response"]).varint(message.term);
-      return out
-        .u8((message.pre ? 1 : 0) | (message.granted ? 2 : 0))
-        .varint(message.requestTerm)
-        .finish();
-    }
-    case "timeout-now":
-      return messageWriter(8).u8(tags["timeout-now"]).varint(message.term).finish();
-  }
+  let size = 48;
+  if (message.type === "append") for (const entry of message.entries) size += entry.body.length + ENTRY_OVERHEAD;
+  return raftMessage.encodeSized(message, size);
 }
 
 /** Throws `BytesError` unless the bytes are as `encodeRaftMessage` writes them. Bodies are views of `frame`. */
-export function decodeRaftMessage(frame: Uint8Array): RaftMessage {
-  const input = new ByteReader(frame);
-  const message = decodeBody(input);
-  input.end();
-  return message;
-}
-
-function decodeBody(input: ByteReader): RaftMessage {
-  const tag = input.u8();
-  const messageTerm = term(input.varint());
-  switch (tag) {
-    case tags.append: {
-      const round = input.varint();
-      const previousIndex = logIndex(input.varint());
-      const previousTerm = term(input.varint());
-      const commit = logIndex(input.varint());
-      const count = input.varint();
-      if (count > input.remaining) throw new BytesError("more entries than bytes");
-      if (previousIndex + count > Number.MAX_SAFE_INTEGER) throw new BytesError("log index beyond 2^53");
-      const entries: LogRecord[] = [];
-      for (let i = 1; i <= count; i++) entries.push(readEntry(input, logIndex(previousIndex + i)));
-      return { type: "append", term: messageTerm, round, previousIndex, previousTerm, commit, entries };
-    }
-    case tags["append-response"]:
-      return {
-        type: "append-response",
-        term: messageTerm,
-        round: input.varint(),
-        match: logIndex(input.varint()),
-        rejectedIndex: logIndex(input.varint()),
-        hintIndex: logIndex(input.varint()),
-        hintTerm: term(input.varint()),
-      };
-    case tags.heartbeat:
-      return { type: "heartbeat", term: messageTerm, round: input.varint(), commit: logIndex(input.varint()) };
-    case tags["heartbeat-response"]:
-      return { type: "heartbeat-response", term: messageTerm, round: input.varint(), last: logIndex(input.varint()) };
-    case tags.vote: {
-      const flags = input.u8();
-      const lastIndex = logIndex(input.varint());
-      const pre = (flags & 1) !== 0;
-      const transfer = (flags & 2) !== 0;
-      const lastTerm = term(input.varint());
-      return { type: "vote", term: messageTerm, pre, transfer, lastIndex, lastTerm, boundTo: input.u53() };
-    }
-    case tags["vote-response"]: {
-      const flags = input.u8();
-      const pre = (flags & 1) !== 0;
-      const granted = (flags & 2) !== 0;
-      return { type: "vote-response", term: messageTerm, pre, granted, requestTerm: term(input.varint()) };
-    }
-    case tags["timeout-now"]:
-      return { type: "timeout-now", term: messageTerm };
-    default:
-      throw new BytesError(`unknown raft message ${tag}`);
-  }
-}
+export const decodeRaftMessage = (frame: Uint8Array): RaftMessage => raftMessage.decode(frame);
 
 function readEntry(input: ByteReader, index: LogIndex): LogRecord {
   const kind = input.u8();
   if (kind < 1 || kind > 3) throw new BytesError(`not an entry: kind ${kind}`);
-  const entryTerm = term(input.varint());
+  const entryTerm = c.term.read(input);
   const chain = input.u32();
   const bodyCrc = input.u32();
   const body = input.bytes();

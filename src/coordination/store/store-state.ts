@@ -1,5 +1,5 @@
 /** The replicated state except keys, leases and the directory's entries, and its encoding. */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { AlarmMember } from "../messages.ts";
 
 export interface StoreState {
@@ -20,46 +20,27 @@ export interface StoreState {
 
 const VERSION = 3;
 
-/** Equal states give equal bytes. */
-export function encodeState(state: StoreState): Uint8Array {
-  const out = new ByteWriter()
-    .u8(VERSION)
-    .u53(state.revision)
-    .u53(state.compactRevision + 1);
-  out.u53(state.lastMemberId).varint(state.lastLeaseSerial).u53(state.timestampBound);
-  out.u53(state.directoryVersion).varint(state.directoryCount).varint(state.alarms.length);
-  for (const { alarm, memberId } of state.alarms) out.varint(alarm).u64(memberId);
-  return out.finish();
-}
+const storeState = c.versioned(
+  VERSION,
+  c.struct<StoreState>({
+    revision: c.u53,
+    compactRevision: c.u53.map(
+      (revision) => revision + 1,
+      (stored) => stored - 1,
+    ), // −1 means never compacted
+    lastMemberId: c.u53,
+    lastLeaseSerial: c.varint,
+    timestampBound: c.u53,
+    directoryVersion: c.u53,
+    directoryCount: c.varint,
+    alarms: c.list(c.struct({ alarm: c.varint, memberId: c.u64 })),
+  }),
+);
 
+/** Equal states give equal bytes. */
+export const encodeState = (state: StoreState): Uint8Array => storeState.encode(state);
 /** Throws `BytesError` if the bytes were not written by `encodeState`. */
-export function decodeState(bytes: Uint8Array): StoreState {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("unknown version of the store's state");
-  const revision = input.u53();
-  const compactRevision = input.u53() - 1; // −1 means never compacted
-  const lastMemberId = input.u53();
-  const lastLeaseSerial = input.varint();
-  const timestampBound = input.u53();
-  const directoryVersion = input.u53();
-  const directoryCount = input.varint();
-  const alarms: AlarmMember[] = [];
-  for (let left = input.varint(); left > 0; left--) {
-    const alarm = input.varint();
-    alarms.push({ alarm, memberId: input.u64() });
-  }
-  input.end();
-  return {
-    revision,
-    compactRevision,
-    lastMemberId,
-    lastLeaseSerial,
-    timestampBound,
-    directoryVersion,
-    directoryCount,
-    alarms,
-  };
-}
+export const decodeState = (bytes: Uint8Array): StoreState => storeState.decode(bytes);
 
 /** Which members raised which alarms. */
 export class AlarmTable {

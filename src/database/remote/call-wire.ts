@@ -10,40 +10,20 @@
  *
  * Decoded keys and values are views of the message, not copies.
  */
-import { assert } from "../../base/assert.ts";
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
-import { decodeRange, encodeRange } from "../../keyspace/key-range.ts";
-import { rankOf } from "../../txn/lock-strength.ts";
-import type { LockStrength, Write } from "../../txn/tablet-protocol.ts";
+import { keyRange } from "../../keyspace/key-range.ts";
 import type {
-  AbortReason,
-  IsolationLevel,
   KeyWatchCall,
   PlainTransactionOptions,
   PlainWrite,
-  RetryReason,
+  ReadBefore,
   StepResult,
   TransactionOutcome,
   TransactionStep,
   WriteStatement,
 } from "../../txn/transaction-service.ts";
-import {
-  putKeys,
-  putOptional,
-  putTransactions,
-  putWatchedKeys,
-  readCount,
-  readFlag,
-  readKeys,
-  readOptional,
-  readStrength,
-  readTag,
-  readTimestamp,
-  readTransactions,
-  readWatchedKeys,
-} from "../../txn/wire-parts.ts";
+import { rows, strength, transactions, watchedKeys } from "../../txn/wire-parts.ts";
 
 export type CallAction =
   | { readonly type: "run"; readonly writes: readonly PlainWrite[]; readonly step: TransactionStep }
@@ -82,416 +62,162 @@ export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
 /** A key can be one byte on the wire, and takes about a hundred in memory. */
 export const CALL_KEYS_MAX = 1_000_000;
 
-// A tag on the wire is an index into one of these lists, so new names must be appended.
-
-const actions = [
-  "run",
-  "commit",
-  "heartbeat",
-  "abort",
-  "read",
-  "watch",
-  "commit-read-before",
-] as const satisfies readonly (CallAction["type"] | "commit-read-before")[];
-const levels = ["serializable", "repeatable-read", "read-committed"] as const satisfies readonly IsolationLevel[];
-const steps = [
-  "read",
-  "scan",
-  "lock",
-  "write",
-  "savepoint",
-  "release",
-  "roll-back-to",
-  "read-at",
-] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
-/** SQL statements run in the same process as their gateway, and need no encoding. */
-type LocalStep =
-  | Extract<TransactionStep, { readonly type: "lease" | "lock-rows" | "locked-read" | "compute" | "scan-ranges" }>
-  | RunStep;
-type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" | "pages" }>;
-type RunStep = Extract<TransactionStep, { readonly type: "ingest" | "undo-writes" }>;
+type RunStep = c.Variant<TransactionStep, "ingest" | "undo-writes">;
 export const isRunStep = (step: TransactionStep): step is RunStep =>
   step.type === "ingest" || step.type === "undo-writes";
-const responses = ["result", "outcome", "acknowledged", "changed"] as const satisfies readonly CallResponse["type"][];
-const results = [
-  "values",
-  "rows",
-  "locked",
-  "written",
-  "exists",
-  "rejected",
-  "failed",
-  "done",
-] as const satisfies readonly StepResult["type"][];
-const outcomes = ["committed", "retry", "aborted", "unknown"] as const satisfies readonly TransactionOutcome["type"][];
-const retries = [
-  "changed",
-  "intent",
-  "forbidden",
-  "contention",
-  "unavailable",
-  "disk-full",
-] as const satisfies readonly RetryReason[];
-const aborts = [
-  "deadlock",
-  "lock-timeout",
-  "statement-timeout",
-  "rollback",
-] as const satisfies readonly AbortReason["type"][];
-const writeStrengths = ["update", "no-key-update"] as const satisfies readonly Write["strength"][];
 
-// Calls
-
-export function encodeCall({ handle, number, isRetry, options, action }: TransactionCall): Uint8Array {
-  const out = new ByteWriter()
-    .u8(VERSION)
-    .raw(handle)
-    .varint(number)
-    .u8(isRetry ? 1 : 0);
-  putWait(out.u8(levels.indexOf(options.level)), options.lockMs);
-  const { readBefore } = options;
-  const hasRead = action.type === "commit" && readBefore !== undefined;
-  out.u8(actions.indexOf(hasRead ? "commit-read-before" : action.type));
-  if (action.type === "run" || action.type === "commit") putWrites(out, action.writes);
-  if (action.type === "run" || action.type === "read") putStep(out, action.step);
-  if (action.type === "watch") putWatchedKeys(out.varint(action.watcher), action.keys);
-  if (hasRead) putKeys(out.u53(readBefore.at), readBefore.keys);
-  return out.finish();
-}
-
-/** Throws `BytesError`, or AlthingError REQUEST_TOO_LARGE. */
-export function decodeCall(bytes: Uint8Array): TransactionCall {
-  const input = open(bytes);
-  const handle = input.raw(HANDLE_BYTES);
-  const number = input.varint();
-  const isRetry = readFlag(input);
-  const level = readTag(input, levels);
-  const lockMs = readWait(input);
-  const type = readTag(input, actions);
-  const action = readAction(type, input);
-  const readBefore =
-    type === "commit-read-before" ? { readBefore: { at: readTimestamp(input), keys: readCallKeys(input) } } : {};
-  const options = { level, ...(lockMs === undefined ? {} : { lockMs }), ...readBefore };
-  input.end();
-  const isNumbered = action.type !== "heartbeat" && action.type !== "abort";
-  if (isNumbered !== number > 0) throw new BytesError("a call without its number, or a heartbeat with one");
-  return { handle, number, isRetry, options, action };
-}
-
-function readAction(type: (typeof actions)[number], input: ByteReader): CallAction {
-  switch (type) {
-    case "run": {
-      const writes = readWrites(input);
-      return { type, writes, step: readStep(input) };
-    }
-    case "commit":
-    case "commit-read-before":
-      return { type: "commit", writes: readWrites(input) };
-    case "read":
-      return { type, step: readStep(input) };
-    case "watch":
-      return { type, watcher: input.varint(), keys: readWatchedKeys(input) };
-    case "heartbeat":
-    case "abort":
-      return { type };
-  }
-}
-
-function readKeyCount(input: ByteReader, bytesMin: number): number {
-  const count = readCount(input, bytesMin);
-  if (count <= CALL_KEYS_MAX) return count;
+function checkKeyCount(count: number): void {
+  if (count <= CALL_KEYS_MAX) return;
   const why = `it has ${count} keys, and at most ${CALL_KEYS_MAX} are allowed; split it`;
   throw new AlthingError("REQUEST_TOO_LARGE", `Cannot execute the call: ${why}`);
 }
 
-const readCallKeys = (input: ByteReader): readonly Uint8Array[] => readKeys(input, readKeyCount(input, 1));
+const keys = c.list(c.bytes, checkKeyCount);
+const writes = c.list(
+  c.struct<PlainWrite>({ key: c.bytes, value: c.optionalBytes, ...c.unsent("strength", "isNew") }),
+  checkKeyCount,
+);
+/** Rounded up to whole milliseconds. Infinity becomes the largest number. */
+const waitMs = c.optionalVarint.map<number | undefined>(
+  (ms) => (ms === undefined ? ms : Math.min(Math.ceil(ms), Number.MAX_SAFE_INTEGER - 1)),
+  (ms) => ms,
+);
+const locking = c.spread(
+  c.optionalStruct<Locking>({ lock: c.optional(strength), waitMs }).map<Locking>(
+    (step) => (step.lock === undefined ? undefined : step),
+    (found) => found ?? {},
+  ),
+  "lock",
+  "waitMs",
+);
+type Locking = Pick<c.Variant<TransactionStep, "read">, "lock" | "waitMs">;
 
-function putWrites(out: ByteWriter, writes: readonly PlainWrite[]): void {
-  out.varint(writes.length);
-  for (const { key, value } of writes) putOptional(out.bytes(key), value);
+const writeStatement = c.struct<WriteStatement>({
+  strength: c.oneOf([undefined, "update", "no-key-update"]),
+  ...c.marks("locks", "ifAbsent"),
+  key: c.bytes,
+  value: c.optionalBytes,
+  ...c.unsent("isNew"),
+});
+
+/** SQL runs in the process of its gateway, so its steps, their options and their results need no encoding. */
+type SentStep =
+  | c.Variant<TransactionStep, "read" | "scan" | "lock" | "write" | "savepoint" | "release" | "roll-back-to">
+  | (Omit<c.Variant<TransactionStep, "read">, "type"> & { readonly type: "read-at" });
+type SentResult = Exclude<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" | "pages" }>;
+const limits = c.unsent("bytesMax", "undecidedMs", "skipsUndecided");
+const read = { ...locking, keys, ...limits, ...c.unsent("written", "isLatest", "unlocksIfFound", "isIfFree") };
+const at = c.nonZero(c.timestamp);
+
+const step = c
+  .union<SentStep>({
+    read: { ...read, ...c.unsent("at") },
+    scan: {
+      ...locking,
+      range: keyRange,
+      reverse: c.flag,
+      limit: c.varint,
+      at,
+      ...limits,
+      ...c.unsent("written", "isLatest", "withTimestamps"),
+    },
+    lock: { strength, waitMs, keys, ...limits, ...c.unsent("isIfFree", "turnMs") },
+    write: { writes: c.list(writeStatement, checkKeyCount), ...limits, ...c.unsent("waitMs") },
+    savepoint: { number: c.varint },
+    release: { number: c.varint },
+    "roll-back-to": { number: c.varint },
+    "read-at": { at: c.timestamp as typeof at, ...read }, // it has this tag only with a timestamp
+  })
+  .map<TransactionStep>(
+    (given) => (given.type === "read" && given.at !== undefined ? { ...given, type: "read-at" } : (given as SentStep)), // `union` asserts it
+    (sent) => (sent.type === "read-at" ? { ...sent, type: "read" } : sent),
+  );
+
+/** A call as it is sent: the option `readBefore` is part of a commit. */
+interface SentCall extends Omit<TransactionCall, "action"> {
+  readonly action:
+    | CallAction
+    | { readonly type: "commit-read-before"; readonly writes: readonly PlainWrite[]; readonly readBefore: ReadBefore };
 }
 
-function readWrites(input: ByteReader): readonly PlainWrite[] {
-  const writes: PlainWrite[] = [];
-  for (let left = readKeyCount(input, 2); left > 0; left--) {
-    const key = input.bytes();
-    writes.push({ key, value: readOptional(input) });
-  }
-  return writes;
+const sentCall = c.struct<SentCall>({
+  handle: c.fixed(HANDLE_BYTES),
+  number: c.varint,
+  isRetry: c.flag,
+  options: c.struct({
+    level: c.oneOf(["serializable", "repeatable-read", "read-committed"]),
+    lockMs: waitMs,
+    ...c.unsent("isSingleRead", "commitMs", "readBefore"),
+  }),
+  action: c.union({
+    run: { writes, step },
+    commit: { writes },
+    heartbeat: {},
+    abort: {},
+    read: { step },
+    watch: { watcher: c.varint, keys: watchedKeys },
+    "commit-read-before": { writes, readBefore: c.struct({ at: c.timestamp, keys }) },
+  }),
+});
+const transactionCall = c
+  .versioned(VERSION, sentCall)
+  .check(
+    ({ action, number }) => (action.type === "heartbeat" || action.type === "abort") === (number === 0),
+    "a call without its number, or a heartbeat with one",
+  );
+
+export function encodeCall(call: TransactionCall): Uint8Array {
+  const [{ action }, { readBefore }] = [call, call.options];
+  if (action.type !== "commit" || readBefore === undefined) return transactionCall.encode(call);
+  return transactionCall.encode({ ...call, action: { ...action, type: "commit-read-before", readBefore } });
 }
 
-function putStep(out: ByteWriter, step: TransactionStep): void {
-  assert(!isLocal(step), "SQL's steps stay in the process of the gateway", { type: step.type });
-  const isReadAt = step.type === "read" && step.at !== undefined;
-  out.u8(steps.indexOf(isReadAt ? "read-at" : step.type));
-  switch (step.type) {
-    case "read":
-      if (step.at !== undefined) out.u53(step.at);
-      putLocking(out, step);
-      putKeys(out, step.keys);
-      break;
-    case "scan":
-      putLocking(out, step);
-      encodeRange(out, step.range);
-      out
-        .u8(step.reverse ? 1 : 0)
-        .varint(step.limit)
-        .u53(step.at ?? TIMESTAMP_ZERO);
-      break;
-    case "lock":
-      putWait(out.u8(rankOf(step.strength)), step.waitMs);
-      putKeys(out, step.keys);
-      break;
-    case "write":
-      out.varint(step.writes.length);
-      for (const { key, value, strength, locks, ifAbsent } of step.writes) {
-        out
-          .u8(strength === undefined ? 0 : 1 + writeStrengths.indexOf(strength))
-          .u8((locks === true ? 1 : 0) + (ifAbsent === true ? 2 : 0));
-        putOptional(out.bytes(key), value);
-      }
-      break;
-    case "savepoint":
-    case "release":
-    case "roll-back-to":
-      out.varint(step.number);
-      break;
-  }
+/** Throws `BytesError`, or AlthingError REQUEST_TOO_LARGE. */
+export function decodeCall(bytes: Uint8Array): TransactionCall {
+  const { handle, number, isRetry, options, action } = transactionCall.decode(bytes);
+  if (action.type !== "commit-read-before") return { handle, number, isRetry, options, action };
+  const { writes, readBefore } = action;
+  return { handle, number, isRetry, options: { ...options, readBefore }, action: { type: "commit", writes } };
 }
 
-const isLocal = (step: TransactionStep): step is LocalStep =>
-  isRunStep(step) ||
-  step.type === "lease" ||
-  step.type === "lock-rows" ||
-  step.type === "locked-read" ||
-  step.type === "compute" ||
-  step.type === "scan-ranges";
+const outcome = c.union<TransactionOutcome>({
+  committed: { at: c.timestamp },
+  retry: {
+    why: c.oneOf(["changed", "intent", "forbidden", "contention", "unavailable", "disk-full"]),
+    ...c.unsent("isDuplicate"),
+  },
+  aborted: {
+    why: c.union({
+      deadlock: { with: transactions },
+      "lock-timeout": { holders: transactions },
+      "statement-timeout": {},
+      rollback: {},
+    }),
+  },
+  unknown: {},
+});
 
-function readStep(input: ByteReader): TransactionStep {
-  const type = readTag(input, steps);
-  switch (type) {
-    case "read":
-    case "read-at": {
-      const snapshot = type === "read" ? {} : { at: readTimestamp(input) };
-      const locking = readLocking(input);
-      return { type: "read", keys: readCallKeys(input), ...locking, ...snapshot };
-    }
-    case "scan": {
-      const locking = readLocking(input);
-      const range = decodeRange(input);
-      const reverse = readFlag(input);
-      const limit = input.varint();
-      const at = readTimestamp(input);
-      return { type, range, reverse, limit, ...(at === TIMESTAMP_ZERO ? {} : { at }), ...locking };
-    }
-    case "lock": {
-      const strength = readStrength(input);
-      const waitMs = readWait(input);
-      return { type, keys: readCallKeys(input), strength, ...(waitMs === undefined ? {} : { waitMs }) };
-    }
-    case "write": {
-      const writes: WriteStatement[] = [];
-      for (let left = readKeyCount(input, 4); left > 0; left--) writes.push(readWrite(input));
-      return { type, writes };
-    }
-    case "savepoint":
-    case "release":
-    case "roll-back-to":
-      return { type, number: input.varint() };
-  }
-}
+const result = c.union<SentResult>({
+  values: { at, values: c.list(c.optionalBytes), ...c.unsent("written") },
+  rows: { at: c.timestamp, isTruncated: c.mark, rows, ...c.unsent("written", "timestamps") },
+  locked: {},
+  written: {},
+  exists: { key: c.bytes },
+  rejected: { why: c.text },
+  failed: { isRecoverable: c.flag, outcome },
+  done: {},
+}) as c.Codec<StepResult>; // `union` asserts that a result is one of these
 
-function readWrite(input: ByteReader): WriteStatement {
-  const tag = input.u8();
-  const strength = writeStrengths[tag - 1];
-  if (tag > writeStrengths.length) throw new BytesError("an unknown strength of a write");
-  const flags = input.u8();
-  if (flags > 3) throw new BytesError("a write with unknown flags");
-  const key = input.bytes();
-  const value = readOptional(input);
-  return {
-    key,
-    value,
-    ...(strength === undefined ? {} : { strength }),
-    ...((flags & 1) === 0 ? {} : { locks: true }),
-    ...((flags & 2) === 0 ? {} : { ifAbsent: true }),
-  };
-}
+const callResponse = c.versioned(
+  VERSION,
+  c.union<CallResponse>({
+    result: { result },
+    outcome: { outcome },
+    acknowledged: {},
+    changed: { keys: c.optional(c.list(c.bytes)) },
+  }),
+);
 
-interface Locking {
-  readonly lock?: LockStrength;
-  readonly waitMs?: number;
-}
-
-function putLocking(out: ByteWriter, { lock, waitMs }: Locking): void {
-  if (lock === undefined) out.u8(0);
-  else putWait(out.u8(1).u8(rankOf(lock)), waitMs);
-}
-
-function readLocking(input: ByteReader): Locking {
-  if (!readFlag(input)) return {};
-  const lock = readStrength(input);
-  const waitMs = readWait(input);
-  return waitMs === undefined ? { lock } : { lock, waitMs };
-}
-
-/** Rounds up to whole milliseconds. 0 encodes undefined. Infinity becomes the largest number. */
-function putWait(out: ByteWriter, waitMs: number | undefined): void {
-  out.varint(waitMs === undefined ? 0 : Math.min(Math.ceil(waitMs) + 1, Number.MAX_SAFE_INTEGER));
-}
-
-function readWait(input: ByteReader): number | undefined {
-  const coded = input.varint();
-  return coded === 0 ? undefined : coded - 1;
-}
-
-// Responses
-
-export function encodeCallResponse(response: CallResponse): Uint8Array {
-  const out = new ByteWriter().u8(VERSION).u8(responses.indexOf(response.type));
-  if (response.type === "result") putResult(out, response.result);
-  if (response.type === "outcome") putOutcome(out, response.outcome);
-  if (response.type === "changed") {
-    out.u8(response.keys === undefined ? 0 : 1);
-    if (response.keys !== undefined) putKeys(out, response.keys);
-  }
-  return out.finish();
-}
-
+export const encodeCallResponse = (response: CallResponse): Uint8Array => callResponse.encode(response);
 /** Throws `BytesError`. */
-export function decodeCallResponse(bytes: Uint8Array): CallResponse {
-  const input = open(bytes);
-  const response = readResponse(input);
-  input.end();
-  return response;
-}
-
-function readResponse(input: ByteReader): CallResponse {
-  const type = readTag(input, responses);
-  switch (type) {
-    case "result":
-      return { type, result: readResult(input) };
-    case "outcome":
-      return { type, outcome: readOutcome(input) };
-    case "changed":
-      return { type, keys: readFlag(input) ? readKeys(input) : undefined };
-    case "acknowledged":
-      return { type };
-  }
-}
-
-function putResult(out: ByteWriter, result: StepResult): void {
-  assert(!isLocalResult(result), "only SQL's steps have this result");
-  out.u8(results.indexOf(result.type));
-  switch (result.type) {
-    case "values":
-      out.u53(result.at ?? TIMESTAMP_ZERO).varint(result.values.length);
-      for (const value of result.values) putOptional(out, value);
-      break;
-    case "rows":
-      out
-        .u53(result.at)
-        .u8(result.isTruncated === true ? 1 : 0)
-        .varint(result.rows.length);
-      for (const [key, value] of result.rows) out.bytes(key).bytes(value);
-      break;
-    case "exists":
-      out.bytes(result.key);
-      break;
-    case "rejected":
-      out.text(result.why);
-      break;
-    case "failed":
-      putOutcome(out.u8(result.isRecoverable ? 1 : 0), result.outcome);
-      break;
-    case "locked":
-    case "written":
-    case "done":
-      break;
-  }
-}
-
-const isLocalResult = (result: StepResult): result is LocalResult =>
-  result.type === "row-locks" ||
-  result.type === "computed" ||
-  result.type === "declined" ||
-  result.type === "ingested" ||
-  result.type === "pages";
-
-function readResult(input: ByteReader): StepResult {
-  const type = readTag(input, results);
-  switch (type) {
-    case "values": {
-      const at = readTimestamp(input);
-      const values: (Uint8Array | undefined)[] = [];
-      for (let left = readCount(input, 1); left > 0; left--) values.push(readOptional(input));
-      return at === TIMESTAMP_ZERO ? { type, values } : { type, values, at };
-    }
-    case "rows": {
-      const at = readTimestamp(input);
-      const isTruncated = readFlag(input);
-      const rows: (readonly [Uint8Array, Uint8Array])[] = [];
-      for (let left = readCount(input, 2); left > 0; left--) rows.push([input.bytes(), input.bytes()]);
-      return isTruncated ? { type, rows, at, isTruncated } : { type, rows, at };
-    }
-    case "exists":
-      return { type, key: input.bytes() };
-    case "rejected":
-      return { type, why: input.text() };
-    case "failed": {
-      const isRecoverable = readFlag(input);
-      return { type, outcome: readOutcome(input), isRecoverable };
-    }
-    case "locked":
-    case "written":
-    case "done":
-      return { type };
-  }
-}
-
-function putOutcome(out: ByteWriter, outcome: TransactionOutcome): void {
-  out.u8(outcomes.indexOf(outcome.type));
-  switch (outcome.type) {
-    case "committed":
-      out.u53(outcome.at);
-      break;
-    case "retry":
-      out.u8(retries.indexOf(outcome.why));
-      break;
-    case "aborted":
-      out.u8(aborts.indexOf(outcome.why.type));
-      if (outcome.why.type === "deadlock") putTransactions(out, outcome.why.with);
-      if (outcome.why.type === "lock-timeout") putTransactions(out, outcome.why.holders);
-      break;
-    case "unknown":
-      break;
-  }
-}
-
-function readOutcome(input: ByteReader): TransactionOutcome {
-  const type = readTag(input, outcomes);
-  switch (type) {
-    case "committed":
-      return { type, at: readTimestamp(input) };
-    case "retry":
-      return { type, why: readTag(input, retries) };
-    case "aborted":
-      return { type, why: readAbort(input) };
-    case "unknown":
-      return { type };
-  }
-}
-
-function readAbort(input: ByteReader): AbortReason {
-  const type = readTag(input, aborts);
-  if (type === "deadlock") return { type, with: readTransactions(input) };
-  return type === "lock-timeout" ? { type, holders: readTransactions(input) } : { type };
-}
-
-function open(bytes: Uint8Array): ByteReader {
-  const input = new ByteReader(bytes);
-  const version = input.u8();
-  if (version !== VERSION)
-    throw new BytesError(`version ${version} of the transaction calls, and this node supports version ${VERSION}`);
-  return input;
-}
+export const decodeCallResponse = (bytes: Uint8Array): CallResponse => callResponse.decode(bytes);

@@ -32,7 +32,7 @@ import {
 import type { StepOutcome } from "../../consensus/contract/core.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
 import type { QuorumSpec } from "../../consensus/quorum/quorum-spec.ts";
-import { decodeQuorums, encodeQuorums, hasOnlyIntegers } from "../../consensus/quorum/spec-codec.ts";
+import { hasOnlyIntegers, quorumSpec } from "../../consensus/quorum/spec-codec.ts";
 
 /** A node that connected with a data directory other than the one that the configuration named at that time. */
 export interface ForeignNode {
@@ -129,9 +129,8 @@ export function encodeChange(base: number, members: readonly Member[], quorums?:
   if (!members.some((m) => m.role === "voter")) throw invalid("none of them is a voter");
   if (quorums !== undefined && !hasOnlyIntegers(quorums)) throw invalid("quorum sizes must be integers");
   const out = new ByteWriter(256).u8(quorums === undefined ? 1 : 3).u32(base);
-  return (quorums === undefined ? out : encodeQuorums(out, quorums))
-    .raw(encodeConfiguration({ members: [...members].sort((a, b) => a.id - b.id), outgoing: [] }))
-    .finish();
+  if (quorums !== undefined) quorumSpec.write(out, quorums);
+  return out.raw(encodeConfiguration({ members: [...members].sort((a, b) => a.id - b.id), outgoing: [] })).finish();
 }
 
 export function encodeTransfer(to: NodeId): Uint8Array {
@@ -157,7 +156,7 @@ export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
   }
   if (tag === 3) {
     const base = input.u32();
-    const quorums = decodeQuorums(input);
+    const quorums = quorumSpec.read(input);
     return { type: "change", base, members: decodeRequestedMembers(input.raw(input.remaining)), quorums };
   }
   if (tag === 2) {

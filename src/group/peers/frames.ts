@@ -17,11 +17,11 @@
  *                                                     reply: calls were never ordered, because a node may have two
  *                                                     connections to another one.
  */
-import { ByteReader, BytesError } from "../../base/bytes.ts";
-import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../../base/ids.ts";
+import { ByteReader } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
+import { type GroupId, type LogIndex, type Term } from "../../base/ids.ts";
 import { messageWriter } from "../../base/slab.ts";
-import type { LogStart } from "../../consensus/contract/core.ts";
-import { decodeStart, encodeStart } from "../replica.ts";
+import { logStart, type LogStart } from "../../consensus/contract/core.ts";
 
 export type PeerFrame =
   /** A message of the consensus core. `hasEntries` only selects its channel, and is not sent. */
@@ -62,20 +62,22 @@ export type PeerFrame =
   /** "Am I still a member?" The response is `not-member`, or nothing. */
   | { readonly type: "member-query" };
 
-const kinds = {
-  consensus: 1,
-  forward: 2,
-  "forward-rejected": 3,
-  read: 4,
-  "read-grant": 5,
-  call: 6,
-  reply: 7,
-  "snapshot-offer": 8,
-  "snapshot-chunk": 9,
-  "snapshot-progress": 10,
-  "not-member": 11,
-  "member-query": 12,
-} as const satisfies Record<PeerFrame["type"], number>;
+const { logIndex: index, term } = c;
+const variants: c.Variants<PeerFrame> = {
+  consensus: { frame: c.rest, ...c.unsent("hasEntries") },
+  forward: { part: c.rest },
+  "forward-rejected": { reason: c.u8 },
+  read: { context: c.varint },
+  "read-grant": { context: c.varint, index },
+  call: { id: c.varint, control: c.flag, request: c.rest },
+  reply: { id: c.varint, ok: c.flag, body: c.rest },
+  "snapshot-offer": { snapshot: c.u53, term, start: logStart, meta: c.bytes },
+  "snapshot-chunk": { snapshot: c.u53, offset: c.varint, crc: c.u32, last: c.flag, bytes: c.rest },
+  "snapshot-progress": { snapshot: c.u53, offset: c.varint, state: c.oneOf(["receiving", "done", "rejected"]) },
+  "not-member": { index, term },
+  "member-query": {},
+};
+const kinds = c.variantTable<PeerFrame>(variants, 1);
 
 /** The kinds from here on belong to the connection, and to no group. */
 const CONNECTION_KINDS = 244;
@@ -116,50 +118,11 @@ export function channelOf(group: GroupId, frame: PeerFrame): number | undefined 
   }
 }
 
-const progressStates = ["receiving", "done", "rejected"] as const;
-
 export function encodePeerFrame(group: GroupId, frame: PeerFrame): Uint8Array {
-  const out = messageWriter(sizeHint(frame)).u8(kinds[frame.type]).varint(group);
-  switch (frame.type) {
-    case "consensus":
-      return out.raw(frame.frame).finish();
-    case "forward":
-      return out.raw(frame.part).finish();
-    case "forward-rejected":
-      return out.u8(frame.reason).finish();
-    case "read":
-      return out.varint(frame.context).finish();
-    case "read-grant":
-      return out.varint(frame.context).varint(frame.index).finish();
-    case "call":
-      return out
-        .varint(frame.id)
-        .u8(frame.control ? 1 : 0)
-        .raw(frame.request)
-        .finish();
-    case "reply":
-      return out
-        .varint(frame.id)
-        .u8(frame.ok ? 1 : 0)
-        .raw(frame.body)
-        .finish();
-    case "snapshot-offer":
-      out.u53(frame.snapshot).varint(frame.term);
-      encodeStart(out, frame.start);
-      return out.bytes(frame.meta).finish();
-    case "snapshot-chunk":
-      out.u53(frame.snapshot).varint(frame.offset).u32(frame.crc);
-      return out
-        .u8(frame.last ? 1 : 0)
-        .raw(frame.bytes)
-        .finish();
-    case "snapshot-progress":
-      return out.u53(frame.snapshot).varint(frame.offset).u8(progressStates.indexOf(frame.state)).finish();
-    case "not-member":
-      return out.varint(frame.index).varint(frame.term).finish();
-    case "member-query":
-      return out.finish();
-  }
+  const { tag, codec } = kinds.of(frame);
+  const out = messageWriter(sizeHint(frame)).u8(tag).varint(group);
+  codec.write(out, frame);
+  return out.finish();
 }
 
 function sizeHint(frame: PeerFrame): number {
@@ -176,12 +139,7 @@ function sizeHint(frame: PeerFrame): number {
       return frame.bytes.length + 48;
     case "snapshot-offer":
       return frame.meta.length + 1024;
-    case "forward-rejected":
-    case "read":
-    case "read-grant":
-    case "snapshot-progress":
-    case "not-member":
-    case "member-query":
+    default:
       return 40;
   }
 }
@@ -189,55 +147,7 @@ function sizeHint(frame: PeerFrame): number {
 /** Throws `BytesError`. Undefined: a kind that a newer version may know. Bodies are views of `bytes`, not copies. */
 export function decodePeerFrame(bytes: Uint8Array): { readonly group: GroupId; readonly frame: PeerFrame } | undefined {
   const input = new ByteReader(bytes);
-  const kind = input.u8();
-  const number = input.varint();
-  if (number === 0) throw new BytesError("a frame without a group");
-  const group = groupId(number);
-  const frame = decodeBody(kind, input);
-  return frame === undefined ? undefined : { group, frame };
-}
-
-function decodeBody(kind: number, input: ByteReader): PeerFrame | undefined {
-  const rest = (): Uint8Array => input.raw(input.remaining);
-  switch (kind) {
-    case kinds.consensus:
-      return { type: "consensus", frame: rest() };
-    case kinds.forward:
-      return { type: "forward", part: rest() };
-    case kinds["forward-rejected"]:
-      return { type: "forward-rejected", reason: input.u8() };
-    case kinds.read:
-      return { type: "read", context: input.varint() };
-    case kinds["read-grant"]:
-      return { type: "read-grant", context: input.varint(), index: logIndex(input.varint()) };
-    case kinds.call:
-      return { type: "call", id: input.varint(), control: input.u8() === 1, request: rest() };
-    case kinds.reply:
-      return { type: "reply", id: input.varint(), ok: input.u8() === 1, body: rest() };
-    case kinds["snapshot-offer"]: {
-      const snapshot = input.u53();
-      const offerTerm = term(input.varint());
-      const start = decodeStart(input);
-      return { type: "snapshot-offer", snapshot, term: offerTerm, start, meta: input.bytes() };
-    }
-    case kinds["snapshot-chunk"]: {
-      const snapshot = input.u53();
-      const offset = input.varint();
-      const crc = input.u32();
-      return { type: "snapshot-chunk", snapshot, offset, crc, last: input.u8() === 1, bytes: rest() };
-    }
-    case kinds["snapshot-progress"]: {
-      const snapshot = input.u53();
-      const offset = input.varint();
-      const state = progressStates[input.u8()];
-      if (state === undefined) throw new BytesError("unknown snapshot state");
-      return { type: "snapshot-progress", snapshot, offset, state };
-    }
-    case kinds["not-member"]:
-      return { type: "not-member", index: logIndex(input.varint()), term: term(input.varint()) };
-    case kinds["member-query"]:
-      return { type: "member-query" };
-    default:
-      return undefined;
-  }
+  const codec = kinds.at(input.u8());
+  const group = c.groupId.read(input);
+  return codec && { group, frame: codec.read(input) };
 }

@@ -1,6 +1,7 @@
 /** The frames with which a member sends the cluster key to a node that has none. `enrolment.ts` decides when. */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type NodeId, nodeId } from "../../base/ids.ts";
+import * as c from "../../base/codec.ts";
+import type { NodeId } from "../../base/ids.ts";
 import { type ClusterKey, IDENTITY_BYTES, SECRET_BYTES } from "./cluster-key.ts";
 import { COOKIE_BYTES } from "./hello.ts";
 
@@ -40,17 +41,11 @@ export function readInvite(frame: Uint8Array): Invite {
   const input = new ByteReader(frame, 1);
   if (input.u8() !== VERSION) throw new BytesError("an invitation of another version");
   const clusterId = input.u53();
-  const [from, to] = [readNode(input), readNode(input)];
+  const [from, to] = [c.nodeId.read(input), c.nodeId.read(input)];
   const hasKey = input.u8() === 1;
   const identity = input.raw(IDENTITY_BYTES);
   const invite = { clusterId, from, to, identity: hasKey ? identity : undefined };
   return { ...invite, cookie: input.raw(COOKIE_BYTES) };
-}
-
-function readNode(input: ByteReader): NodeId {
-  const id = input.varint();
-  if (id === 0) throw new BytesError("a node without an id");
-  return nodeId(id);
 }
 
 export function encodeInviteResponse(response: InviteResponse): Uint8Array {

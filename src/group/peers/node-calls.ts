@@ -16,9 +16,10 @@
  *     dropping the frames of all groups.
  */
 import { AssertionError } from "../../base/assert.ts";
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId } from "../../base/ids.ts";
+import { messageWriter } from "../../base/slab.ts";
 import { isForeignDirectory, type Member } from "../../consensus/contract/configuration.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { CallOptions } from "../handle.ts";
@@ -280,7 +281,10 @@ export class PeerCalls implements NodeCalls {
 }
 
 function withService(service: CallService, request: Uint8Array): Uint8Array {
-  return new ByteWriter(request.length + 8).varint(service).raw(request).finish();
+  return messageWriter(request.length + 8)
+    .varint(service)
+    .raw(request)
+    .finish();
 }
 
 function closing(what: string): AlthingError {

@@ -10,8 +10,8 @@
  * peers/removed-list-spreads. A node sends the list on every new connection, and when it grows. So it reaches
  *     acceptors, which have no directory, and nodes that join later.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type LogIndex, logIndex, type NodeId, nodeId } from "../../base/ids.ts";
+import * as c from "../../base/codec.ts";
+import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
 
 /** For each node, an index of the meta group's log as of which it is not a member. */
 export type RemovedList = ReadonlyMap<NodeId, LogIndex>;
@@ -52,21 +52,12 @@ export class RemovedNodes {
   }
 }
 
-export function encodeRemoved(list: RemovedList): Uint8Array {
-  const out = new ByteWriter().u8(REMOVED_NODES);
-  for (const [id, asOf] of list) out.varint(id).u53(asOf);
-  return out.finish();
-}
+const frame = c.prefixed(
+  "kind",
+  REMOVED_NODES,
+  c.mapOf(c.repeated(c.pair(c.nodeId, c.u53.map<LogIndex>(Number, logIndex)))),
+);
 
+export const encodeRemoved = (list: RemovedList): Uint8Array => frame.encode(list);
 /** Throws `BytesError`. */
-export function decodeRemoved(bytes: Uint8Array): RemovedList {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== REMOVED_NODES) throw new BytesError("not a list of removed nodes");
-  const list = new Map<NodeId, LogIndex>();
-  while (input.remaining > 0) {
-    const id = input.varint();
-    if (id === 0) throw new BytesError("a removed node without an id");
-    list.set(nodeId(id), logIndex(input.u53()));
-  }
-  return list;
-}
+export const decodeRemoved = (bytes: Uint8Array): RemovedList => frame.decode(bytes);

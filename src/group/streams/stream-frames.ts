@@ -7,9 +7,10 @@
  * Each side numbers the streams that it opens from 1. A frame's type implies which side opened its stream.
  */
 import { BufferPool } from "../../base/buffer-pool.ts";
-import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
+import { ByteReader, EMPTY_BYTES } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { CRC32_POLYNOMIAL, combineCrc32, crc32With } from "../../base/crc.ts";
-import { type GroupId, groupId } from "../../base/ids.ts";
+import type { GroupId } from "../../base/ids.ts";
 import type { ChecksummedFrame } from "../../ports/network.ts";
 
 /** The maximum size of a data frame without its data. */
@@ -47,39 +48,36 @@ export type StreamFrame =
   | { readonly type: "complete"; readonly id: number }
   | { readonly type: "reject"; readonly id: number; readonly reason: string };
 
-const types = [
-  "open",
-  "data",
-  "end",
-  "abort",
-  "credit",
-  "complete",
-  "reject",
-] as const satisfies readonly StreamFrame["type"][];
 /** For short inputs. */
 const crc32Of = crc32With(CRC32_POLYNOMIAL);
 /** The maximum length of a header. */
 export const STREAM_HEADER_BYTES_MAX = 1_024;
 const REASON_CHARACTERS_MAX = 200;
 
-export function encodeStreamFrame(frame: StreamFrame): Uint8Array {
-  const length = frame.type === "data" ? frame.bytes.length + DATA_OVERHEAD_BYTES : 64;
-  const out = new ByteWriter(length).u8(STREAM).u8(types.indexOf(frame.type)).varint(frame.id);
-  switch (frame.type) {
-    case "open":
-      return out.varint(frame.group).varint(frame.kind).raw(frame.header).finish();
-    case "data":
-      return out.raw(frame.bytes).finish();
-    case "abort":
-    case "reject":
-      return out.text(frame.reason.slice(0, REASON_CHARACTERS_MAX)).finish();
-    case "credit":
-      return out.varint(frame.used).varint(frame.credit).finish();
-    case "end":
-    case "complete":
-      return out.finish();
-  }
-}
+const id = c.varint;
+const reason = c.text.map((text: string) => text.slice(0, REASON_CHARACTERS_MAX), sanitize);
+const streamFrame = c.prefixed(
+  "kind",
+  STREAM,
+  c.union<StreamFrame>({
+    open: {
+      id,
+      group: c.groupId,
+      kind: c.varint,
+      header: c.rest.check(({ length }) => length <= STREAM_HEADER_BYTES_MAX, "the header of a stream is too long"),
+    },
+    data: { id, bytes: c.rest.check(({ length }) => length > 0, "stream data without bytes") },
+    end: { id },
+    abort: { id, reason },
+    credit: { id, used: c.varint, credit: c.varint },
+    complete: { id },
+    reject: { id, reason },
+  }),
+);
+
+export const encodeStreamFrame = (frame: StreamFrame): Uint8Array => streamFrame.encode(frame);
+/** Throws `BytesError`. Data and headers are views of `bytes`, not copies. */
+export const decodeStreamFrame = (bytes: Uint8Array): StreamFrame => streamFrame.read(new ByteReader(bytes));
 
 /** A part of a stream's data, and its CRC-32 if that is known. */
 export interface DataPart {
@@ -103,36 +101,6 @@ export function encodeStreamData(id: number, parts: readonly Uint8Array[], crc32
     at += part.length;
   }
   return frame;
-}
-
-/** Throws `BytesError`. Data and headers are views of `bytes`, not copies. */
-export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
-  const input = new ByteReader(bytes);
-  input.u8();
-  const type = types[input.u8()];
-  const id = input.varint();
-  switch (type) {
-    case "open": {
-      const group = input.varint();
-      if (group === 0) throw new BytesError("a stream without a group");
-      const kind = input.varint();
-      if (input.remaining > STREAM_HEADER_BYTES_MAX) throw new BytesError("the header of a stream is too long");
-      return { type, id, group: groupId(group), kind, header: input.raw(input.remaining) };
-    }
-    case "data":
-      if (input.remaining === 0) throw new BytesError("stream data without bytes");
-      return { type, id, bytes: input.raw(input.remaining) };
-    case "abort":
-    case "reject":
-      return { type, id, reason: sanitize(input.text()) };
-    case "credit":
-      return { type, id, used: input.varint(), credit: input.varint() };
-    case "end":
-    case "complete":
-      return { type, id };
-    default:
-      throw new BytesError("an unknown frame of a stream");
-  }
 }
 
 /** Sanitizes an untrusted string, because it is logged. */

@@ -9,7 +9,7 @@ import { StreamReader } from "../../group/streams/stream-reader.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import { type BlobServerOptions, serveBlobs } from "./blob-server.ts";
-import { encodeBlobHeader } from "./blob-wire.ts";
+import { streamHeader } from "./blob-wire.ts";
 
 test("blob-server/memory-reserved, blob-server/cold-replica: bytes that come before there is memory for their blob are copied, and the blob is stored as a cold one", async () => {
   const memory = new Semaphore(4);
@@ -21,7 +21,7 @@ test("blob-server/memory-reserved, blob-server/cold-replica: bytes that come bef
   serveBlobs({ calls, local: { memory, bodies: new BodyBuffers(), put } } as unknown as BlobServerOptions);
   await memory.acquire(4);
 
-  const header = encodeBlobHeader({ id: { session: 1, counter: 1 }, slot: 0, replaces: false, bodyBytes: 4 });
+  const header = streamHeader.encode({ id: { session: 1, counter: 1 }, slot: 0, replaces: false, bodyBytes: 4 });
   const ignore = (): void => undefined;
   const reader = new StreamReader(
     { id: 1, kind: StreamKind.blobs, header },

@@ -20,13 +20,13 @@ import type { StreamReader } from "../../group/streams/stream-reader.ts";
 import {
   type BlobHeader,
   type BlobRequest,
-  decodeBlobHeader,
-  decodeRequest,
-  encodeIndexes,
-  encodePieces,
-  encodeProgress,
-  encodeState,
+  blobRequest,
+  indexes,
+  nodePieces,
   ReadStatus,
+  sessionProgress,
+  streamHeader,
+  upkeepState,
 } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 import { rejectionText } from "./peer-blobs.ts";
@@ -40,7 +40,7 @@ export interface BlobServerOptions {
 }
 
 export function serveBlobs(options: BlobServerOptions): void {
-  options.calls.handle(CallService.blobs, (bytes) => respond(options, decodeRequest(bytes)));
+  options.calls.handle(CallService.blobs, (bytes) => respond(options, blobRequest.decode(bytes)));
   options.calls.onStream(StreamKind.blobs, (_, reader) => receive(options, reader));
 }
 
@@ -68,19 +68,19 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
       await nodes.delete(self, request.runs);
       return EMPTY_BYTES;
     case "being-read":
-      return encodeIndexes(await nodes.beingRead(self, request.ids));
+      return indexes.encode(await nodes.beingRead(self, request.ids));
     case "keeps":
-      return encodeIndexes(await nodes.keeps(self, request.ids, request.version));
+      return indexes.encode(await nodes.keeps(self, request.ids, request.version));
     case "verify":
-      return encodeIndexes(await nodes.verify(self, request.ids));
+      return indexes.encode(await nodes.verify(self, request.ids));
     case "state":
-      return encodeState(await nodes.state(self));
+      return upkeepState.encode(await nodes.state(self));
     case "progress":
-      return encodeProgress(await nodes.progress(self));
+      return sessionProgress.encode(await nodes.progress(self));
     case "pieces":
-      return encodePieces(await nodes.pieces(self, request.ids));
+      return nodePieces.encode(await nodes.pieces(self, request.ids));
     case "shard-tags":
-      return encodeIndexes(await nodes.shardTags(self));
+      return indexes.encode(await nodes.shardTags(self));
     case "recheck":
       await nodes.recheck(self);
       return EMPTY_BYTES;
@@ -94,7 +94,7 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
 function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void {
   let header: BlobHeader;
   try {
-    header = decodeBlobHeader(reader.header);
+    header = streamHeader.decode(reader.header);
     if (header.bodyBytes === 0) throw new BytesError("an empty blob as a stream");
   } catch (error) {
     if (!(error instanceof BytesError)) throw error;

@@ -9,7 +9,7 @@ import { enrolled } from "../../group/testing/test-enrolment.ts";
 import { FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
-import { decodeBlobHeader } from "./blob-wire.ts";
+import { streamHeader } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 import { PeerBlobs, type PeerBlobsOptions } from "./peer-blobs.ts";
 
@@ -52,7 +52,7 @@ test("a streamed blob carries its checksums", async () => {
   const blob = { id: { session: 1, counter: 1 }, slot: 0, parts: [page, page], checksums: [7, 7] };
   for (const { id, calls } of others) {
     calls.onStream(StreamKind.blobs, (_, reader) => {
-      checksums.push(decodeBlobHeader(reader.header).checksums);
+      checksums.push(streamHeader.decode(reader.header).checksums);
       reader.abort("DISK_FULL it was only asked");
     });
     const put = blobs.put(id, blob, new AbortController().signal).catch((error: unknown) => String(error));

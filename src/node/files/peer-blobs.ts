@@ -29,13 +29,13 @@ import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import {
   type BlobHeader,
   type BlobRequest,
-  decodeIndexes,
-  decodePieces,
-  decodeProgress,
-  decodeState,
-  encodeBlobHeader,
-  encodeRequest,
+  blobRequest,
+  indexes,
+  nodePieces,
   ReadStatus,
+  sessionProgress,
+  streamHeader,
+  upkeepState,
 } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 
@@ -99,12 +99,12 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async pieces(node: NodeId, ids: readonly BlobId[]): Promise<NodePieces> {
     if (node === this.self) return await this.#options.services().pieces(ids);
-    return decodePieces(await this.#call(node, { type: "pieces", ids }));
+    return nodePieces.decode(await this.#call(node, { type: "pieces", ids }));
   }
 
   async shardTags(node: NodeId): Promise<readonly number[]> {
     if (node === this.self) return await this.#options.services().shardTags();
-    return decodeIndexes(await this.#call(node, { type: "shard-tags" }));
+    return indexes.decode(await this.#call(node, { type: "shard-tags" }));
   }
 
   async recheck(node: NodeId): Promise<void> {
@@ -114,7 +114,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async beingRead(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {
     if (node === this.self) return this.#options.services().openReads.among(ids);
-    return decodeIndexes(await this.#call(node, { type: "being-read", ids }));
+    return indexes.decode(await this.#call(node, { type: "being-read", ids }));
   }
 
   async fetch(node: NodeId, ids: readonly BlobId[]): Promise<void> {
@@ -124,14 +124,14 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]> {
     if (node === this.self) return await this.#options.services().upkeep.keeps(ids, version);
-    return decodeIndexes(await this.#call(node, { type: "keeps", version, ids }));
+    return indexes.decode(await this.#call(node, { type: "keeps", version, ids }));
   }
 
   /** Before cluster version 3 the bytes are read over the network. */
   async verify(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {
     const { features, local } = this.#options;
     if (node !== this.self && features.isActive("safe-defaults"))
-      return decodeIndexes(await this.#call(node, { type: "verify", ids }));
+      return indexes.decode(await this.#call(node, { type: "verify", ids }));
     return await readableAmong(ids, async (id, from, to) => {
       const bytes = await this.read(node, id, from, to);
       local.readBuffers.release(bytes);
@@ -141,18 +141,19 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async state(node: NodeId): Promise<UpkeepState> {
     if (node === this.self) return await this.#options.services().upkeep.state();
-    return decodeState(await this.#call(node, { type: "state" }));
+    return upkeepState.decode(await this.#call(node, { type: "state" }));
   }
 
   async progress(node: NodeId): Promise<readonly SessionProgress[]> {
     if (node === this.self) return this.#options.services().progress();
-    return decodeProgress(await this.#call(node, { type: "progress" }));
+    return sessionProgress.decode(await this.#call(node, { type: "progress" }));
   }
 
   #call(node: NodeId, request: BlobRequest, signal?: AbortSignal): Promise<Uint8Array> {
     const isBulk = request.type === "put" || request.type === "read";
     const options = signal === undefined ? { isBulk } : { isBulk, signal };
-    return this.#options.calls.call(node, CallService.blobs, encodeRequest(request), options);
+    const bytes = blobRequest.encodeSized(request, request.type === "put" ? request.header.bodyBytes + 64 : 64);
+    return this.#options.calls.call(node, CallService.blobs, bytes, options);
   }
 
   /** blob-write/slow-node. Only the wait for memory can be aborted: after that, the disk may be using the body. */
@@ -179,7 +180,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
     try {
       if (signal.aborted) throw abortError(node);
       const { calls } = this.#options;
-      const writer = calls.openStream(node, StreamKind.blobs, encodeBlobHeader(header));
+      const writer = calls.openStream(node, StreamKind.blobs, streamHeader.encode(header));
       if (writer !== undefined) return await send(writer, { parts, checksums: header.checksums }, signal, node);
       const isConnected = this.#options.isConnected(node);
       const reason = isConnected ? "it is at its stream limit" : "it is not connected";

@@ -14,12 +14,14 @@
  */
 import { AssertionError } from "../../base/assert.ts";
 import { constantDelay } from "../../base/backoff.ts";
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { BytesError } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
 import { NODE_UNREACHABLE, RUN_NAME, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { Retries } from "../../ports/retry.ts";
@@ -47,13 +49,23 @@ const MEMORY_BYTES_MAX: number = 32 * 1024 * 1024;
 const TIMEOUT_MS = 10_000;
 const PAUSE_MS = 200;
 
+const shuffleCall = defineCall<readonly RunRange[], Uint8Array>(
+  CallService.jobRuns,
+  c.repeated(c.struct<RunRange>({ job: c.text, attempt: c.text, file: c.text, from: c.varint, to: c.varint })),
+  { encode: (bytes) => bytes, decode: (bytes) => bytes }, // `c.rest` would copy them
+);
+
 export class ShuffleService {
   readonly #options: JobRunsOptions;
   readonly #memory = new Semaphore(MEMORY_BYTES_MAX);
 
   constructor(options: JobRunsOptions) {
     this.#options = options;
-    options.calls.handle(CallService.jobRuns, async (bytes) => await this.#readLocal(decodeRequest(bytes)));
+    shuffleCall.handle(options.calls, (ranges) => {
+      checkRanges(ranges);
+      if (sizeOf(ranges) > CHUNK_BYTES) throw new BytesError("a part of a run that is too long");
+      return this.#readLocal(ranges);
+    });
   }
 
   /** Yields the ranges in order, from a node that may be this one. Short ranges are batched. */
@@ -92,7 +104,7 @@ export class ShuffleService {
     const retries = new Retries({ clock }, { ...constantDelay(PAUSE_MS), timeoutMs: TIMEOUT_MS });
     for (;;) {
       try {
-        const bytes = await calls.call(node, CallService.jobRuns, encodeRequest(ranges));
+        const bytes = await shuffleCall.call(calls, node, ranges);
         if (bytes.length !== sizeOf(ranges)) throw notFound(ranges, `node ${node} has sent ${bytes.length} bytes`);
         return bytes;
       } catch (error) {
@@ -179,23 +191,4 @@ function checkRanges(ranges: readonly RunRange[]): void {
       throw new AlthingError("REQUEST_INVALID", `Cannot read a run: "${part.slice(0, 100)}" is no name of a run`);
     }
   }
-}
-
-function encodeRequest(ranges: readonly RunRange[]): Uint8Array {
-  const out = new ByteWriter(64 * ranges.length);
-  for (const { job, attempt, file, from, to } of ranges) out.text(job).text(attempt).text(file).varint(from).varint(to);
-  return out.finish();
-}
-
-/** Throws `BytesError`. */
-function decodeRequest(bytes: Uint8Array): readonly RunRange[] {
-  const input = new ByteReader(bytes);
-  const ranges: RunRange[] = [];
-  while (input.remaining > 0 && ranges.length <= RUN_RANGES_MAX) {
-    const [job, attempt, file] = [input.text(), input.text(), input.text()];
-    ranges.push({ job, attempt, file, from: input.varint(), to: input.varint() });
-  }
-  checkRanges(ranges);
-  if (sizeOf(ranges) > CHUNK_BYTES) throw new BytesError("a part of a run that is too long");
-  return ranges;
 }

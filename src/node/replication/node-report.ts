@@ -1,7 +1,6 @@
 /** What one node reports about its own copies of tablets and blobs in a survey, and the wire format of that report. */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
-import { readGroupId, readNodeId } from "../../base/wire-ids.ts";
 import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
 import { type DiskStatus, diskStates } from "../files/disks/disk-status.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
@@ -73,78 +72,48 @@ export function reportReplicas(
   return { intact, led, dataBytes };
 }
 
-export function encodeNodeReport(report: NodeReport): Uint8Array {
-  const { intact, led, blobs } = report;
-  const out = new ByteWriter(256).u8(VERSION).u8(conditions.indexOf(report.condition));
-  out.varint(report.blobBytes).varint(report.garbageBytes);
-  out.varint(report.freeBytes).varint(report.dataBytes).varint(report.reserveBytes).varint(intact.length);
-  for (const tablet of intact) out.varint(tablet);
-  out.varint(led.length);
-  for (const { tablet, term, bytes, work, members } of led) {
-    out.varint(tablet).varint(term).varint(bytes).varint(work).varint(members.length);
-    for (const { id, state } of members) out.varint(id).u8(memberStates.indexOf(state));
-  }
-  out.varint(blobs.auditedVersion).varint(blobs.damaged).varint(blobs.lost).varint(blobs.slots.size);
-  for (const [slot, { held, missing }] of blobs.slots) out.varint(slot).varint(held).varint(missing);
-  out.varint(report.disks.length);
-  for (const disk of report.disks) {
-    out.u8(diskStates.indexOf(disk.state)).text(disk.path).text(disk.reason).text(disk.sharesWith);
-    out.varint(disk.blobs).varint(disk.blobBytes).varint(disk.garbageBytes);
-    out.varint(Math.min(Math.floor(disk.freeBytes), Number.MAX_SAFE_INTEGER));
-  }
-  for (const peer of report.relayed ?? []) out.varint(peer);
-  return out.finish();
-}
+const leaderReport = c.struct<LeaderReport>({
+  tablet: c.groupId,
+  term: c.varint,
+  bytes: c.varint,
+  work: c.varint,
+  members: c.list(c.struct({ id: c.nodeId, state: c.oneOf(memberStates) })),
+});
 
-/** Throws `BytesError`. */
-export function decodeNodeReport(bytes: Uint8Array): NodeReport {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a node's report of another version");
-  const list = <T>(read: () => T): T[] => {
-    const items: T[] = [];
-    for (let left = input.varint(); left > 0; left--) items.push(read());
-    return items;
-  };
-  const member = (): LeaderReport["members"][number] => {
-    const id = readNodeId(input);
-    const state = memberStates[input.u8()];
-    if (state === undefined) throw new BytesError("an unknown state of a member");
-    return { id, state };
-  };
-  const disk = (): DiskStatus => {
-    const state = diskStates[input.u8()];
-    if (state === undefined) throw new BytesError("an unknown state of a disk");
-    return {
-      ...{ state, path: input.text(), reason: input.text(), sharesWith: input.text() },
-      ...{ blobs: input.varint(), blobBytes: input.varint(), garbageBytes: input.varint(), freeBytes: input.varint() },
-    };
-  };
-  const condition = conditions[input.u8()];
-  if (condition === undefined) throw new BytesError("an unknown condition of a node");
-  const report: NodeReport = {
-    condition,
-    blobBytes: input.varint(),
-    garbageBytes: input.varint(),
-    freeBytes: input.varint(),
-    dataBytes: input.varint(),
-    reserveBytes: input.varint(),
-    intact: list(() => readGroupId(input)),
-    led: list(() => ({
-      tablet: readGroupId(input),
-      term: input.varint(),
-      bytes: input.varint(),
-      work: input.varint(),
-      members: list(member),
-    })),
-    blobs: {
-      auditedVersion: input.varint(),
-      damaged: input.varint(),
-      lost: input.varint(),
-      slots: new Map(list(() => [input.varint(), { held: input.varint(), missing: input.varint() }] as const)),
-    },
-    disks: list(disk),
-  };
-  const relayed: NodeId[] = [];
-  while (input.remaining > 0) relayed.push(readNodeId(input));
-  return relayed.length === 0 ? report : { ...report, relayed };
-}
+const diskStatus = c.struct<DiskStatus>({
+  state: c.oneOf(diskStates),
+  path: c.text,
+  reason: c.text,
+  sharesWith: c.text,
+  blobs: c.varint,
+  blobBytes: c.varint,
+  garbageBytes: c.varint,
+  freeBytes: c.varint.map((bytes) => Math.min(Math.floor(bytes), Number.MAX_SAFE_INTEGER), Number),
+});
+
+export const nodeReport: c.Codec<NodeReport> = c.versioned(
+  VERSION,
+  c.struct<NodeReport>({
+    condition: c.oneOf(conditions),
+    blobBytes: c.varint,
+    garbageBytes: c.varint,
+    freeBytes: c.varint,
+    dataBytes: c.varint,
+    reserveBytes: c.varint,
+    intact: c.list(c.groupId),
+    led: c.list(leaderReport),
+    blobs: c.struct({
+      auditedVersion: c.varint,
+      damaged: c.varint,
+      lost: c.varint,
+      slots: c.mapOf(
+        c.list(c.pair(c.varint, c.struct<{ held: number; missing: number }>({ held: c.varint, missing: c.varint }))),
+      ),
+    }),
+    disks: c.list(diskStatus),
+    relayed: c.trailing<readonly NodeId[]>(c.repeated(c.nodeId)),
+  }),
+);
+
+export const encodeNodeReport = (report: NodeReport): Uint8Array => nodeReport.encode(report);
+export const decodeNodeReport = (bytes: Uint8Array): NodeReport => nodeReport.decode(bytes);

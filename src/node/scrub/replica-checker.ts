@@ -6,11 +6,13 @@
  *     of the log. Only a check that was announced starts, so replaying the log starts none.
  * scrub/bounded-steps. A node computes one digest at a time, in steps of about 1,000 rows, with a pause after each.
  */
-import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { hexOf } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall, type TypedCall } from "../../group/peers/typed-call.ts";
 import { digestSteps, type TabletDigest } from "../../keyspace/tablet-statistics.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -37,6 +39,12 @@ export interface CheckResponse {
   readonly result: CheckResult;
   readonly checked?: CheckedTablet;
 }
+
+export const scrubCall: TypedCall<CheckRequest, CheckResponse> = defineCall(
+  CallService.scrub,
+  c.json<CheckRequest>(),
+  c.json<CheckResponse>(),
+);
 
 export interface ReplicaCheckerOptions {
   readonly ports: TaskPorts & Pick<Ports, "kernels">;
@@ -67,10 +75,7 @@ export class ReplicaChecker {
     const { ports, calls, settings } = options;
     const busyDelayMs = (): number => (1_000 * this.#readBytes) / (settings.get("scrub.mib_per_second") * MIB);
     this.#task = new BackgroundTask(ports, { name: "replica-check", step: () => this.#step(), busyDelayMs });
-    calls.handle(CallService.scrub, async (bytes) => {
-      const response = await this.#handle(JSON.parse(fromUtf8(bytes)) as CheckRequest); // a member has written it
-      return utf8(JSON.stringify(response));
-    });
+    scrubCall.handle(calls, (request) => this.#handle(request));
   }
 
   async close(): Promise<void> {

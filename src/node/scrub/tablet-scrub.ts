@@ -16,13 +16,13 @@ import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory } from "../../coordination/directory.ts";
-import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import type { CheckRequest, CheckResponse } from "./replica-checker.ts";
+import { type CheckRequest, type CheckResponse, scrubCall } from "./replica-checker.ts";
 import { type Verdict, verdictOf } from "./scrub-verdict.ts";
 
 export interface ScrubPass {
@@ -223,8 +223,7 @@ export class TabletScrub {
   async #call(node: NodeId, request: CheckRequest, signal: AbortSignal): Promise<[NodeId, CheckResponse]> {
     if (signal.aborted) throw new AlthingError("CLOSED", "Cannot continue the scrub: the node is closing");
     try {
-      const bytes = await this.#options.calls.call(node, CallService.scrub, utf8(JSON.stringify(request)), { signal });
-      return [node, JSON.parse(fromUtf8(bytes)) as CheckResponse]; // a member has written it
+      return [node, await scrubCall.call(this.#options.calls, node, request, { signal })];
     } catch (error) {
       if (!(error instanceof AlthingError) || signal.aborted) throw error;
       return [node, { result: { type: "unknown" } }];

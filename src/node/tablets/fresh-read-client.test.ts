@@ -8,7 +8,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { FreshRead } from "../../txn/tablet-link.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
-import { decodeBatch, encodeBatch, encodeBatchResult, type FreshReadBatch } from "./fresh-read-wire.ts";
+import { batchResult, freshReadBatch, type FreshReadBatch } from "./fresh-read-wire.ts";
 
 const [A, B] = [groupId(1000), groupId(1001)];
 const REQUEST: ReadRequest = { type: "read", at: TIMESTAMP_ZERO, keys: [utf8("ключ")], transaction: undefined };
@@ -39,7 +39,7 @@ function rig() {
     calls: {
       call: (_to, _service, bytes) => {
         const response = Promise.withResolvers<Uint8Array>();
-        calls.push({ batch: decodeBatch(bytes), response });
+        calls.push({ batch: freshReadBatch.decode(bytes), response });
         return response.promise;
       },
       notify: () => undefined,
@@ -52,7 +52,7 @@ function rig() {
   const respond = async (index: number): Promise<void> => {
     const call = calls[index];
     call?.response.resolve(
-      encodeBatchResult({ first: timestamp(50), responses: call.batch.requests.map(() => VALUES) }),
+      batchResult.encode({ first: timestamp(50), responses: call.batch.requests.map(() => VALUES) }),
     );
     await clock.advance(1);
   };
@@ -118,7 +118,7 @@ describe("FreshReadClient", () => {
   });
 });
 
-test("decodeBatch() rejects a gap between reads", () => {
-  const bytes = encodeBatch({ terms: new Map(), requests: [{ read: 999_999, tablet: A, request: REQUEST }] });
-  expect(() => decodeBatch(bytes)).toThrow(BytesError);
+test("freshReadBatch.decode() rejects a gap between reads", () => {
+  const bytes = freshReadBatch.encode({ terms: new Map(), requests: [{ read: 999_999, tablet: A, request: REQUEST }] });
+  expect(() => freshReadBatch.decode(bytes)).toThrow(BytesError);
 });

@@ -19,12 +19,12 @@ import { BytesError } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { FreshRead } from "../../txn/tablet-link.ts";
 import type { ReadRequest } from "../../txn/tablet-protocol.ts";
 import type { FreshReadServer } from "./fresh-read-server.ts";
-import { type BatchedRequest, type BatchResult, decodeBatchResult, encodeBatch } from "./fresh-read-wire.ts";
+import { type BatchedRequest, type BatchResult, freshReadsCall } from "./fresh-read-wire.ts";
 import { PROOF_TIMEOUT_MS, type ProvableGroup, termUnder } from "./leadership-proofs.ts";
 
 export interface FreshReadClientOptions {
@@ -127,16 +127,13 @@ export class FreshReadClient {
       server.serve({ terms, requests }, undefined, (result) => queueMicrotask(() => this.#finish(batch, result)));
       return;
     }
-    calls
-      .call(node, CallService.freshReads, encodeBatch({ terms, requests }), { timeoutMs: 2 * PROOF_TIMEOUT_MS })
-      .then(decodeBatchResult)
-      .then(
-        (result) => this.#finish(batch, result),
-        (error: unknown) => {
-          if (!(error instanceof AlthingError) && !(error instanceof BytesError)) throw error;
-          this.#finish(batch, undefined);
-        },
-      );
+    freshReadsCall.call(calls, node, { terms, requests }, { timeoutMs: 2 * PROOF_TIMEOUT_MS }).then(
+      (result) => this.#finish(batch, result),
+      (error: unknown) => {
+        if (!(error instanceof AlthingError) && !(error instanceof BytesError)) throw error;
+        this.#finish(batch, undefined);
+      },
+    );
   }
 
   #termOf(tablet: GroupId, leader: NodeId): number {

@@ -16,9 +16,9 @@ import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { TimestampOracle } from "../../coordination/timestamps/timestamp-oracle.ts";
 import { isCount } from "../../coordination/timestamps/timestamp-window.ts";
-import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
-import { type BatchResult, decodeBatch, encodeBatchResult, type FreshReadBatch } from "./fresh-read-wire.ts";
+import { type BatchResult, type FreshReadBatch, freshReadsCall } from "./fresh-read-wire.ts";
 import { type Claim, isConfirmed, type LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import type { TabletService } from "./tablet-service.ts";
 
@@ -52,10 +52,7 @@ export class FreshReadServer {
 
   constructor(options: FreshReadServerOptions) {
     this.#options = options;
-    options.calls.handle(CallService.freshReads, (bytes, from) => {
-      const batch = decodeBatch(bytes);
-      return new Promise((resolve) => this.serve(batch, from, (result) => resolve(encodeBatchResult(result))));
-    });
+    freshReadsCall.handle(options.calls, (batch, from) => new Promise((resolve) => this.serve(batch, from, resolve)));
   }
 
   /** `from`: undefined for this node's own reads. `done` may be called synchronously; undefined: no timestamps. */

@@ -3,13 +3,13 @@
  * `BytesError`.
  * Source  the requests and responses of `txn/tablet-wire.ts`, one after the other.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { readGroupId } from "../../base/wire-ids.ts";
+import { CallService } from "../../group/peers/node-calls.ts";
+import { defineCall, type TypedCall } from "../../group/peers/typed-call.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
-import { putRequest, putResponse, takeRequest, takeResponse } from "../../txn/tablet-wire.ts";
-import { readCount, readFlag, readTimestamp } from "../../txn/wire-parts.ts";
+import { tabletRequest, tabletResponse } from "../../txn/tablet-wire.ts";
 
 export interface BatchedRequest {
   /** The position of its read in the batch. All requests of a read have the same timestamp. */
@@ -32,45 +32,32 @@ export interface BatchResult {
   readonly responses: readonly (TabletResponse | undefined)[];
 }
 
-export function encodeBatch({ terms, requests }: FreshReadBatch): Uint8Array {
-  const out = new ByteWriter(32 + 64 * requests.length).varint(terms.size);
-  for (const [id, term] of terms) out.varint(id).varint(term);
-  for (const { read, tablet, request } of requests) putRequest(out.varint(read).varint(tablet), request);
-  return out.finish();
-}
+const isConsecutive = (requests: readonly BatchedRequest[]): boolean =>
+  requests.every(({ read }, i) => [0, 1].includes(read - (requests[i - 1]?.read ?? -1)));
 
-export function decodeBatch(bytes: Uint8Array): FreshReadBatch {
-  const input = new ByteReader(bytes);
-  const terms = new Map<GroupId, number>();
-  for (let left = readCount(input, 2); left > 0; left--) terms.set(readGroupId(input), input.varint());
-  const requests: BatchedRequest[] = [];
-  for (let last = -1; input.remaining > 0; ) {
-    const [read, tablet, request] = [input.varint(), readGroupId(input), takeRequest(input)];
-    if (read !== last && read !== last + 1) throw new BytesError("the reads of a batch are not consecutive");
-    if (request.type !== "read" && request.type !== "scan") throw new BytesError("a request of a batch is no read");
-    requests.push({ read, tablet, request });
-    last = read;
-  }
-  return { terms, requests };
-}
+export const freshReadBatch: c.Codec<FreshReadBatch> = c.struct({
+  terms: c.mapOf(c.list(c.pair(c.groupId, c.varint))),
+  requests: c
+    .repeated(
+      c.struct<BatchedRequest>({
+        read: c.varint,
+        tablet: c.groupId,
+        request: tabletRequest.check(
+          (request) => request.type === "read" || request.type === "scan",
+          "a request of a batch is no read",
+        ),
+      }),
+    )
+    .check(isConsecutive, "the reads of a batch are not consecutive"),
+});
 
 /** Undefined: the node cannot issue timestamps. */
-export function encodeBatchResult(result: BatchResult | undefined): Uint8Array {
-  const out = new ByteWriter(16 + 192 * (result?.responses.length ?? 0));
-  if (result === undefined) return out.finish();
-  out.u53(result.first);
-  for (const response of result.responses) {
-    if (response === undefined) out.u8(0);
-    else putResponse(out.u8(1), response);
-  }
-  return out.finish();
-}
+export const batchResult: c.Codec<BatchResult | undefined> = c.trailing(
+  c.struct<BatchResult>({ first: c.timestamp, responses: c.repeated(c.optional(tabletResponse)) }),
+);
 
-export function decodeBatchResult(bytes: Uint8Array): BatchResult | undefined {
-  if (bytes.length === 0) return undefined;
-  const input = new ByteReader(bytes);
-  const first = readTimestamp(input);
-  const responses: (TabletResponse | undefined)[] = [];
-  while (input.remaining > 0) responses.push(readFlag(input) ? takeResponse(input) : undefined);
-  return { first, responses };
-}
+export const freshReadsCall: TypedCall<FreshReadBatch, BatchResult | undefined> = defineCall(
+  CallService.freshReads,
+  freshReadBatch,
+  batchResult,
+);

@@ -12,8 +12,8 @@
  * Example: node 1 stores a round at 20:00 on the GC clock. Node 2 applies the entry one second later, and becomes the
  * leader four minutes after that. Its GC clock reads 24:00, so it runs the next round in one minute.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type Timestamp, timestamp } from "../../base/timestamp.ts";
+import * as c from "../../base/codec.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type GcState, NEW_GC_STATE } from "../../txn/gc-safe-point.ts";
@@ -37,6 +37,14 @@ interface Stored {
 
 const ENTRY = "gc/progress";
 const VERSION = 1;
+const gcState = c.struct<GcState>({
+  horizon: c.timestamp,
+  forget: c.timestamp,
+  belowRuns: c.timestamp,
+  samples: c.list(c.struct({ atMs: c.u53, now: c.timestamp })),
+});
+/** The GC clock, and the state. */
+const progress = c.versioned(VERSION, c.pair(c.u53, gcState));
 
 export class GcProgress {
   readonly #directory: Directory;
@@ -76,11 +84,9 @@ export class GcProgress {
 
   /** Stores the successor of `before`, unless another leader has done so. Fails as `Directory.update` does. */
   async store(before: Stored, state: GcState, timeoutMs: number): Promise<void> {
-    const out = new ByteWriter().u8(VERSION).u53(this.nowMs(before));
-    out.u53(state.horizon).u53(state.forget).u53(state.belowRuns).varint(state.samples.length);
-    for (const { atMs, now } of state.samples) out.u53(atMs).u53(now);
+    const bytes = progress.encode([this.nowMs(before), state]);
     await this.#directory.update(
-      { expect: [{ name: ENTRY, version: before.version }], changes: [{ name: ENTRY, bytes: out.finish() }] },
+      { expect: [{ name: ENTRY, version: before.version }], changes: [{ name: ENTRY, bytes }] },
       { timeoutMs },
     );
   }
@@ -89,12 +95,7 @@ export class GcProgress {
     const entry = this.#directory.get(ENTRY);
     const seenMs = this.#clock.monotonicMs();
     if (entry === undefined) return { version: 0, clockMs: 0, state: NEW_GC_STATE, seenMs };
-    const input = new ByteReader(entry.bytes);
-    if (input.u8() !== VERSION) throw new BytesError("the progress of garbage collection has another version");
-    const clockMs = input.u53();
-    const next = (): Timestamp => timestamp(input.u53());
-    const [horizon, forget, belowRuns] = [next(), next(), next()];
-    const samples = Array.from({ length: input.varint() }, () => ({ atMs: input.u53(), now: next() }));
-    return { version: entry.version, clockMs, state: { horizon, forget, belowRuns, samples }, seenMs };
+    const [clockMs, state] = progress.decode(entry.bytes);
+    return { version: entry.version, clockMs, state, seenMs };
   }
 }

@@ -12,12 +12,13 @@
  * no quorum uses a heartbeat round, concurrently. So do all groups if the other node is slow, and if leases are on,
  * because only a round renews a lease.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { BytesError } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import { readGroupId } from "../../base/wire-ids.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export type ProvableGroup = Pick<
@@ -46,6 +47,12 @@ export interface LeadershipProofsOptions {
 const HEDGE_MS = 10;
 export const PROOF_TIMEOUT_MS = 500;
 
+const termsCall = defineCall<readonly GroupId[], readonly number[]>(
+  CallService.terms,
+  c.repeated(c.groupId),
+  c.repeated(c.varint),
+);
+
 /** A replica's term if it follows `leader`. Otherwise 0, which is no leader's term. */
 export function termUnder(group: Pick<ProvableGroup, "term" | "leader"> | undefined, leader: NodeId): number {
   return group?.leader === leader ? group.term : 0;
@@ -60,11 +67,7 @@ export class LeadershipProofs {
 
   constructor(options: LeadershipProofsOptions) {
     this.#options = options;
-    options.calls.handle(CallService.terms, async (bytes, from) => {
-      const [input, out] = [new ByteReader(bytes), new ByteWriter(32)];
-      while (input.remaining > 0) out.varint(termUnder(options.groupOf(readGroupId(input)), from));
-      return out.finish();
-    });
+    termsCall.handle(options.calls, (ids, from) => ids.map((id) => termUnder(options.groupOf(id), from)));
   }
 
   /** Sets `isProved` of all claims that do not have it yet. Then calls `done`, possibly synchronously. */
@@ -115,13 +118,11 @@ export class LeadershipProofs {
       }
     };
     const timer = clock.timer(HEDGE_MS, startRounds);
-    const out = new ByteWriter(32);
-    for (const { id } of claims) out.varint(id);
-    calls
-      .call(peer, CallService.terms, out.finish(), { timeoutMs: PROOF_TIMEOUT_MS })
-      .then((bytes) => {
-        const input = new ByteReader(bytes);
-        for (const claim of claims) if (isConfirmed(claim, peer, input.varint())) settle(claim, true);
+    const ids = claims.map(({ id }) => id);
+    termsCall
+      .call(calls, peer, ids, { timeoutMs: PROOF_TIMEOUT_MS })
+      .then((terms) => {
+        for (const [i, claim] of claims.entries()) if (isConfirmed(claim, peer, terms[i] ?? 0)) settle(claim, true);
         startRounds();
       })
       .catch((error: unknown) => {

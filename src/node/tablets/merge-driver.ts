@@ -22,7 +22,7 @@ import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
-import { decodeMergeReport, type TabletCall } from "./tablet-call-wire.ts";
+import { mergeReport, type TabletCall } from "./tablet-call-wire.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
 export interface MergeDriverOptions {
@@ -74,7 +74,7 @@ export class MergeDriver {
   /** Undefined: no replica has responded. */
   async #reportOf(tablet: GroupId): Promise<MergeReport | undefined> {
     const bytes = await this.#callRight(tablet, { type: "merge", tablet });
-    return bytes === undefined ? undefined : decodeMergeReport(bytes);
+    return bytes === undefined ? undefined : mergeReport.decode(bytes);
   }
 
   /** Whether the step succeeded is seen at the next call. */

@@ -14,7 +14,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { BUSY_TABLETS_CALL, decodeTabletIds, encodeTabletCall, SERVED, type TabletCall } from "./tablet-call-wire.ts";
+import { BUSY_TABLETS_CALL, encodeTabletCall, SERVED, type TabletCall, tabletIds } from "./tablet-call-wire.ts";
 
 export interface TabletCallClientOptions {
   readonly calls: NodeCalls;
@@ -74,7 +74,7 @@ export class TabletCallClient {
   /** The tablets led by the node in which transactions wait or have prepared. Undefined: it does not respond. */
   async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[] | undefined> {
     try {
-      return decodeTabletIds(
+      return tabletIds.decode(
         await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
       );
     } catch (error) {

@@ -10,14 +10,14 @@ import { encodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import {
   BUSY_TABLETS_CALL,
   decodeTabletCall,
-  encodeMergeReport,
-  encodeSettled,
-  encodeSummaries,
-  encodeTabletIds,
-  encodeTabletLeaderInfo,
+  leaderInfo,
+  mergeReport,
   NOT_SERVED,
   SERVED,
+  settled,
+  summaries,
   type TabletCall,
+  tabletIds,
 } from "./tablet-call-wire.ts";
 import type { TabletService } from "./tablet-service.ts";
 
@@ -31,7 +31,7 @@ export function serveTabletCalls(calls: NodeCalls, { nodeId, replicaOf, all }: T
   calls.handle(CallService.tabletCalls, async (bytes) => {
     if (equalBytes(bytes, BUSY_TABLETS_CALL)) {
       const busy = all().filter(({ leader, server }) => leader === nodeId && server.hasTransactions);
-      return encodeTabletIds(busy.map(({ replica }) => replica.tablet));
+      return tabletIds.encode(busy.map(({ replica }) => replica.tablet));
     }
     const call = decodeTabletCall(bytes);
     const service = replicaOf(call.tablet);
@@ -63,24 +63,24 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     }
     case "merge": {
       const report = machine.query({ type: "merge" });
-      return report.type === "merge" ? encodeMergeReport(report) : undefined;
+      return report.type === "merge" ? mergeReport.encode(report) : undefined;
     }
     case "info":
       if (!replica.group.isReadyLeader) return undefined; // tablet-control/split-complete
-      return encodeTabletLeaderInfo(service.leaderInfo(self));
+      return leaderInfo.encode(service.leaderInfo(self));
     case "proved-info": {
       const { group } = replica;
       const error = await new Promise((resolve) => group.whenReadable("linearizable", resolve));
       // A follower can read too, so the replica must still lead.
-      return error === undefined && group.isReadyLeader ? encodeTabletLeaderInfo(service.leaderInfo(self)) : undefined;
+      return error === undefined && group.isReadyLeader ? leaderInfo.encode(service.leaderInfo(self)) : undefined;
     }
     case "close-locks":
       return Uint8Array.of(service.closeLocksIfFree() ? 1 : 0);
     case "middle":
       return await service.middleKey();
     case "transactions":
-      return encodeSummaries(server.transactions(call.limit));
+      return summaries.encode(server.transactions(call.limit));
     case "settle":
-      return encodeSettled(await server.settle(call.transaction, call.anchor, call.keys));
+      return settled.encode(await server.settle(call.transaction, call.anchor, call.keys));
   }
 }

@@ -8,16 +8,12 @@ import { transactionId } from "../../txn/transaction-id.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 import {
   BUSY_TABLETS_CALL,
-  decodeMergeReport,
-  decodeSettled,
-  decodeSummaries,
   decodeTabletCall,
-  decodeTabletLeaderInfo,
-  encodeMergeReport,
-  encodeSettled,
-  encodeSummaries,
   encodeTabletCall,
-  encodeTabletLeaderInfo,
+  leaderInfo,
+  mergeReport,
+  settled,
+  summaries,
   type TabletCall,
 } from "./tablet-call-wire.ts";
 
@@ -58,7 +54,7 @@ describe("calls between nodes and their responses", () => {
       waiting: 2,
       intents: 3,
     };
-    expect(decodeTabletLeaderInfo(encodeTabletLeaderInfo(view))).toEqual(view);
+    expect(leaderInfo.decode(leaderInfo.encode(view))).toEqual(view);
   });
 
   test("the report of a merge is decoded as it was encoded", () => {
@@ -74,7 +70,7 @@ describe("calls between nodes and their responses", () => {
         right: { type: "sealed", merge: timestamp(8), endedUpTo: timestamp(6) },
         contentBytes: 99,
       };
-      expect(decodeMergeReport(encodeMergeReport(report))).toEqual(report);
+      expect(mergeReport.decode(mergeReport.encode(report))).toEqual(report);
     }
   });
 
@@ -95,10 +91,10 @@ describe("calls between nodes and their responses", () => {
         waitsFor: [{ transaction: id(1), key: utf8("a") }],
       },
     ];
-    expect(decodeSummaries(encodeSummaries(seen))).toEqual(seen);
+    expect(summaries.decode(summaries.encode(seen))).toEqual(seen);
     const committed = { type: "committed", attempt: 2, at: timestamp(5) } as const;
     for (const decision of [undefined, { type: "aborted" } as const, committed]) {
-      expect(decodeSettled(encodeSettled(decision))).toEqual(decision);
+      expect(settled.decode(settled.encode(decision))).toEqual(decision);
     }
   });
 });

@@ -11,12 +11,13 @@
  * Example for tablet-router/safe-failover: node 2 gets a commit and applies it, and the connection breaks before the
  * response arrives. If the commit were sent to node 3 now, it could be applied twice.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { BytesError } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
-import { readGroupId } from "../../base/wire-ids.ts";
+import { type GroupId, nodeId, type NodeId } from "../../base/ids.ts";
 import type { TermConfirmation } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
@@ -30,14 +31,7 @@ import type {
   TabletRequest,
   TabletResponse,
 } from "../../txn/tablet-protocol.ts";
-import {
-  decodeDeadlockMessage,
-  decodeRequest,
-  decodeResponse,
-  encodeDeadlockMessage,
-  encodeResponse,
-  putRequest,
-} from "../../txn/tablet-wire.ts";
+import { deadlockMessage, tabletRequest, tabletResponse } from "../../txn/tablet-wire.ts";
 import type { FreshReadClient } from "./fresh-read-client.ts";
 import { isProcess, nodeOfProcess } from "./gateway-process.ts";
 
@@ -67,8 +61,28 @@ export interface TabletRouterOptions {
   readonly deliver: (process: number, message: DeadlockMessage) => void;
 }
 
-const SERVED = 0;
-const NOT_LEADER = 1;
+type SentRequest = Pick<RoutedRequest, "tablet" | "timeoutMs" | "request"> & { readonly term: number };
+type Reply =
+  | { readonly type: "served"; readonly response: TabletResponse }
+  | { readonly type: "not-leader"; readonly leader: NodeId | undefined };
+
+export const sentRequest: c.Codec<SentRequest> = c.versioned(
+  0,
+  c.struct<SentRequest>({ tablet: c.groupId, timeoutMs: c.varint, term: c.varint, request: tabletRequest }),
+);
+const reply = c.union<Reply>({
+  served: { response: tabletResponse },
+  "not-leader": {
+    leader: c.varint.map(
+      (id) => id ?? 0,
+      (id) => (id === 0 ? undefined : nodeId(id)),
+    ),
+  },
+});
+const tabletsCall = defineCall(CallService.tablets, sentRequest, reply);
+/** The gateway's process, and the message for it. */
+const deadlocksCall = defineCall(CallService.deadlocks, c.pair(c.u53, deadlockMessage), c.nothing);
+
 /** The extra time for a response over the network. */
 const NETWORK_MS = 50;
 /** Maximum number of replicas that are tried before the caller gets the response that there is no leader. */
@@ -88,13 +102,8 @@ export class TabletRouter implements TabletLink, LocalLink {
   constructor(options: TabletRouterOptions) {
     this.#options = options;
     const { calls } = options;
-    calls.handle(CallService.tablets, (bytes, from) => this.#handleRemote(bytes, from));
-    calls.handle(CallService.deadlocks, async (bytes) => {
-      const input = new ByteReader(bytes);
-      const process = input.u53();
-      options.deliver(process, decodeDeadlockMessage(input.raw(input.remaining)));
-      return new Uint8Array(0);
-    });
+    tabletsCall.handle(calls, (sent, from) => this.#handleRemote(sent, from));
+    deadlocksCall.handle(calls, ([process, message]) => options.deliver(process, message));
   }
 
   get routing(): Routing {
@@ -162,8 +171,7 @@ export class TabletRouter implements TabletLink, LocalLink {
     if (!isProcess(process)) return;
     const node = nodeOfProcess(process);
     if (node === self) return clock.afterIteration(() => deliver(process, message));
-    const bytes = new ByteWriter(128).u53(process).raw(encodeDeadlockMessage(message)).finish();
-    calls.notify(node, CallService.deadlocks, bytes);
+    deadlocksCall.notify(calls, node, [process, message]);
   }
 
   #sendTo(routed: RoutedRequest, target: NodeId): () => void {
@@ -187,22 +195,17 @@ export class TabletRouter implements TabletLink, LocalLink {
   async #sendRemote(routed: RoutedRequest, target: NodeId): Promise<void> {
     const { tablet, request, timeoutMs } = routed;
     const term = this.#options.local(tablet)?.termUnder(target) ?? 0;
-    const out = new ByteWriter(256).u8(0).varint(tablet).varint(Math.ceil(timeoutMs)).varint(term);
-    putRequest(out, request);
-    let bytes: Uint8Array;
+    const sent = { tablet, timeoutMs: Math.ceil(timeoutMs), term, request };
+    let replied: Reply;
     try {
-      const options = { timeoutMs: timeoutMs + NETWORK_MS };
-      bytes = await this.#options.calls.call(target, CallService.tablets, out.finish(), options);
+      replied = await tabletsCall.call(this.#options.calls, target, sent, { timeoutMs: timeoutMs + NETWORK_MS });
     } catch (error) {
       if (!hasCode(error, "UNREACHABLE")) throw error;
       return this.#tryNext(routed, target, undefined);
     }
-    if (bytes[0] === SERVED) {
-      this.#leaders.set(tablet, target);
-      return routed.done(decodeResponse(bytes.subarray(1)));
-    }
-    const hint = new ByteReader(bytes.subarray(1)).varint();
-    this.#tryNext(routed, target, hint === 0 ? undefined : nodeId(hint));
+    if (replied.type === "not-leader") return this.#tryNext(routed, target, replied.leader);
+    this.#leaders.set(tablet, target);
+    routed.done(replied.response);
   }
 
   /** tablet-router/safe-failover: `target` has done nothing. */
@@ -216,28 +219,13 @@ export class TabletRouter implements TabletLink, LocalLink {
     this.#sendTo(routed, next);
   }
 
-  #handleRemote(bytes: Uint8Array, from: NodeId): Promise<Uint8Array> {
-    const { tablet, timeoutMs, term, request } = decodeRoutedRequest(bytes);
+  #handleRemote({ tablet, timeoutMs, term, request }: SentRequest, from: NodeId): Reply | Promise<Reply> {
     const replica = this.#options.local(tablet);
-    if (replica === undefined || replica.leader !== this.#options.nodeId) {
-      const hint = replica?.leader ?? 0;
-      return Promise.resolve(new ByteWriter(8).u8(NOT_LEADER).varint(hint).finish());
-    }
+    if (replica?.leader !== this.#options.nodeId) return { type: "not-leader", leader: replica?.leader };
     return new Promise((resolve) => {
-      replica.handle(request, timeoutMs, (response) => resolve(encodeResponse(response, SERVED)), { from, term });
+      replica.handle(request, timeoutMs, (response) => resolve({ type: "served", response }), { from, term });
     });
   }
-}
-
-/** A request as another node sent it. Throws `BytesError`. */
-export function decodeRoutedRequest(
-  bytes: Uint8Array,
-): Pick<RoutedRequest, "tablet" | "timeoutMs" | "request"> & { readonly term: number } {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== 0) throw new BytesError("a request of another version");
-  const tablet = readGroupId(input);
-  const timeoutMs = input.varint();
-  return { tablet, timeoutMs, term: input.varint(), request: decodeRequest(input.raw(input.remaining)) };
 }
 
 interface RoutedRequest {

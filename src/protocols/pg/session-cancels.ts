@@ -6,9 +6,10 @@
  * A session's process id begins with some bits of its node's id (`sql/session/sql-server.ts`), so the request goes to
  * the matching nodes, and the key selects the session.
  */
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import { isSessionOf } from "../../sql/session/session-id.ts";
 
 export interface SessionCancelsOptions {
@@ -19,23 +20,21 @@ export interface SessionCancelsOptions {
   readonly cancel: (processId: number, key: number) => void;
 }
 
+/** The process id and the key. */
+const cancelCall = defineCall(CallService.sessionCancels, c.pair(c.varint, c.varint), c.nothing);
+
 export class SessionCancels {
   readonly #options: SessionCancelsOptions;
 
   constructor(options: SessionCancelsOptions) {
     this.#options = options;
-    options.calls.handle(CallService.sessionCancels, (bytes) => {
-      const input = new ByteReader(bytes);
-      options.cancel(input.varint(), input.varint());
-      return Promise.resolve(new Uint8Array(0));
-    });
+    cancelCall.handle(options.calls, ([processId, key]) => options.cancel(processId, key));
   }
 
   send(processId: number, key: number): void {
     const { self, calls, nodes } = this.#options;
-    const bytes = new ByteWriter(16).varint(processId).varint(key).finish();
     for (const node of nodes()) {
-      if (node !== self && isSessionOf(processId, Number(node))) calls.notify(node, CallService.sessionCancels, bytes);
+      if (node !== self && isSessionOf(processId, Number(node))) cancelCall.notify(calls, node, [processId, key]);
     }
   }
 }

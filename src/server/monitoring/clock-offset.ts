@@ -6,29 +6,26 @@
  * clock-offset/lower-bound. The result is the smallest offset that is consistent with the readings. So a slow network
  *     or a starved process never looks like a wrong clock.
  */
-import { ByteReader, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import * as c from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 const TIMEOUT_MS = 500;
+const clockCall = defineCall(CallService.clock, c.nothing, c.f64);
 
 /** Returns a function that measures how many ms this clock is ahead of a node's. Undefined: it has not responded. */
 export function clockOffsets(
   calls: NodeCalls,
   clock: Pick<Clock, "wallMs">,
 ): (node: NodeId) => Promise<number | undefined> {
-  calls.handle(CallService.clock, () => Promise.resolve(new ByteWriter(8).f64(clock.wallMs()).finish()));
+  clockCall.handle(calls, () => clock.wallMs());
   return async (node) => {
     const sentMs = clock.wallMs();
-    try {
-      const response = await calls.call(node, CallService.clock, EMPTY_BYTES, { timeoutMs: TIMEOUT_MS });
-      const remoteMs = new ByteReader(response).f64();
-      return Math.max(0, sentMs - remoteMs) + Math.min(0, clock.wallMs() - remoteMs); // clock-offset/lower-bound
-    } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
-      return undefined;
-    }
+    const [result] = await clockCall.each(calls, [node], undefined, { timeoutMs: TIMEOUT_MS });
+    const remoteMs = result?.response;
+    if (remoteMs === undefined) return undefined;
+    return Math.max(0, sentMs - remoteMs) + Math.min(0, clock.wallMs() - remoteMs); // clock-offset/lower-bound
   };
 }

@@ -9,9 +9,10 @@
  *
  * Keys and rows travel in one buffer per message, because cloning a view copies all of its underlying buffer.
  */
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
-import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
+import * as c from "../../base/codec.ts";
+import { keyRange } from "../../keyspace/key-range.ts";
 import type { RangeScans, RowPage } from "../../txn/transaction-service.ts";
+import { rows } from "../../txn/wire-parts.ts";
 import type { BudgetLimit } from "../budget/memory-pool.ts";
 import type { CatalogChange } from "../catalog/catalog-version.ts";
 import type { DatabaseStatistics, Oid } from "../catalog/relation.ts";
@@ -127,87 +128,15 @@ export type FromThread =
       readonly buffers: Buffers;
     };
 
-/** An upper bound for the length of a varint. */
-const LENGTH_BYTES = 5;
+export const storedValues: c.Codec<StoredValues> = c.repeated(c.optionalBytes);
+export const storedRows: c.Codec<readonly StoredRow[]> = rows;
 
-export function encodeValues(values: StoredValues): Uint8Array {
-  const out = new ByteWriter(values.reduce((sum, value) => sum + LENGTH_BYTES + (value?.length ?? 0), 16));
-  for (const value of values) {
-    if (value === undefined) out.varint(0);
-    else out.varint(value.length + 1).raw(value);
-  }
-  return out.finish();
-}
+export const rangeScans: c.Codec<RangeScans> = c.struct({
+  reverse: c.flag,
+  rowsMax: c.f64,
+  scans: c.repeated(c.struct({ limit: c.f64, range: keyRange })),
+});
 
-export function decodeValues(bytes: Uint8Array): StoredValues {
-  const values: (Uint8Array | undefined)[] = [];
-  for (const input = new ByteReader(bytes); input.remaining > 0; ) {
-    const size = input.varint();
-    values.push(size === 0 ? undefined : input.raw(size - 1));
-  }
-  return values;
-}
-
-const sizeOfRows = (rows: readonly StoredRow[]): number =>
-  rows.reduce((sum, [key, value]) => sum + 2 * LENGTH_BYTES + key.length + value.length, 16);
-
-function writeRows(out: ByteWriter, rows: readonly StoredRow[]): ByteWriter {
-  out.varint(rows.length);
-  for (const [key, value] of rows) out.bytes(key).bytes(value);
-  return out;
-}
-
-function readRows(input: ByteReader): StoredRow[] {
-  const rows: StoredRow[] = [];
-  for (let count = input.varint(); count > 0; count--) rows.push([input.bytes(), input.bytes()]);
-  return rows;
-}
-
-export const encodeRows = (rows: readonly StoredRow[]): Uint8Array =>
-  writeRows(new ByteWriter(sizeOfRows(rows)), rows).finish();
-
-export const decodeRows = (bytes: Uint8Array): readonly StoredRow[] => readRows(new ByteReader(bytes));
-
-export function encodeScanRange(range: KeyRange): Uint8Array {
-  const out = new ByteWriter(64);
-  encodeRange(out, range);
-  return out.finish();
-}
-
-export const decodeScanRange = (bytes: Uint8Array): KeyRange => decodeRange(new ByteReader(bytes));
-
-export function encodeScans({ scans, reverse, rowsMax }: RangeScans): Uint8Array {
-  const out = new ByteWriter().u8(reverse ? 1 : 0).f64(rowsMax);
-  for (const { range, limit } of scans) encodeRange(out.f64(limit), range);
-  return out.finish();
-}
-
-export function decodeScans(bytes: Uint8Array): RangeScans {
-  const input = new ByteReader(bytes);
-  const [reverse, rowsMax] = [input.u8() === 1, input.f64()];
-  const scans: RangeScans["scans"][number][] = [];
-  while (input.remaining > 0) scans.push({ limit: input.f64(), range: decodeRange(input) });
-  return { scans, reverse, rowsMax };
-}
-
-const PAGE = { missing: 0, last: 1, hasRest: 2 } as const;
-
-export function encodePages(pages: readonly (RowPage | undefined)[]): Uint8Array {
-  const out = new ByteWriter(pages.reduce((sum, page) => sum + sizeOfRows(page?.rows ?? []), 16));
-  for (const page of pages) {
-    if (page === undefined) out.u8(PAGE.missing);
-    else if (page.rest === undefined) writeRows(out.u8(PAGE.last), page.rows);
-    else encodeRange(writeRows(out.u8(PAGE.hasRest), page.rows), page.rest);
-  }
-  return out.finish();
-}
-
-export function decodePages(bytes: Uint8Array): readonly (RowPage | undefined)[] {
-  const pages: (RowPage | undefined)[] = [];
-  for (const input = new ByteReader(bytes); input.remaining > 0; ) {
-    const kind = input.u8();
-    if (kind === PAGE.missing) pages.push(undefined);
-    else pages.push({ rows: readRows(input), rest: kind === PAGE.hasRest ? decodeRange(input) : undefined });
-  }
-  return pages;
-}
+export const rowPages: c.Codec<readonly (RowPage | undefined)[]> = c.repeated(
+  c.optional(c.struct<RowPage>({ rows: storedRows, rest: c.optional(keyRange) })),
+);

@@ -1,17 +1,9 @@
 /** A query thread's reads and temporary files. Each is a call to the main thread (`storage-relay.ts`). */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { keyRange } from "../../keyspace/key-range.ts";
 import type { RowsFile, RowsFiles } from "../query/run/temporary-files.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
-import {
-  type Call,
-  decodePages,
-  decodeRows,
-  decodeValues,
-  encodeScanRange,
-  encodeScans,
-  encodeValues,
-  type Reply,
-} from "./messages.ts";
+import { type Call, rangeScans, type Reply, rowPages, storedRows, storedValues } from "./messages.ts";
 
 export interface Calls {
   /** Rejects if the query is aborted. The memory of `bytes` moves to the main thread. */
@@ -25,17 +17,21 @@ export function remoteReads(calls: Calls): StatementReads {
   const bytesOf = async (call: Call, bytes: Uint8Array): Promise<Uint8Array> =>
     (await calls.call(call, bytes)).bytes ?? EMPTY_BYTES;
   return {
-    get: (keys) => (keys.length === 0 ? [] : bytesOf({ type: "get" }, encodeValues(keys)).then(decodeValues)),
-    firstPages: (ranges) => bytesOf({ type: "first-pages" }, encodeScans(ranges)).then(decodePages),
+    get: (keys) =>
+      keys.length === 0
+        ? []
+        : bytesOf({ type: "get" }, storedValues.encode(keys)).then((bytes) => storedValues.decode(bytes)),
+    firstPages: (ranges) =>
+      bytesOf({ type: "first-pages" }, rangeScans.encode(ranges)).then((bytes) => rowPages.decode(bytes)),
     async *scan(range, { program, ...options } = {}) {
       const scan = ++scans;
       let isOpen = true;
       try {
         const first: Call = { type: "scan", scan, options, hasProgram: program !== undefined };
-        for (let response = await calls.call(first, encodeScanRange(range)); ; ) {
+        for (let response = await calls.call(first, keyRange.encode(range)); ; ) {
           let built: Uint8Array | undefined;
           if (response.reply === "needs-program") built = (await program?.())?.slice();
-          else if (response.bytes !== undefined) yield decodeRows(response.bytes);
+          else if (response.bytes !== undefined) yield storedRows.decode(response.bytes);
           else break;
           response = await calls.call({ type: "next-page", scan }, built);
         }

@@ -8,20 +8,11 @@
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
+import { keyRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { Execution } from "../query/query-plan.ts";
 import type { RowsFile } from "../query/run/temporary-files.ts";
 import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
-import {
-  type Call,
-  decodeScanRange,
-  decodeScans,
-  decodeValues,
-  encodePages,
-  encodeRows,
-  encodeValues,
-  type Reply,
-} from "./messages.ts";
+import { type Call, rangeScans, type Reply, rowPages, storedRows, storedValues } from "./messages.ts";
 
 export type StorageCall = Exclude<Call, { readonly type: "rows" | "long-row" | "progress" }>;
 
@@ -46,13 +37,13 @@ export class StorageRelay {
     switch (call.type) {
       case "get":
         this.reads++;
-        return encodeValues(await reads.get(decodeValues(given) as readonly Uint8Array[])); // no key is undefined
+        return storedValues.encode(await reads.get(storedValues.decode(given) as readonly Uint8Array[])); // no key is undefined
       case "first-pages":
         this.reads++;
-        return encodePages(await reads.firstPages(decodeScans(given)));
+        return rowPages.encode(await reads.firstPages(rangeScans.decode(given)));
       case "scan":
         this.reads++;
-        this.#scans.set(call.scan, new RelayedScan(reads, decodeScanRange(given), call));
+        this.#scans.set(call.scan, new RelayedScan(reads, keyRange.decode(given), call));
         return await this.#nextPage(call.scan, undefined);
       case "next-page":
         return await this.#nextPage(call.scan, bytes);
@@ -81,7 +72,7 @@ export class StorageRelay {
     assert(scan !== undefined, "only an open scan is continued", { id });
     const page = await scan.next(program);
     if (page === undefined) this.#scans.delete(id);
-    return typeof page === "object" ? encodeRows(page) : page;
+    return typeof page === "object" ? storedRows.encode(page) : page;
   }
 
   #closeScan(id: number): void {

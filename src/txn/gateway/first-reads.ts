@@ -14,7 +14,7 @@ import { keyName } from "../key-name.ts";
 import { keysByTablet } from "../retried-request.ts";
 import type { FreshRead, Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
-import { encodeRequest } from "../tablet-wire.ts";
+import { tabletRequest } from "../tablet-wire.ts";
 import type { IsolationLevel, TransactionStep } from "../transaction-service.ts";
 import { pieceOf } from "./read-now.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
@@ -90,6 +90,8 @@ export class PrefetchedReads {
     if (predicted === undefined || response === undefined) return undefined;
     // A transaction that had no id yet had no writes at the tablet either.
     const sent = { ...predicted, at, transaction: predicted.transaction ?? request.transaction };
-    return equalBytes(encodeRequest(sent), encodeRequest({ ...request, wait: undefined })) ? response : undefined;
+    return equalBytes(tabletRequest.encode(sent), tabletRequest.encode({ ...request, wait: undefined }))
+      ? response
+      : undefined;
   }
 }

@@ -16,7 +16,7 @@ import { combineRanks, rankOf, type StrengthRank } from "../lock-strength.ts";
 import type { RunHolder } from "../tablet/lock-table.ts";
 import type { Attempt, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
-import { putRanges, readRanges } from "../wire-parts.ts";
+import { ranges } from "../wire-parts.ts";
 import { lastWrite, rankAt } from "./run-rows.ts";
 
 /** The attempt in the decision about a large transaction. A rejection of it covers all flushes. */
@@ -41,7 +41,7 @@ const KEPT_KEY_BYTES_MAX = 4 * 1024;
 export function encodeRunMeta({ anchor, isSealed, reads }: RunMeta): Uint8Array {
   const out = new ByteWriter(anchor.length + 4);
   out.u8((isSealed ? SEALED : 0) | (reads === undefined ? 0 : PREPARED)).bytes(anchor);
-  if (reads !== undefined) putRanges(out, reads);
+  if (reads !== undefined) ranges.write(out, reads);
   return out.finish();
 }
 
@@ -62,7 +62,7 @@ export function readsOf(run: ProvisionalRun): readonly KeyRange[] | undefined {
   if (reads === undefined) {
     const input = new ByteReader(run.meta, 1);
     input.bytes(); // the anchor
-    decodedReads.set(run.meta, (reads = readRanges(input)));
+    decodedReads.set(run.meta, (reads = ranges.read(input)));
   }
   return reads;
 }

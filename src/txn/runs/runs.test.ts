@@ -6,7 +6,7 @@ import { EVERY_KEY } from "../../keyspace/key-range.ts";
 import type { RowRuleOptions } from "../ingest-writer.ts";
 import { strengthOf } from "../tablet/stored-value.ts";
 import type { FlushRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
-import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from "../tablet-wire.ts";
+import { tabletRequest, tabletResponse } from "../tablet-wire.ts";
 import { batchOf } from "../testing/programs.ts";
 import { NO_WORK, TabletRig, writeOf } from "../testing/tablet-rig.ts";
 import { startOf } from "../transaction-id.ts";
@@ -20,11 +20,11 @@ const range = EVERY_KEY;
 /** Every request and response also passes through the wire format. */
 class Rig extends TabletRig {
   override send(request: TabletRequest): number {
-    return super.send(decodeRequest(encodeRequest(request)));
+    return super.send(tabletRequest.decode(tabletRequest.encode(request)));
   }
 
   override call(request: TabletRequest): TabletResponse {
-    return decodeResponse(encodeResponse(super.call(request)));
+    return tabletResponse.decode(tabletResponse.encode(super.call(request)));
   }
 
   put(...writes: Parameters<typeof writeOf>[]): void {

@@ -4,13 +4,12 @@
  * Source  log records of coordinator and participant in two-phase commit: Mohan, Lindsay & Obermarck 1986, section 2.
  */
 
-import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
-import { readGroupId } from "../../base/wire-ids.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
-import { readTag, readTimestamp } from "../wire-parts.ts";
 import type { MergeId } from "./tablet-command.ts";
 
 /** The last merge with the right neighbour. */
@@ -41,48 +40,36 @@ const RIGHT_ROW = new Uint8Array([2]);
 const PART = 3;
 const PARTS: KeyRange = { from: new Uint8Array([PART]), to: new Uint8Array([PART + 1]) };
 
-const leftTypes = ["open", "committed", "aborted"] as const;
-const rightTypes = ["open", "sealed", "retired"] as const;
+const left = { merge: c.timestamp, right: c.groupId };
+export const leftMerge: c.Codec<LeftMerge> = c.union({
+  open: { ...left, received: c.varint },
+  committed: { ...left, isNotified: c.flag },
+  aborted: { ...left, isNotified: c.flag },
+});
+export const rightMerge: c.Codec<RightMerge> = c.struct({
+  type: c.oneOf(["open", "sealed", "retired"]),
+  merge: c.timestamp,
+  endedUpTo: c.timestamp,
+});
 
 export function leftMergeOf(state: TabletState): LeftMerge | undefined {
   const bytes = state.row("record", LEFT_ROW);
-  return bytes && readLeftMerge(new ByteReader(bytes));
+  return bytes && leftMerge.decode(bytes);
 }
 
 export function setLeftMerge(state: TabletState, merge: LeftMerge): void {
-  state.setRow("record", LEFT_ROW, putLeftMerge(new ByteWriter(32), merge).finish());
+  state.setRow("record", LEFT_ROW, leftMerge.encode(merge));
 }
 
 const NEVER: RightMerge = { type: "open", merge: TIMESTAMP_ZERO, endedUpTo: TIMESTAMP_ZERO };
 
 export function rightMergeOf(state: TabletState): RightMerge {
   const bytes = state.row("record", RIGHT_ROW);
-  return bytes === undefined ? NEVER : readRightMerge(new ByteReader(bytes));
+  return bytes === undefined ? NEVER : rightMerge.decode(bytes);
 }
 
 export function setRightMerge(state: TabletState, merge: RightMerge): void {
-  state.setRow("record", RIGHT_ROW, putRightMerge(new ByteWriter(24), merge).finish());
-}
-
-export function putLeftMerge(out: ByteWriter, merge: LeftMerge): ByteWriter {
-  const rest = merge.type === "open" ? merge.received : merge.isNotified ? 1 : 0;
-  return out.u8(leftTypes.indexOf(merge.type)).u53(merge.merge).varint(merge.right).varint(rest);
-}
-
-export function readLeftMerge(input: ByteReader): LeftMerge {
-  const type = readTag(input, leftTypes);
-  const merge = readTimestamp(input);
-  const right = readGroupId(input);
-  const rest = input.varint();
-  return type === "open" ? { type, merge, right, received: rest } : { type, merge, right, isNotified: rest === 1 };
-}
-
-export function putRightMerge(out: ByteWriter, { type, merge, endedUpTo }: RightMerge): ByteWriter {
-  return out.u8(rightTypes.indexOf(type)).u53(merge).u53(endedUpTo);
-}
-
-export function readRightMerge(input: ByteReader): RightMerge {
-  return { type: readTag(input, rightTypes), merge: readTimestamp(input), endedUpTo: readTimestamp(input) };
+  state.setRow("record", RIGHT_ROW, rightMerge.encode(merge));
 }
 
 export function addPart(state: TabletState, offset: number, bytes: Uint8Array): void {

@@ -4,13 +4,13 @@
  * Owns    the encoding of these rows, and what the commands `park` and `unpark` do on every replica.
  * Source  locks that are stored with their rows: Peng & Dabek 2010 (Percolator), section 2.2.
  */
-import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { Term } from "../../base/ids.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { rankOf } from "../lock-strength.ts";
-import { decodeTransactionId, encodeTransactionId } from "../transaction-id.ts";
-import { readFlag, readStrength, readTimestamp } from "../wire-parts.ts";
+import { strength, transaction } from "../wire-parts.ts";
 import type { HeldLock } from "./lock-table.ts";
 import type { HandoverCommand, TabletResult } from "./tablet-command.ts";
 import type { TicketCounter } from "./ticket-counters.ts";
@@ -29,30 +29,22 @@ const ROWS: KeyRange = { from: PREFIX, to: Uint8Array.of(5) };
 export const parkedKeyOf = (name: Uint8Array): Uint8Array | undefined =>
   name[0] === PREFIX[0] ? name.subarray(1) : undefined;
 
-export function encodeParked({ locks, counter }: ParkedKey): Uint8Array {
-  const out = new ByteWriter(32 * (locks.length + 1)).varint(locks.length);
-  for (const { transaction, rank, grant, epoch } of locks) {
-    encodeTransactionId(out, transaction);
-    out.u8(rank).u53(grant).varint(epoch);
-  }
-  out.u8(counter === undefined ? 0 : 1);
-  if (counter !== undefined) out.u53(counter.version).varint(counter.next).varint(counter.draws);
-  return out.finish();
-}
+const parkedKey = c.struct<ParkedKey>({
+  locks: c.list(
+    c.struct({
+      transaction,
+      rank: new c.Codec(c.u8.write, (input) => rankOf(strength.read(input))),
+      grant: c.u53,
+      epoch: c.varint,
+    }),
+  ),
+  counter: c.optional(c.struct({ version: c.timestamp, next: c.varint, draws: c.varint })),
+});
 
-function decodeParked(bytes: Uint8Array): ParkedKey {
-  const input = new ByteReader(bytes);
-  const locks: HeldLock[] = [];
-  for (let left = input.varint(); left > 0; left--) {
-    const transaction = decodeTransactionId(input);
-    locks.push({ transaction, rank: rankOf(readStrength(input)), grant: input.u53(), epoch: input.varint() });
-  }
-  if (!readFlag(input)) return { locks, counter: undefined };
-  return { locks, counter: { version: readTimestamp(input), next: input.varint(), draws: input.varint() } };
-}
+export const encodeParked = (parked: ParkedKey): Uint8Array => parkedKey.encode(parked);
 
 export function* parkedKeys(state: TabletState): Iterable<readonly [key: Uint8Array, parked: ParkedKey]> {
-  for (const [name, bytes] of state.rows("record", ROWS)) yield [name.subarray(1), decodeParked(bytes)];
+  for (const [name, bytes] of state.rows("record", ROWS)) yield [name.subarray(1), parkedKey.decode(bytes)];
 }
 
 /** `term` is the term of the log entry. */

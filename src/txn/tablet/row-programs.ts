@@ -23,7 +23,7 @@ import type { ReaderJob } from "../../storage/engine/reader-lane.ts";
 import type { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import type { ReaderWork, ReaderWorks } from "../../storage/engine/reader-work.ts";
 import type { ComputeRequest, TabletResponse } from "../tablet-protocol.ts";
-import { decodeResponse, encodeResponse } from "../tablet-wire.ts";
+import { tabletResponse } from "../tablet-wire.ts";
 import type { Row } from "../transaction-service.ts";
 
 /** One run of a program. Its functions may throw anything (row-program/optional). */
@@ -67,7 +67,7 @@ export async function computeInThread(
     for (let attempt = 1; attempt < EXPORT_ATTEMPTS && exported?.isStillValid() === false; attempt++)
       outcome = await readers.read(prepare, isNeeded);
     if (outcome.type !== "done" || exported?.isStillValid() !== true) return NOT_COMPUTED;
-    const response = decodeResponse(concatBytes(outcome.response));
+    const response = tabletResponse.decode(concatBytes(outcome.response));
     for (const part of outcome.response) freeIfLarge(part);
     return continuedAfter(response, exported.range, range);
   } catch (error) {
@@ -90,7 +90,7 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
     const limit = input.varint();
     const batches = openExportedRange(new ByteReader(range), context.rows, kernels).batches();
     const response = yield* computeRows(() => open(input.raw(input.remaining), kernels, limit), batches, limit, meter);
-    const encoded = encodeResponse(response);
+    const encoded = tabletResponse.encode(response);
     markExclusive(encoded); // it is freed once it is copied
     yield encoded;
   };

@@ -12,7 +12,8 @@
  * - `rejection`, stored under the transaction's id: attempts up to this one are never prepared here.
  */
 
-import { ByteReader, BytesError, ByteWriter, equalBytes } from "../../base/bytes.ts";
+import { ByteReader, BytesError, equalBytes } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { messageWriter } from "../../base/slab.ts";
 import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
@@ -21,7 +22,7 @@ import type { MergedRow, TabletState } from "../../keyspace/tablet-state.ts";
 import { RUN_ATTEMPT } from "../runs/run-records.ts";
 import type { Attempt, Decision, RecordState, TransactionId } from "../tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId, transactionOfRow, transactionRow } from "../transaction-id.ts";
-import { putKeys, putPrepared, readPrepared } from "../wire-parts.ts";
+import { storedState } from "../wire-parts.ts";
 import { parkedKeyOf } from "./parked-locks.ts";
 import { type StoredValue, strengthOf } from "./stored-value.ts";
 
@@ -79,45 +80,11 @@ export const intentOn = (state: TabletState, key: Uint8Array): Intent | undefine
 
 export const intentStrength = ({ stored }: Intent): "update" | "no-key-update" => strengthOf(stored);
 
-export function encodeDecision(out: ByteWriter, decision: Decision): void {
-  if (decision.type === "aborted") out.u8(0);
-  else out.u8(1).varint(decision.attempt).u53(decision.at);
-}
-
-export function decodeDecision(input: ByteReader): Decision {
-  if (input.u8() === 0) return ABORTED;
-  const attempt = input.varint();
-  return { type: "committed", attempt, at: timestamp(input.u53()) };
-}
-
 export const ABORTED: Decision = { type: "aborted" };
 
-const STAGING = 2;
-const PREPARED = 3;
-
-function encodeRecord({ anchor, state }: TransactionRecord): Uint8Array {
-  const out = messageWriter(
-    32 + anchor.length + (state.type === "staging" ? 2 * anchor.length * state.keys.length : 0),
-  ).bytes(anchor);
-  if (state.type === "prepared") putPrepared(out.u8(PREPARED), state);
-  else if (state.type !== "staging") encodeDecision(out, state);
-  else putKeys(out.u8(STAGING).varint(state.attempt).u53(state.at), state.keys);
-  return out.finish();
-}
-
-function decodeRecord(bytes: Uint8Array): TransactionRecord {
-  const input = new ByteReader(bytes);
-  const anchor = input.bytes().slice();
-  if (bytes[input.offset] === PREPARED)
-    return { anchor, state: readPrepared(new ByteReader(new Uint8Array(bytes.subarray(input.offset + 1)))) };
-  if (bytes[input.offset] !== STAGING) return { anchor, state: decodeDecision(input) };
-  input.u8();
-  const attempt = input.varint();
-  const at = timestamp(input.u53());
-  const keys: Uint8Array[] = [];
-  for (let left = input.varint(); left > 0; left--) keys.push(input.bytes().slice());
-  return { anchor, state: { type: "staging", attempt, at, keys } };
-}
+const transactionRecord = c.struct<TransactionRecord>({ anchor: c.bytes, state: storedState });
+/** The result is a copy. */
+const decodeRecord = (bytes: Uint8Array): TransactionRecord => transactionRecord.decode(new Uint8Array(bytes));
 
 export function recordOf(state: TabletState, transaction: TransactionId): TransactionRecord | undefined {
   const bytes = state.row("record", transactionRow(transaction));
@@ -125,7 +92,7 @@ export function recordOf(state: TabletState, transaction: TransactionId): Transa
 }
 
 export function setRecord(state: TabletState, transaction: TransactionId, record: TransactionRecord): void {
-  state.setRow("record", transactionRow(transaction), encodeRecord(record));
+  state.setRow("record", transactionRow(transaction), transactionRecord.encode(record));
 }
 
 /** Ids begin with a zero byte, as no timestamp fills eight bytes. `HEAD_ROW`, one zero byte, sorts before them. */
@@ -142,29 +109,23 @@ export function* recordsOf(state: TabletState): Iterable<readonly [TransactionId
 /** Attempts up to this one are never prepared in this tablet; 0: none is rejected. */
 export function rejectedAttempt(state: TabletState, transaction: TransactionId): Attempt {
   const bytes = state.row("rejection", transactionRow(transaction));
-  return bytes === undefined ? 0 : new ByteReader(bytes).varint();
+  return bytes === undefined ? 0 : c.varint.decode(bytes);
 }
 
 export function setRejectedAttempt(state: TabletState, transaction: TransactionId, attempt: Attempt): void {
-  state.setRow("rejection", transactionRow(transaction), new ByteWriter(8).varint(attempt).finish());
+  state.setRow("rejection", transactionRow(transaction), c.varint.encode(attempt));
 }
 
+const tabletMetadata = c.struct<TabletMetadata>({ epoch: c.varint, forgotten: c.timestamp, read: c.timestamp });
 const INITIAL_METADATA: TabletMetadata = { epoch: 1, forgotten: TIMESTAMP_ZERO, read: TIMESTAMP_ZERO };
 
 export function metadataOf(state: TabletState): TabletMetadata {
   const bytes = state.row("record", HEAD_ROW);
-  return bytes === undefined ? INITIAL_METADATA : decodeMetadata(bytes);
+  return bytes === undefined ? INITIAL_METADATA : tabletMetadata.decode(bytes);
 }
 
-function decodeMetadata(bytes: Uint8Array): TabletMetadata {
-  const input = new ByteReader(bytes);
-  const epoch = input.varint();
-  const forgotten = timestamp(input.u53());
-  return { epoch, forgotten, read: timestamp(input.u53()) };
-}
-
-export function setMetadata(state: TabletState, { epoch, forgotten, read }: TabletMetadata): void {
-  state.setRow("record", HEAD_ROW, new ByteWriter(24).varint(epoch).u53(forgotten).u53(read).finish());
+export function setMetadata(state: TabletState, metadata: TabletMetadata): void {
+  state.setRow("record", HEAD_ROW, tabletMetadata.encode(metadata));
 }
 
 /**
@@ -177,11 +138,10 @@ export function mergeRows(state: TabletState, rows: readonly MergedRow[]): void 
     const transaction = transactionOfRow(key);
     if (parkedKeyOf(key) !== undefined) state.setRow(space, key, bytes);
     else if (transaction === undefined) {
-      if (space === "record" && equalBytes(key, HEAD_ROW)) mergeMetadata(state, decodeMetadata(bytes));
+      if (space === "record" && equalBytes(key, HEAD_ROW)) mergeMetadata(state, tabletMetadata.decode(bytes));
     } else if (space === "record") {
       if (state.row("record", key) === undefined) state.setRow("record", key, bytes);
-    } else if (new ByteReader(bytes).varint() > rejectedAttempt(state, transaction))
-      state.setRow("rejection", key, bytes);
+    } else if (c.varint.decode(bytes) > rejectedAttempt(state, transaction)) state.setRow("rejection", key, bytes);
   }
 }
 
