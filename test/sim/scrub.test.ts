@@ -24,6 +24,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import type { Engine, EngineOpener, EngineReader } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
+import { BULK_WRITES } from "../../src/txn/tablet/validation.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { lead } from "./lib/tablet-stories.ts";
@@ -138,6 +139,15 @@ async function call<T>(client: Client, node: number, work: (at: KeyspaceNode) =>
 const checkpoint = (client: Client, node: number): Promise<unknown> =>
   call(client, node, ({ keyspace }) => Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())));
 
+/** The leader reads a stored row only to validate many writes, and its followers do not read it. */
+const overwrite = (client: Client, name: string): Promise<void> =>
+  call(client, 2, ({ database }) =>
+    database.transaction(async (tx) => {
+      await tx.put(name, `row ${name}`);
+      for (let i = 0; i < BULK_WRITES; i++) await tx.put(`${name}/${i}`, "");
+    }),
+  );
+
 const scrubOf = ({ node }: KeyspaceNode): TabletScrub => node.scrub ?? expect.unreachable();
 
 /** Runs a pass to its end. `meanwhile` runs once, after the first tablet. */
@@ -211,9 +221,9 @@ test.for(["raft", "paxos"] as const)("%s: a scrub rebuilds exactly the damaged r
 test.for(["read", "write"])("a %s of a corrupt row succeeds, and costs only that replica", (action) =>
   play("raft", async (client, disks) => {
     const tablets = await call(client, 1, ({ keyspace }) => keyspace.admin.tablets());
-    await lead(client, tablets[1]?.tablet, action === "read" ? 2 : 3);
+    await lead(client, tablets[1]?.tablet, 2);
     expect(disks.damage(2, "checksum", "y")).toBe(true);
-    if (action === "write") await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
+    if (action === "write") await overwrite(client, "y");
     expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
     await client.sleep(3_000);
     expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
@@ -230,8 +240,10 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
     expect(replicas).toHaveLength(2);
     await lead(client, tablet, leader);
     expect(disks.damage(2, "checksum", "y")).toBe(true);
-    await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
+    await overwrite(client, "y");
     expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+    await lead(client, tablet, 2); // a follower has not read the row so far
+    await call(client, 2, ({ database }) => database.transaction((tx) => Array.fromAsync(tx.scan({ from: "y" }))));
     await client.sleep(3_000);
     expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
   }),
