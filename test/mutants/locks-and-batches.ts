@@ -113,8 +113,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/schema-change/stored-rows.ts",
-        find: "yield* withLargeRowsAlone(rows);",
-        replace: "yield* withLargeRowsAlone(rows.slice(0, -1));",
+        find: "yield* withLargeRowsAlone(page.take(count));",
+        replace: "yield* withLargeRowsAlone(page.take(count).slice(0, -1));",
       },
     ],
     why: "DDL neither checks nor copies the last row of each batch",

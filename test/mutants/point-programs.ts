@@ -67,7 +67,7 @@ export const pointProgramMutants: readonly Mutant[] = [
   mutant(
     "program-ignores-children",
     "foreign-key/parent-exists",
-    ["point-references.ts", "else if (!isChildless(check, execution)) stopProgram();", ""],
+    ["point-references.ts", "runner);\n    else if (!isChildless(check, execution)) stopProgram();", "runner);"],
     "a parent is deleted, and its children stay",
   ),
   mutant(

@@ -380,7 +380,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/pg/pg-connection.ts",
-        find: "      session.fail(); // pg-wire/error-fails-txn\n",
+        find: "    session.fail(); // pg-wire/error-fails-txn\n",
         replace: "",
       },
     ],
@@ -394,7 +394,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/pg/pg-connection.ts",
-        find: "        this.#skipsToSync = true;\n",
+        find: "      this.#skipsToSync = true;\n",
         replace: "",
       },
     ],
