@@ -20,7 +20,9 @@ export interface TransactionIdParts {
   readonly counter: number;
 }
 
-/** The character codes of the id that is being made. `toString(16)` and joining its results take three times as long. */
+/**
+ * The character codes of the id that is being made. `toString(16)` and joining its results take three times as long.
+ */
 const digits: number[] = new Array<number>(2 * TRANSACTION_ID_BYTES).fill(0);
 
 function putDigits(value: number, from: number, to: number): void {

@@ -45,7 +45,9 @@ export interface TransactionService {
   };
   /** True if a commit checks `isNew` of its writes. */
   readonly checksNewKeys?: boolean;
-  /** Costs nothing before the first call. `account` is charged for the row locks; a remote gateway chooses it itself. */
+  /**
+   * Costs nothing before the first call. `account` is charged for the row locks; a remote gateway chooses it itself.
+   */
   begin(options: PlainTransactionOptions, account?: Account): PlainTransaction;
   /**
    * One linearizable read at READ COMMITTED, without a transaction and without waiting. undefined: the tablet or the

@@ -69,7 +69,9 @@ function transferLoad(mayFail: boolean): Load {
 
   const audit = async (client: Client): Promise<End> => {
     const { end, value = [[0, 0]] } = await inSession(client, (session) => rowsOf(session, TOTALS));
-    assert(String(value) === "0,0", "participant/version-origin: a snapshot has whole transfers", { value });
+    assert(value.flat().map(String).join() === "0,0", "participant/version-origin: a snapshot has whole transfers", {
+      value,
+    });
     return end;
   };
 

@@ -3,18 +3,17 @@
  * keys of an interval have the same parts. So one search in contiguous bytes replaces a search of each layer.
  */
 import { compareBytes, concatBytes } from "../../base/bytes.ts";
-import type { Layer, SegmentPart } from "./segment-list.ts";
 
-export class PartIndex {
+export class PartIndex<Part extends { readonly from: Uint8Array; readonly to: Uint8Array }> {
   /** The bounds in ascending order. Bound i is `bytes[ends[i], ends[i + 1])`. */
   readonly #bytes: Uint8Array;
   readonly #ends: Int32Array;
   /** By the number of bounds that are not above the key. Filled on first use. */
-  readonly #parts: (readonly SegmentPart[] | undefined)[];
-  readonly #search: (key: Uint8Array) => readonly SegmentPart[];
+  readonly #parts: (readonly Part[] | undefined)[];
+  readonly #search: (key: Uint8Array) => readonly Part[];
 
   /** `search` finds the parts of a key without this index. */
-  constructor(layers: readonly Layer[], search: (key: Uint8Array) => readonly SegmentPart[]) {
+  constructor(layers: readonly (readonly Part[])[], search: (key: Uint8Array) => readonly Part[]) {
     const bounds: Uint8Array[] = [];
     for (const layer of layers) for (const { from, to } of layer) bounds.push(from, to);
     bounds.sort(compareBytes);
@@ -26,7 +25,7 @@ export class PartIndex {
     this.#search = search;
   }
 
-  partsAt(key: Uint8Array): readonly SegmentPart[] {
+  partsAt(key: Uint8Array): readonly Part[] {
     const bytes = this.#bytes;
     const ends = this.#ends;
     let low = 0;

@@ -74,7 +74,7 @@ export class SegmentList {
   readonly newest: number;
   readonly topLevel: number;
   #layers: readonly Layer[] | undefined;
-  #index: PartIndex | undefined;
+  #index: PartIndex<SegmentPart> | undefined;
 
   constructor(parts: readonly SegmentPart[]) {
     this.parts = parts.toSorted((a, b) => compareBytes(a.from, b.from));
@@ -101,7 +101,7 @@ export class SegmentList {
     return (this.#index ?? this.#buildIndex()).partsAt(key);
   }
 
-  #buildIndex(): PartIndex {
+  #buildIndex(): PartIndex<SegmentPart> {
     const { layers } = this;
     const search = (key: Uint8Array): readonly SegmentPart[] =>
       layers.flatMap((layer) => partAt(layer, key) ?? []).sort((a, b) => newestOf(b) - newestOf(a));

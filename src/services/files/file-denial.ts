@@ -4,7 +4,7 @@ import type { Requirement } from "../../access/access-rule.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { GUEST, type Principal } from "../../access/principal.ts";
-import { AlthingError } from "../../base/errors.ts";
+import type { AlthingError } from "../../base/errors.ts";
 import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import { type ObjectCheck, type ObjectStore, ObjectStoreError } from "../../fs/objects/object-store.ts";

@@ -168,7 +168,9 @@ export interface Table extends Relation {
     readonly constraints: readonly Oid[];
     readonly notNull: readonly number[];
   };
-  /** The storage in which writers log the keys of changed rows during an online schema change (`dml/rewrite-log.ts`). */
+  /**
+   * The storage in which writers log the keys of changed rows during an online schema change (`dml/rewrite-log.ts`).
+   */
   readonly changeLog?: number;
   /** Withdrawn logs. Transactions open at that time may still write to them (online-ddl/log-withdrawn). */
   readonly oldLogs?: readonly number[];

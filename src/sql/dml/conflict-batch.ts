@@ -149,7 +149,8 @@ export class ConflictBatch {
 
   /** Adds the values of `keys` to `values`. False: they are too large, or a key is. */
   async #read(keys: Keys, values: Map<string, Uint8Array | undefined>): Promise<boolean> {
-    const { batchSizes, limits, pause } = this.#statement.large;
+    const { large } = this.#statement;
+    const { batchSizes, limits } = large;
     const names = [...keys.keys()].sort(); // tablets find ascending keys faster
     for (let from = 0, count = Math.min(FIRST_KEYS, batchSizes.pageRows); from < names.length; ) {
       const some = names.slice(from, (from += count));
@@ -166,7 +167,7 @@ export class ConflictBatch {
       }
       if ((this.#bytes += bytes) > LARGE_FACTOR * batchSizes.segmentBytes) return false;
       if (4 * bytes <= batchSizes.segmentBytes) count = Math.min(4 * count, batchSizes.pageRows);
-      await pause();
+      await large.pause();
     }
     return true;
   }

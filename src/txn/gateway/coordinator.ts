@@ -2,7 +2,8 @@
  * Commits one transaction, at its gateway: two-phase commit over the tablets that the transaction touched.
  * Owns    the order of the requests (validate, prepare, decide, resolve), and the outcome that is reported to the
  *         client.
- * Leaves  validation to the tablets, statements to `statement-machine.ts`, transactions of dead gateways to `recovery.ts`.
+ * Leaves  validation to the tablets, statements to `statement-machine.ts`, transactions of dead gateways to
+ *         `recovery.ts`.
  * Source  Gray 1978 (two phases); Gray & Lamport 2006, section 4 (a consensus group chooses each vote, so the outcome
  *         can be found without the coordinator). The traps are in docs/internals/two-phase-commit.md.
  *

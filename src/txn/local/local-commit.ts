@@ -15,7 +15,11 @@
  * T1's entry, and its client is told to retry. If T2's entry were applied, the retry would withdraw the money twice.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
-import type { Hurried } from "../tablet/voted-commits.ts";
+
+/** Has the entries that end a transaction proposed without further delay. */
+export interface Hurried {
+  hurry(): void;
+}
 
 export class LocalCommit {
   readonly at: Timestamp;

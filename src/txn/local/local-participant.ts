@@ -13,9 +13,9 @@ import { responseFor } from "../tablet/leader-responses.ts";
 import { addsData, type Prepare } from "../tablet/tablet-command.ts";
 import { encodeCommand } from "../tablet/tablet-command-codec.ts";
 import type { TabletLeader } from "../tablet/tablet-leader.ts";
-import { type Hurried, hasIntent } from "../tablet/voted-commits.ts";
+import { hasIntent } from "../tablet/voted-commits.ts";
 import type { RequestOf, TabletResponse, TabletWork, TransactionId, Write } from "../tablet-protocol.ts";
-import { LocalCommit } from "./local-commit.ts";
+import { type Hurried, LocalCommit } from "./local-commit.ts";
 import type { LocalDriver } from "./local-driver.ts";
 
 /** What a participant needs of `local-tablet.ts`. */

@@ -405,7 +405,9 @@ export class LocalTransaction implements LocalCalls {
     return false;
   }
 
-  /** Proposes the commit, if the transaction is small and has used only tablets that it writes, and that are led here. */
+  /**
+   * Proposes the commit, if the transaction is small and has used only tablets that it writes, and that are led here.
+   */
   propose(machine: Transaction): boolean {
     const { state } = machine;
     const key = this.#commit === undefined && machine.mayPropose && isSmall(state) ? state.buffer.first : undefined;

@@ -103,7 +103,8 @@ export class RowSender {
     for (const key of final.changed) this.changed.push(key.slice());
     if (final.busy === undefined) this.#pieceBytes = Math.min(2 * this.#pieceBytes, options.flushBytes);
     else this.#blocked.push({ ...rows, span: { from: final.busy.slice(), to: rows.span.to } });
-    // An attempt that has timed out may still be waiting at the tablet. Left to V8, a load would cause full collections.
+    // An attempt that has timed out may still be waiting at the tablet. Left to V8, a load would cause full
+    // collections.
     if (final.busy === undefined && !call.wasRetried && isExclusive(rows.bytes)) freeIfLarge(rows.bytes);
     return final;
   }

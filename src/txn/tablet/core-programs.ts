@@ -1,6 +1,7 @@
 /**
  * The row programs that run on the core thread, because they cost less than passing their rows through a reader thread:
  * those of ANALYZE and of DDL. They need no SQL. The invariants of `row-programs.ts` apply.
+ * Source  sending the query to the data: Bacon et al. 2017, "Spanner: Becoming a SQL System", section 3.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";

@@ -6,6 +6,7 @@
  *     key prefix · data
  *
  * All numbers are little-endian u32. The bounds of a row are offsets in the data.
+ * Source  blocks of rows with an array of offsets: Gray & Reuter 1993, chapter 14.
  */
 import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { freeMemory, isExclusive, markExclusive } from "../../base/exclusive-memory.ts";

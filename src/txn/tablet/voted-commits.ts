@@ -14,17 +14,12 @@
  */
 import { RenewedMap } from "../../base/renewed-map.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
-import type { LocalCommit } from "../local/local-commit.ts";
+import type { Hurried, LocalCommit } from "../local/local-commit.ts";
 import type { TransactionId } from "../tablet-protocol.ts";
 import type { InFlightWrite } from "./in-flight-writes.ts";
 import type { LeaderMemory } from "./leader-reads.ts";
 import { intentOn } from "./transaction-records.ts";
 import type { Blocker } from "./write-conflicts.ts";
-
-/** Has the entries that end a transaction proposed without further delay. */
-export interface Hurried {
-  hurry(): void;
-}
 
 export type VoteEvent = {
   readonly transaction: TransactionId;

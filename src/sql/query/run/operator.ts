@@ -86,7 +86,7 @@ export function collectRows(point: PointRows, runtime: Runtime, rows: SqlRow[] =
 }
 
 /** point/bounded, for rows that are computed and not read. Stops the program where an operator would yield. */
-export const spendAtOnce = (runtime: Runtime, rows: number): void => void atOnce(runtime.spend(rows));
+export const spendAtOnce = (runtime: Runtime, rows: number): void => atOnce(runtime.spend(rows));
 
 /** Passes on the rows of the inputs, one input after the other. An input without a point form stops the program. */
 export function concatRows(inputs: readonly Operator[], runtime: Runtime, take: (row: SqlRow) => boolean): void {
