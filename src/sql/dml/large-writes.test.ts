@@ -136,6 +136,23 @@ test.each(["index", "unique index"])(
   },
 );
 
+test.each(["", "create trigger x before insert on t for each row execute function f()"])(
+  "a rewrite and an index build write all rows of many pages: %s",
+  async (trigger) => {
+    const sizes = { ...defaultBatchSizes, largeKeys: 4, pageRows: 8, firstPageRows: 8, segmentBytes: 200 };
+    const { session, stored } = await open({ batchSizes: sizes });
+    await session.run(`create table t (id int, n int); insert into t select i, i % 7 from generate_series(1, 100) i;
+      create function f() returns trigger language plpgsql as 'begin perform from t; return new; end'; ${trigger}`);
+    expect(await session.run("alter table t add primary key (id); create index on t (n)")).toEqual([
+      "ALTER TABLE",
+      "CREATE INDEX",
+    ]);
+    expect(await session.run("select count(*), sum(id) from t")).toEqual(["100|5050"]);
+    expect((await stored()).length).toBeGreaterThanOrEqual(200);
+    expect(await session.run("set enable_seqscan = off; select count(*) from t where n >= 0")).toContain("100");
+  },
+);
+
 describe.each([1, 3_000])("write-stream/unchanged: an INSERT of %i rows", (count) => {
   test.each([
     ["read committed", "delete from t", /^INSERT/],
@@ -222,6 +239,27 @@ describe("copy-lines/same-rows", () => {
       results.push(found);
     }
     expect(results[1]).toEqual(results[0]);
+  });
+
+  test("each row takes one value of each default, also if its line is declined", async () => {
+    const data = Array.from({ length: 150 }, (_, i) => (i % 7 === 3 ? `"a""${i}"\n` : i % 5 === 0 ? "\n" : `${i}\n`));
+    const results: unknown[] = [];
+    for (const { server, session, stored } of [await open(), await open(withBatchesOf(1))]) {
+      await session.run(`create table d (id serial primary key, s text, k int8 generated always as identity (increment 3),
+        note text not null default 'é', nothing int default null, n int default 100 / (currval('d_id_seq') - 170))`);
+      for (let i = 0; i < 2; i++)
+        results.push(await copy(server, session, "copy d (s) from stdin (format csv)", [utf8(data.join(""))]));
+      results.push(await session.run("select count(*), max(id), max(k) from d"), await stored());
+    }
+    expect(results.slice(0, 3)).toEqual(["COPY 150", "22012|division by zero||COPY d, line 20", ["150|150|448"]]);
+    expect(results.slice(4)).toEqual(results.slice(0, 4));
+  });
+
+  test("a default that fails is not evaluated again", async () => {
+    const { server, session } = await open();
+    await session.run("create sequence s; create table d (s text, n int default 100 / (nextval('s') - 140))");
+    const result = await copy(server, session, "copy d (s) from stdin", [utf8("a\n".repeat(150))]);
+    expect(result).toBe("22012|division by zero||COPY d, line 140");
   });
 
   test.each([

@@ -19,6 +19,13 @@ export function spillWrites(writer: TableWriter, execution: ChangeExecution): Pr
   return isDue || hasManyChecks(execution) ? bound(execution, isDue ? "spill" : undefined) : undefined;
 }
 
+/** As `spillWrites`, for a statement that has written a row, and knows that it will be large. */
+export function becomeLarge(writer: TableWriter, execution: ChangeExecution): Promise<void> | undefined {
+  if (writer.mayRunSql) return undefined; // `spillWrites` would end the stream
+  addDescriber(writer, execution);
+  return bound(execution, "spill");
+}
+
 /** Replaces `spillWrites` in a statement that has to find its own rows: they are in its map, or in the transaction. */
 export function flushWrites(execution: ChangeExecution): Promise<void> | undefined {
   const { isDue, stream } = execution.statement.writes;

@@ -3,7 +3,7 @@
 import type { Node } from "@pgsql/types";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Column, Table } from "../catalog/relation.ts";
-import { andThen } from "../maybe-promise.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { DEFAULT_VALUE, type PlanContext, type TableExpression } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import { planInputCheck, planTableExpression } from "../query/table-expressions.ts";
@@ -12,9 +12,11 @@ import { involvesDomain } from "../values/domain-type.ts";
 import type { RowReader, StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
-import { spillWrites } from "./large-writes.ts";
+import { ColumnDefaults } from "./column-defaults.ts";
+import { becomeLarge, spillWrites } from "./large-writes.ts";
 import { isPackable, PackedRows } from "./packed-rows.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
@@ -65,12 +67,48 @@ function planCondition(
   });
 }
 
+/** Keeps the defaults of one row, so that a row that changes to the general path takes one value of a sequence. */
+class KeptDefaults extends ColumnDefaults {
+  readonly #kept: (MaybePromise<SqlValue> | undefined)[] = [];
+  /** Settles with the last default that had to wait. */
+  pending: Promise<unknown> | undefined;
+
+  /** Returns undefined if the value has to wait, or has failed. */
+  peek(position: number, execution: ChangeExecution): SqlValue | undefined {
+    let value = this.#kept[position];
+    try {
+      if (value === undefined) value = super.value(position, execution);
+    } catch (error) {
+      value = Promise.reject(error); // evaluated again, it might succeed with the next value of a sequence
+    }
+    this.#kept[position] = value;
+    if (!(value instanceof Promise)) return value;
+    this.pending = value.catch(() => undefined); // the caller of `value` sees the failure
+    return undefined;
+  }
+
+  override value(position: number, execution: ChangeExecution): MaybePromise<SqlValue> {
+    const kept = this.#kept[position];
+    if (kept === undefined) return super.value(position, execution);
+    this.#kept[position] = undefined;
+    return kept;
+  }
+
+  /** The row has been added. */
+  forget(positions: readonly number[]): void {
+    for (const position of positions) this.#kept[position] = undefined;
+  }
+}
+
 export class TableLoader {
   readonly table: Table;
   readonly columns: readonly Column[];
   readonly types: readonly SqlType[];
-  /** True if a row needs only its given values and NOT NULL: no default or other expression, except for checks. */
+  /** True if a row needs no expression except its defaults and checks, and those have no effects but `nextval`. */
   readonly acceptsStoredRows: boolean;
+  /** The positions of the columns that are not listed, and have a default. */
+  readonly defaulted: readonly number[];
+  readonly #defaults: KeptDefaults;
   readonly #isView: boolean;
   readonly #writer: TableWriter;
   readonly #complete: RowCompletion;
@@ -90,9 +128,14 @@ export class TableLoader {
     this.#writer = new TableWriter(context, table);
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
     const condition = where && planCondition(context, table, where);
+    this.#defaults = new KeptDefaults(context, table);
+    this.defaulted = table.columns.flatMap((it, i) =>
+      this.columns.includes(it) || (it.default ?? it.identity) === undefined ? [] : i,
+    );
     // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
     const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context, {
       where: condition,
+      defaults: this.#defaults,
     });
     this.#complete = withInputChecks(context, this.types, complete);
     this.#execution = execution;
@@ -109,9 +152,8 @@ export class TableLoader {
     this.acceptsStoredRows =
       (where ?? table.changeLog ?? table.announced ?? table.partitioning ?? this.#writer.triggers) === undefined &&
       this.#writer.capture === undefined &&
-      table.columns.every(
-        (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
-      ) &&
+      table.columns.every(({ generated }) => generated === undefined) &&
+      (this.defaulted.length === 0 || this.#defaults.volatileRoutines.length === 0) &&
       !this.#writer.columnTypes.some(involvesDomain) &&
       this.#checks.every(({ isVolatile }) => !isVolatile) &&
       table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
@@ -161,6 +203,17 @@ export class TableLoader {
     execution.check?.();
   }
 
+  /** The input has about `rows` rows or more. If those make the statement large, it is large once it has a row. */
+  expect(rows: number): Promise<void> | undefined {
+    const keys = rows * (1 + this.table.indexes.filter(({ storage }) => storage !== this.table.rows.storage).length);
+    return keys < this.#execution.session.batchSizes.largeKeys ? undefined : becomeLarge(this.#writer, this.#execution);
+  }
+
+  /** The default of one of `defaulted` for the next row. Undefined: the caller must pass that row to `add`. */
+  defaultOf(position: number): SqlValue | undefined {
+    return this.#defaults.peek(position, this.#execution);
+  }
+
   /** False: the caller must pass the row to `add`, which reports a violation. */
   passesChecks(row: Uint8Array): boolean {
     if (this.#checks.length === 0) return true;
@@ -183,6 +236,7 @@ export class TableLoader {
     const packed = (this.#packed ??= new PackedRows(this.#writer, this.table.indexes, this.#execution));
     packed.addRow(row, 0, length);
     this.#writer.counters.inserted++;
+    if (this.defaulted.length > 0) this.#defaults.forget(this.defaulted);
     // Values may be views of the row, whose buffer is reused
     if (this.#hasParents)
       this.#execution.work.recordInsert(this.table, packed.reader.open(row.slice(0, length)).values());
@@ -191,6 +245,9 @@ export class TableLoader {
 
   /** Call after adding rows. Bounds the memory, and yields when due. The caller must await the promise, if any. */
   pause(): Promise<void> | undefined {
+    const { pending } = this.#defaults;
+    this.#defaults.pending = undefined;
+    if (pending !== undefined) return pending.then(() => this.pause()); // session-roles/one-at-a-time
     const spilled = spillWrites(this.#writer, this.#execution);
     const isDue = this.#count - this.#pausedAt >= BATCH_ROWS || this.#execution.environment.budget.isDue;
     return isDue ? this.#yield(spilled) : spilled;

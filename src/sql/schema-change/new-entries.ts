@@ -2,7 +2,7 @@
 import { valuesOfEntry } from "../catalog/table-entries.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { couldNotCreate } from "../dml/change-work.ts";
-import { finishWrites, spillWrites } from "../dml/large-writes.ts";
+import { becomeLarge, finishWrites, spillWrites } from "../dml/large-writes.ts";
 import { PackedRows } from "../dml/packed-rows.ts";
 import type { TableEntry } from "../dml/table-indexes.ts";
 import type { TableWriter } from "../dml/table-writer.ts";
@@ -33,6 +33,13 @@ export class NewEntries {
   packed(): PackedRows | undefined {
     if (this.#execution.statement.writes.stream === undefined) return undefined;
     return (this.#packed ??= new PackedRows(this.#writer, this.#writer.table.indexes, this.#execution));
+  }
+
+  /** At least `rows` more rows follow. If those make the statement large, `packed` works from now on. */
+  async expect(rows: number): Promise<void> {
+    const { statement, session } = this.#execution;
+    if (statement.writes.stream === undefined && rows >= session.batchSizes.largeKeys)
+      await becomeLarge(this.#writer, this.#execution)?.catch(rethrow);
   }
 
   async add(entries: readonly TableEntry[]): Promise<void> {

@@ -100,8 +100,13 @@ export class StoredRows implements RowChanges {
   ): AsyncGenerator<readonly StoredRow[]> {
     const { execution } = this.#options;
     const program = options.limit === undefined ? () => PACKING_PROGRAM : undefined;
-    for await (const rows of reads.scan(tableRange(table.rows.storage), { ...options, program })) {
+    for await (const rows of reads.scan(tableRange(table.rows.storage), {
+      ...options,
+      program,
+      isLarge: addPacked !== undefined,
+    })) {
       const page = new PackedPage(rows);
+      if (addPacked !== undefined) await sink?.expect(page.count);
       while (page.isValid) {
         const packed = addPacked && sink?.packed();
         const count = sink?.pageRows ?? this.#sizes.storedRows;

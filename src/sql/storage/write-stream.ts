@@ -4,8 +4,8 @@
  *
  * write-stream/order-independent. The result is that of a small statement, whatever the order of the writes: a row may
  *     take a key that another row vacates. So all writes of a key are combined before any is sent. Only a statement
- *     that removes nothing may send early, and does so while the keys of a storage ascend. After the first
- *     segment such keys are encoded as they arrive, without the sort.
+ *     that removes nothing may send early, and does so while the keys of a storage ascend. Such keys are
+ *     encoded as they arrive, without the sort.
  * write-stream/unique. Two values for one key are a duplicate. So is an insert of a key that has a value, unless the
  *     statement also removes it.
  * write-stream/unchanged. Above READ COMMITTED, an insert fails with 40001 if its key was deleted after the snapshot.
@@ -19,6 +19,7 @@
 import { assert } from "../../base/assert.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { markExclusive } from "../../base/exclusive-memory.ts";
+import type { CursorRow } from "../../keyspace/runs/provisional-run.ts";
 import { segmentCursor } from "../../keyspace/runs/row-merge.ts";
 import { openSegment } from "../../keyspace/runs/segment.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -27,9 +28,9 @@ import { portableChecksums } from "../../txn/runs/run-rows.ts";
 import { VALUE_OFFSET } from "../../txn/tablet/stored-value.ts";
 import type { IngestBatch, TransactionService } from "../../txn/transaction-service.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
-import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
+import { ExternalSort, type SortContext, type SortedRecords } from "./external-sort.ts";
 import { storageOfKey, storageRange } from "./row-keys.ts";
-import { compareSlices, SortBuffer } from "./sort-buffer.ts";
+import { compareSlices } from "./sort-buffer.ts";
 import { sizeError } from "./storage-errors.ts";
 
 /** `put` and `weakPut` need no existence check. `weakPut` has the strength `no-key-update`. */
@@ -67,7 +68,7 @@ interface Lane {
   last: Uint8Array | undefined;
   /** A key has been out of order, so nothing more is sent early. */
   isScattered: boolean;
-  /** The next segment, with ascending keys above `last`. They precede the writes in `sort`. */
+  /** The next segment, with ascending keys above `last`. `sort.buffer` is empty meanwhile. */
   writer: IngestWriter | undefined;
 }
 
@@ -110,15 +111,33 @@ export class WriteStream {
     checkWrite(keyEnd, to - from, this.#context.limits);
     const storage = storageOfKey(key);
     const lane = this.#lastLane?.storage === storage ? this.#lastLane : this.#laneOf(storage);
-    const { writer } = lane;
     this.#newBytes += keyEnd + to - from;
-    if (writer !== undefined && !lane.isScattered) {
-      const rule = this.#rules?.[kind];
-      if (rule !== undefined && (writer.rows > 0 ? writer.endsBefore(key, keyEnd) : isAboveLast(lane, key, keyEnd)))
-        return writer.put(key, 0, keyEnd, value, from, to, rule);
+    if (this.sendsEarly && !lane.isScattered) {
+      const { writer } = lane;
+      const rule = (this.#rules ??= rulesOf(this.checksChanges))[kind];
+      if (rule !== undefined && (writer?.endsBefore(key, keyEnd) ?? isAboveLast(lane, key, keyEnd)))
+        return (writer ?? this.#beginSegment(lane)).put(key, 0, keyEnd, value, from, to, rule);
       lane.isScattered = true;
+      this.#moveToSort(lane);
     }
     lane.sort.buffer.add(kind, key, 0, keyEnd, value, from, to);
+  }
+
+  /** The first segment grows as needed, because a statement may write a few rows to each of many partitions. */
+  #beginSegment(lane: Lane): IngestWriter {
+    return (lane.writer = lane.last === undefined ? new IngestWriter(this.#context.kernels) : this.#newWriter());
+  }
+
+  #moveToSort(lane: Lane): void {
+    const { writer, storage, sort } = lane;
+    if (writer === undefined) return;
+    lane.writer = undefined;
+    const segment = openSegment(writer.finish().segment, this.#context.kernels ?? portableChecksums);
+    for (const cursor = segmentCursor(segment, storageRange(storage)); cursor.isValid; cursor.next()) {
+      const { bytes, start, end, tag } = cursor.rows[0] as CursorRow; // each key has one
+      const kind = this.#rules?.indexOf(tag) ?? WriteKind.insert;
+      sort.buffer.add(kind, cursor.keyBytes, 0, cursor.keyLength, bytes, start + VALUE_OFFSET, end);
+    }
   }
 
   #laneOf(storage: number): Lane {
@@ -135,9 +154,8 @@ export class WriteStream {
     const context = this.#context;
     const { segmentBytes, sortBytes } = context.batchSizes;
     this.#newBytes = 0;
-    for (const lane of this.sendsEarly ? this.#lanes.values() : []) {
-      const isDue = lane.isScattered ? lane.writer !== undefined : bytesOf(lane) >= segmentBytes;
-      const duplicate = isDue ? await this.#sendEarly(lane) : undefined;
+    for (const lane of this.#lanes.values()) {
+      const duplicate = (lane.writer?.bytes ?? 0) >= segmentBytes ? await this.#sendEncoded(lane) : undefined;
       if (duplicate !== undefined) return duplicate;
     }
     const lanes = [...this.#lanes.values()].sort((a, b) => bytesOf(b) - bytesOf(a));
@@ -146,38 +164,18 @@ export class WriteStream {
       // A buffer may be half empty
       if (bytes < sortBytes && context.hasCapacity(2 * bytes - this.#heldBytes)) break;
       bytes -= bytesOf(lane);
-      const duplicate = await this.#sendEncoded(lane);
-      if (duplicate !== undefined) return duplicate;
+      this.#moveToSort(lane);
       await lane.sort.spill();
     }
     this.#setHeldBytes(2 * bytes);
     return undefined;
   }
 
-  /** Sends the lane's writes if their keys ascend, and then begins its next segment. */
-  async #sendEarly(lane: Lane): Promise<Uint8Array | undefined> {
-    const { buffer } = lane.sort;
-    let duplicate: Uint8Array | undefined;
-    if (lane.writer !== undefined) duplicate = await this.#sendEncoded(lane);
-    else {
-      const first = buffer.keyAt(0);
-      lane.isScattered = !buffer.isAscending || !isAboveLast(lane, first, first.length);
-      if (lane.isScattered) return undefined;
-      lane.last = buffer.keyAt(buffer.count - 1).slice();
-      duplicate = await this.#send(new SortedRecords([], buffer), 2 * this.#context.batchSizes.segmentBytes);
-      if (duplicate === undefined) lane.sort.buffer = new SortBuffer();
-    }
-    this.#rules ??= rulesOf(this.checksChanges);
-    if (duplicate === undefined && !lane.isScattered) lane.writer = this.#newWriter();
-    return duplicate;
-  }
-
   async #sendEncoded(lane: Lane): Promise<Uint8Array | undefined> {
     const duplicate = lane.writer === undefined ? undefined : await this.#drain(PENDING_MAX - 1);
     const { writer } = lane;
-    if (duplicate !== undefined) return duplicate;
+    if (duplicate !== undefined || writer === undefined) return duplicate;
     lane.writer = undefined;
-    if (writer === undefined || writer.rows === 0) return undefined;
     lane.last = writer.lastKey();
     this.#track(writer.finish());
     return undefined;
@@ -190,9 +188,11 @@ export class WriteStream {
 
   /** Sends all writes, and waits for their results. */
   async finish(): Promise<Uint8Array | undefined> {
-    const { segmentBytes } = this.#context.batchSizes;
     for (const lane of this.#lanes.values()) {
-      const duplicate = (await this.#sendEncoded(lane)) ?? (await this.#send(await lane.sort.sorted(), segmentBytes));
+      if (lane.sort.hasSpilled) this.#moveToSort(lane); // so that the segments do not overlap
+      const duplicate = await (lane.writer === undefined
+        ? this.#send(await lane.sort.sorted())
+        : this.#sendEncoded(lane));
       if (duplicate !== undefined) return duplicate;
     }
     return await this.#drain(0);
@@ -201,7 +201,7 @@ export class WriteStream {
   /** After a duplicate: the last value for this key that has not been sent early, if any. */
   async find(key: Uint8Array): Promise<Uint8Array | undefined> {
     const lane = this.#lanes.get(storageOfKey(key));
-    if (lane?.writer !== undefined) this.#moveToSort(lane, lane.writer);
+    if (lane !== undefined) this.#moveToSort(lane);
     const records = await lane?.sort.sorted();
     let found: Uint8Array | undefined;
     for (let count = 1; records !== undefined && (await records.next()); count++) {
@@ -210,15 +210,6 @@ export class WriteStream {
       if (count % 4_096 === 0) await this.#context.pause();
     }
     return found;
-  }
-
-  #moveToSort(lane: Lane, writer: IngestWriter): void {
-    lane.writer = undefined;
-    if (writer.rows === 0) return;
-    const segment = openSegment(writer.finish().segment, this.#context.kernels ?? portableChecksums);
-    for (const cursor = segmentCursor(segment, storageRange(lane.storage)); cursor.isValid; cursor.next())
-      for (const { bytes, start, end } of cursor.rows.slice(0, cursor.count))
-        lane.sort.buffer.add(WriteKind.insert, cursor.keyBytes, 0, cursor.keyLength, bytes, start + VALUE_OFFSET, end);
   }
 
   close(): void {
@@ -233,8 +224,9 @@ export class WriteStream {
     this.#heldBytes = bytes;
   }
 
-  async #send(records: SortedRecords, segmentBytes: number): Promise<Uint8Array | undefined> {
+  async #send(records: SortedRecords): Promise<Uint8Array | undefined> {
     const { batchSizes } = this.#context;
+    const { segmentBytes } = batchSizes;
     const rowsMax = this.sendsEarly ? Number.POSITIVE_INFINITY : batchSizes.segmentRows;
     const encoder = new SegmentEncoder(records, rulesOf(this.checksChanges), () => this.#newWriter());
     for (;;) {

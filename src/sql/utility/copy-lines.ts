@@ -12,6 +12,7 @@ import { compareSlices } from "../storage/sort-buffer.ts";
 import { RowBuilder } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
 import { DECLINED, type TextConverter, textConverter } from "../values/stored-text.ts";
 import { writeStored } from "../values/stored-value.ts";
 import { textOfBytes } from "../values/text-types.ts";
@@ -30,6 +31,16 @@ interface Target {
   /** Its position in a line, or −1. */
   readonly field: number;
   readonly convert: TextConverter | undefined;
+}
+
+/** The general path raises it again, with its context. Unlike a cancellation or a lack of resources, it repeats. */
+const isDataError = (error: unknown): boolean => error instanceof SqlError && !error.sqlState.startsWith("5");
+
+/** The number of line feeds. */
+export function countLines(text: Uint8Array): number {
+  let count = 0;
+  for (let at = text.indexOf(NEWLINE); at >= 0; at = text.indexOf(NEWLINE, at + 1)) count++;
+  return count;
 }
 
 // Offsets are below the end of the input, and positions below the number of fields, so indexing never fails.
@@ -51,6 +62,8 @@ export class CopyLines {
   readonly #ends: Int32Array;
   readonly #kinds: Uint8Array;
   #valueCount = 0;
+  /** By column: the defaults of the current line, and otherwise NULL. */
+  readonly #defaults: SqlValue[];
 
   static supports({ forceNull, forceNotNull }: CopyFormat, loader: TableLoader): boolean {
     return loader.acceptsStoredRows && loader.columns.length > 0 && forceNull.size + forceNotNull.size === 0;
@@ -72,6 +85,7 @@ export class CopyLines {
       return { column, type, field: columns.indexOf(column), convert: textConverter(type, column.typmod) };
     });
     this.#row = new RowBuilder(storedColumns, ROW_BYTES_MAX);
+    this.#defaults = storedColumns.map(() => null);
     this.#starts = new Int32Array(columns.length);
     this.#ends = new Int32Array(columns.length);
     this.#kinds = new Uint8Array(columns.length);
@@ -87,7 +101,7 @@ export class CopyLines {
     let at = from;
     for (this.count = 0; at < to && (this.count === 0 || !budget.isDue); this.count++) {
       const next = this.#split(text, at, to, isCrLf);
-      const length = next === DECLINED ? DECLINED : this.#encode(text, environment);
+      const length = next === DECLINED || !this.#computeDefaults() ? DECLINED : this.#encode(text, environment);
       if (length === DECLINED || length > rowBytesMax || !this.#loader.passesChecks(this.#row.bytes)) break;
       this.#loader.addStored(this.#row.bytes, length);
       budget.spend(4 * length); // padding may make a row much longer than its line
@@ -133,6 +147,18 @@ export class CopyLines {
     return DECLINED;
   }
 
+  #computeDefaults(): boolean {
+    const { defaulted } = this.#loader;
+    for (let i = 0; i < defaulted.length; i++) {
+      const position = defaulted[i] as number;
+      const value = this.#loader.defaultOf(position);
+      if (value === undefined) return false;
+      this.#defaults[position] = value;
+      if (value !== null) this.#valueCount++;
+    }
+    return true;
+  }
+
   /** Returns the length of the row. */
   #encode(text: Uint8Array, environment: SqlEnvironment): number {
     const targets = this.#targets;
@@ -141,6 +167,12 @@ export class CopyLines {
     for (let i = 0; i < targets.length; i++) {
       const target = targets[i] as Target;
       const { field, convert } = target;
+      const value = field < 0 ? (this.#defaults[i] ?? null) : null;
+      if (value !== null) {
+        ends[i] = at = this.#store(value, target, at, environment);
+        if (at === DECLINED) return DECLINED;
+        continue;
+      }
       const kind = field < 0 ? Field.null : this.#kinds[field];
       if (kind === Field.null) {
         if (target.column.isNotNull) return DECLINED;
@@ -159,16 +191,24 @@ export class CopyLines {
   }
 
   /** Converts a field with its type's input function, and returns the end of the value. */
-  #parse(field: Uint8Array, { type, column }: Target, at: number, environment: SqlEnvironment): number {
-    const out = this.#scratch.clear();
+  #parse(field: Uint8Array, target: Target, at: number, environment: SqlEnvironment): number {
+    let value: SqlValue = null;
     try {
       const text = textOfBytes(field);
-      const value = type.parse(this.#format.isCsv ? text : unescaped(text), column.typmod, environment);
-      if (value === null) return DECLINED;
+      value = target.type.parse(this.#format.isCsv ? text : unescaped(text), target.column.typmod, environment);
+    } catch (error) {
+      if (!isDataError(error)) throw error;
+    }
+    return value === null ? DECLINED : this.#store(value, target, at, environment);
+  }
+
+  #store(value: SqlValue, { type }: Target, at: number, environment: SqlEnvironment): number {
+    const out = this.#scratch.clear();
+    try {
       writeStored(out, value, type, environment.types);
     } catch (error) {
-      if (error instanceof SqlError && !error.sqlState.startsWith("5")) return DECLINED;
-      throw error;
+      if (!isDataError(error)) throw error;
+      return DECLINED;
     }
     if (at + out.length > ROW_BYTES_MAX) return DECLINED;
     out.copyTo(this.#row.bytes, at);

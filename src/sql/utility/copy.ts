@@ -29,7 +29,7 @@ import { binaryCopyIn } from "./copy-binary.ts";
 import { inputConverter } from "./copy-encoding.ts";
 import { checkText } from "./copy-files.ts";
 import { CopyParser } from "./copy-format.ts";
-import { CopyLines } from "./copy-lines.ts";
+import { CopyLines, countLines } from "./copy-lines.ts";
 import { type CopyOptions, checkForced, checkFormat, formatOf } from "./copy-options.ts";
 import { copyTo, type Files } from "./copy-to.ts";
 import { PendingInput } from "./pending-input.ts";
@@ -37,6 +37,7 @@ import { Utf8Decoder } from "./utf8-decoder.ts";
 
 /** A few hundred lines. The node runs other work between chunks, however much the client sends in one message. */
 const CHUNK_BYTES = 16 * 1024;
+const FIRST_BYTES = 1024;
 /** The same for `copy-lines.ts`, which is faster. */
 const LINES_BYTES = 64 * 1024;
 
@@ -227,7 +228,11 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
   };
   const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
   const write = async (bytes: Uint8Array): Promise<void> => {
+    // The general path is slow and cold, so a large input leaves it after its first rows.
+    const lineCount =
+      lines === undefined || loader.isLarge ? 0 : parser.line + countLines(bytes.subarray(0, LINES_BYTES));
     for (let at = 0; at < bytes.length; ) {
+      if (lineCount > 0 && !loader.isLarge) await loader.expect(lineCount);
       const from = at;
       const isLarge = lines !== undefined && loader.isLarge;
       const { isCrLf } = parser;
@@ -237,7 +242,7 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
         await loader.pause();
       }
       if (at > from) continue;
-      const chunk = bytes.subarray(from, from + CHUNK_BYTES);
+      const chunk = bytes.subarray(from, from + (lineCount > 0 && parser.line < 2 ? FIRST_BYTES : CHUNK_BYTES));
       const lineLength = isLarge ? chunk.indexOf(0x0a) + 1 : 0;
       at += lineLength > 0 ? lineLength : chunk.length;
       await add(bytes.subarray(from, at));

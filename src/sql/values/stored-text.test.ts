@@ -49,6 +49,7 @@ test.each([
   ["int2", [], integers],
   ["int4", [], integers],
   ["int8", [], [...integers, "-999999999999999", "9007199254740993"]],
+  ["float8", [], [...numbers, "0.1", "-0.0", "0.00000000000003"]],
   ["numeric", [], numbers],
   ["numeric", ["5", "2"], numbers],
   ["numeric", ["30", "3"], numbers],

@@ -41,6 +41,8 @@ export function textConverter({ schema, name }: SqlType, typmod: number): TextCo
       return integerConverter(...INT_RANGES.integer);
     case "int8":
       return integerConverter(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+    case "float8":
+      return convertDouble;
     case "numeric":
       return numericConverter(typmod);
     case "text":
@@ -121,6 +123,23 @@ function numericConverter(typmod: number): TextConverter {
     return putInteger(start === from ? size : 0 - size, out, at + 2);
   };
 }
+
+const doubleView = new DataView(new ArrayBuffer(8));
+
+/** The digits and the power of ten are exact, so their quotient is rounded correctly (Clinger 1990). */
+const convertDouble: TextConverter = (text, from, to, out, at) => {
+  const start = text[from] === MINUS ? from + 1 : from;
+  let point = start;
+  while (point < to && text[point] !== POINT) point++;
+  const scale = Math.max(0, to - point - 1);
+  if (point === start || point - start + scale > DIGITS_MAX) return DECLINED;
+  const power = POWERS[scale] as number;
+  const size = (digitsOf(text, start, point) * power + digitsOf(text, point + 1, to)) / power;
+  if (Number.isNaN(size)) return DECLINED;
+  doubleView.setFloat64(0, start === from ? size : -size, true);
+  for (let i = 0; i < 8; i++) out[at + i] = doubleView.getUint8(i);
+  return at + 8;
+};
 
 /** The number of characters, or −1 if the text is not valid UTF-8 (RFC 3629, section 4). */
 function utf8Length(text: Uint8Array, from: number, to: number): number {

@@ -71,7 +71,10 @@ export class PackingRun implements ProgramRun {
 
   #reserve(length: number): Uint8Array {
     if (length <= this.#out.length) return this.#out;
-    const larger = new Uint8Array(Math.max(length, this.#bytesMax) + (this.#bytesMax >> 3));
+    // A small table has one batch.
+    const larger = new Uint8Array(
+      this.#length === 0 ? length : Math.max(length, this.#bytesMax) + (this.#bytesMax >> 3),
+    );
     larger.set(this.#out.subarray(0, this.#length));
     return (this.#out = larger);
   }
@@ -132,6 +135,19 @@ export class PackedPage {
     this.isValid = value !== undefined;
     this.bytes = value ?? EMPTY_BYTES;
     this.end = this.bytes.length;
+  }
+
+  /** The number of rows in the page. */
+  get count(): number {
+    const view = this.#view;
+    if (view === undefined) return this.#page.length;
+    let count = 0;
+    for (let at = 0; at < view.byteLength; ) {
+      const rows = view.getInt32(at, true);
+      count += rows;
+      at += HEADER_BYTES + BOUNDS_BYTES * rows + view.getInt32(at + 4, true) + view.getInt32(at + 8, true);
+    }
+    return count;
   }
 
   /** The current key is the first `keyLength` bytes of the result, until the next call. */
