@@ -7,7 +7,7 @@
  *     empty name, which counts for every name that has neither a user nor an entry. So a number can skip, but never
  *     repeats.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import type { Directory, DirectoryUpdate } from "../coordination/directory.ts";
 import { replaceEntry } from "./entry-updates.ts";
 import { FORMER_USER_PREFIX, TOMBSTONE_PREFIX, userRow } from "./user-rows.ts";
@@ -17,6 +17,8 @@ export interface FormerUsers {
   readonly count: number;
   readonly lastRemovedAtMs: number;
 }
+
+const formerUsersEntry = c.struct<FormerUsers>({ count: c.varint, lastRemovedAtMs: c.u53 });
 
 export interface NameChanges {
   readonly created?: readonly string[];
@@ -38,8 +40,7 @@ export function formerUsers(directory: Directory, name: string): FormerUsers {
 
 function stored(directory: Directory, name: string): FormerUsers | undefined {
   const entry = directory.get(FORMER_USER_PREFIX + name);
-  const input = entry && new ByteReader(entry.bytes);
-  return input && { count: input.varint(), lastRemovedAtMs: input.u53() };
+  return entry && formerUsersEntry.decode(entry.bytes);
 }
 
 /** The updates that must be applied together with the creation or removal of these users. */
@@ -65,11 +66,7 @@ export function renumbering(
     for (const name of merged) next.set(name, undefined);
   }
   const replace = (name: string, to?: FormerUsers): DirectoryUpdate =>
-    replaceEntry(
-      directory,
-      FORMER_USER_PREFIX + name,
-      to && new ByteWriter().varint(to.count).u53(to.lastRemovedAtMs).finish(),
-    );
+    replaceEntry(directory, FORMER_USER_PREFIX + name, to && formerUsersEntry.encode(to));
   const updates = [...next].map(([name, to]) => replace(name, to));
   return created.length === 0 || next.has(MERGED) ? updates : [...updates, { ...replace(MERGED), changes: [] }];
 }

@@ -9,9 +9,10 @@
  * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
  *     deposit is also encrypted with the cluster secret.
  */
-import { ByteReader, ByteWriter, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import { fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
-import type { Directory, DirectoryEntry } from "../coordination/directory.ts";
+import type { Directory } from "../coordination/directory.ts";
 import type { Ports } from "../ports/ports.ts";
 import { SecretBox } from "./secret-box.ts";
 
@@ -58,7 +59,7 @@ export class JoinTokens {
     const expiresAtMs = Math.floor(nowMs + ttlMs);
     const sealed = this.#box().seal(content, { id: name, user: OWNER }, ports.random); // join/useless-afterwards
     const obsolete = directory.list(PREFIX).filter((entry) => {
-      const other = decode(entry);
+      const other = storedToken.decode(entry.bytes);
       return entry.name !== name && (other.node === node || other.expiresAtMs <= nowMs);
     });
     const kept = new Set(directory.list(PREFIX).map((entry) => creatorEntryOf(entry.name)));
@@ -66,7 +67,7 @@ export class JoinTokens {
     const orphans = directory.list(CREATOR_PREFIX).filter((entry) => !kept.has(entry.name));
     const changes = [
       ...[...obsolete, ...orphans].map((entry) => ({ name: entry.name, bytes: undefined })),
-      { name, bytes: encode({ node, expiresAtMs, sealed }) },
+      { name, bytes: storedToken.encode({ node, expiresAtMs, sealed }) },
       ...(creator === undefined ? [] : [{ name: creatorEntryOf(name), bytes: utf8(creator) }]),
     ];
     if (await directory.update({ expect: [{ name, version: 0 }], changes })) return expiresAtMs;
@@ -80,7 +81,7 @@ export class JoinTokens {
     const name = this.#nameOf(claim);
     const entry = directory.get(name);
     if (entry === undefined) throw denied("it is unknown to this cluster, has expired or was replaced", "ID");
-    const { node, expiresAtMs, sealed } = decode(entry);
+    const { node, expiresAtMs, sealed } = storedToken.decode(entry.bytes);
     const used = denied("it was already used", String(node));
     if (sealed.length === 0) throw used;
     if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", String(node));
@@ -91,7 +92,7 @@ export class JoinTokens {
       throw denied("the user who created it may no longer add members", String(node));
     const content = this.#box().open(sealed, { id: name, user: OWNER });
     if (content === undefined) throw denied("it belongs to an earlier cluster", String(node));
-    const changes = [{ name, bytes: encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];
+    const changes = [{ name, bytes: storedToken.encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];
     if (!(await directory.update({ expect: [{ name, version: entry.version }], changes }))) throw used;
     return { node, content };
   }
@@ -119,13 +120,7 @@ interface Stored {
   readonly sealed: Uint8Array;
 }
 
-const encode = ({ node, expiresAtMs, sealed }: Stored): Uint8Array =>
-  new ByteWriter(sealed.length + 16).u53(node).u53(expiresAtMs).raw(sealed).finish();
-
-function decode({ bytes }: DirectoryEntry): Stored {
-  const input = new ByteReader(bytes);
-  return { node: input.u53(), expiresAtMs: input.u53(), sealed: input.raw(input.remaining) };
-}
+const storedToken = c.struct<Stored>({ node: c.u53, expiresAtMs: c.u53, sealed: c.rest });
 
 function denied(reason: string, id: string): AlthingError {
   const next = `an administrator creates a new one with \`althing member token ${id}\``;

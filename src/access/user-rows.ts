@@ -97,7 +97,7 @@ const storedUser = c.versioned(
         permissions: c.optional(permissionList),
       }),
     ),
-    sql: c.trailing(c.text.map<SqlAttributes>(JSON.stringify, (text) => JSON.parse(text) as SqlAttributes)), // written here
+    sql: c.trailing(c.text.map<SqlAttributes>(JSON.stringify, (text) => JSON.parse(text) as SqlAttributes)),
   }),
 );
 const storedRole = c.versioned(

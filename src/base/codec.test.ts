@@ -57,6 +57,11 @@ test.each([
   expect(decode).toThrow(reason);
 });
 
+test("repeated() rejects more items than its limit", () => {
+  expect(c.repeated(c.u8, 2).decode(Uint8Array.of(1, 2))).toEqual([1, 2]);
+  expect(() => c.repeated(c.u8, 2).decode(Uint8Array.of(1, 2, 3))).toThrow("more than 2 elements");
+});
+
 test("encode() asserts that a variant is declared", () => {
   expect(() => message.encode({ type: "other" } as never)).toThrow(AssertionError);
 });

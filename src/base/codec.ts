@@ -149,7 +149,7 @@ export const oneOf = <const T>(values: readonly T[]): Codec<T> =>
     },
   );
 
-export const flag: Codec<boolean> = oneOf([false, true]);
+export const flag: Codec<boolean> = leaf((out, value) => out.u8(value ? 1 : 0), oneOf([false, true]).read);
 /** A flag that is absent unless it is true. */
 export const mark: Codec<boolean | undefined, true | undefined> = flag.map(
   (is) => is === true,
@@ -188,9 +188,9 @@ export const nonEmptyText: Codec<string | undefined> = text.map(
 /** Zero stands for undefined. */
 export const nonZero = <T extends number>(codec: Codec<T>): Codec<T | undefined> =>
   codec.map(
-    (value) => value ?? (0 as T),
+    (value) => value ?? (0 as T), // the brand is not written
     (value) => (value === 0 ? undefined : value),
-  ); // the brand is not written
+  );
 
 /** The number plus one, or zero for undefined. */
 export const optionalVarint: Codec<number | undefined> = varint.map(
@@ -235,13 +235,18 @@ export const list = <In, Out = In>(
     },
   );
 
-/** Items up to the end of the input, without a count. */
-export const repeated = <In, Out = In>({ write, read }: Codec<In, Out>): Codec<readonly In[], Out[]> =>
+/** Items up to the end of the input, without a count. More than `countMax` are rejected. */
+export const repeated = <In, Out = In>(
+  { write, read }: Codec<In, Out>,
+  countMax: number = Infinity,
+): Codec<readonly In[], Out[]> =>
   new Codec(
     (out, items) => items.forEach((item) => write(out, item)),
     (input) => {
       const items: Out[] = [];
-      while (input.remaining > 0) items.push(read(input));
+      while (input.remaining > 0) {
+        if (items.push(read(input)) > countMax) throw new BytesError(`more than ${countMax} elements`);
+      }
       return items;
     },
   );

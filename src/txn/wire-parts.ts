@@ -1,6 +1,6 @@
 /**
  * Codecs for the fields that several messages, log entries and rows about transactions have in common.
- * Source  the types of `tablet-protocol.ts`.
+ * Source  RFC 4506, sections 4.10 and 4.13 (bytes and lists with their length in front).
  */
 import * as c from "../base/codec.ts";
 import { keyRange } from "../keyspace/key-range.ts";

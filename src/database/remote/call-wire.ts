@@ -129,7 +129,8 @@ const step = c
     "read-at": { at: c.timestamp as typeof at, ...read }, // it has this tag only with a timestamp
   })
   .map<TransactionStep>(
-    (given) => (given.type === "read" && given.at !== undefined ? { ...given, type: "read-at" } : (given as SentStep)), // `union` asserts it
+    // `union` asserts that a step is one of these.
+    (given) => (given.type === "read" && given.at !== undefined ? { ...given, type: "read-at" } : (given as SentStep)),
     (sent) => (sent.type === "read-at" ? { ...sent, type: "read" } : sent),
   );
 

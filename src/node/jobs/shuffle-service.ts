@@ -7,10 +7,10 @@
  * shuffle-service/read-credit. Each reader has credit for `READ_AHEAD` chunks, and all readers of a node together for
  *     `MEMORY_BYTES_MAX`. So a slow task blocks no other. Chunks are responses to calls, which let heartbeats and votes
  *     pass (node-calls/paced-replies).
- * shuffle-service/bytes-or-error. A reader gets the requested bytes, in order, or an error: NOT_FOUND if they were deleted,
- *     UNREACHABLE if their node has not responded for `TIMEOUT_MS`. A restart of a node takes less.
- * shuffle-service/disk-error. A disk error while reading a run does not stop the node. The run counts as lost, and its map
- *     task is rerun.
+ * shuffle-service/bytes-or-error. A reader gets the requested bytes, in order, or an error: NOT_FOUND if they were
+ *     deleted, UNREACHABLE if their node has not responded for `TIMEOUT_MS`. A restart of a node takes less.
+ * shuffle-service/disk-error. A disk error while reading a run does not stop the node. The run counts as lost, and its
+ *     map task is rerun.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { constantDelay } from "../../base/backoff.ts";
@@ -51,7 +51,10 @@ const PAUSE_MS = 200;
 
 const shuffleCall = defineCall<readonly RunRange[], Uint8Array>(
   CallService.jobRuns,
-  c.repeated(c.struct<RunRange>({ job: c.text, attempt: c.text, file: c.text, from: c.varint, to: c.varint })),
+  c.repeated(
+    c.struct<RunRange>({ job: c.text, attempt: c.text, file: c.text, from: c.varint, to: c.varint }),
+    RUN_RANGES_MAX,
+  ),
   { encode: (bytes) => bytes, decode: (bytes) => bytes }, // `c.rest` would copy them
 );
 

@@ -15,7 +15,7 @@
  * later it starts ten seconds after the others. By the wall clock it would be dead, and all its data would be copied.
  * Its record says 70 s.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -48,6 +48,7 @@ export interface NodeLivenessOptions {
 }
 
 const VERSION = 1;
+const stored = c.versioned(VERSION, c.struct<DownRecord>({ isDead: c.flag, downMs: c.varint }));
 const PREFIX = "down/";
 const TICK_MS = 1_000;
 /** Silence is recorded in portions of this length. A large cluster needs longer ones: its heartbeats take turns. */
@@ -59,10 +60,7 @@ const CHANGES_MAX = 128;
 /** Undefined: the node is not known to be down. */
 export function downRecord(directory: Pick<Directory, "get">, node: NodeId): DownRecord | undefined {
   const entry = directory.get(PREFIX + node);
-  if (entry === undefined) return undefined;
-  const input = new ByteReader(entry.bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a node's liveness record of another version");
-  return { isDead: input.u8() === 1, downMs: input.varint() };
+  return entry && stored.decode(entry.bytes);
 }
 
 export const isDead = (directory: Pick<Directory, "get">, node: NodeId): boolean =>
@@ -131,7 +129,9 @@ export class NodeLiveness {
     const revived = directory.list(PREFIX).filter(({ name }) => !silent.has(name));
     const changes: DirectoryUpdate["changes"] = [
       ...revived.map(({ name }) => ({ name, bytes: undefined })),
-      ...[...silent].flatMap(([name, record]) => (record === undefined ? [] : [{ name, bytes: encode(record) }])),
+      ...[...silent].flatMap(([name, record]) =>
+        record === undefined ? [] : [{ name, bytes: stored.encode(record) }],
+      ),
     ].slice(0, CHANGES_MAX);
     if (changes.length === 0) return "idle";
     const expect = changes.map(({ name }) => ({ name, version: directory.get(name)?.version ?? 0 }));
@@ -156,6 +156,3 @@ export class NodeLiveness {
     return { downMs, isDead: downMs >= settings.get("replication.dead_node_timeout") };
   }
 }
-
-const encode = (record: DownRecord): Uint8Array =>
-  new ByteWriter(16).u8(VERSION).u8(Number(record.isDead)).varint(record.downMs).finish();

@@ -2,6 +2,8 @@
 import * as c from "../../base/codec.ts";
 import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
 import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
+import { CallService } from "../../group/peers/node-calls.ts";
+import { defineCall, type TypedCall } from "../../group/peers/typed-call.ts";
 import { type DiskStatus, diskStates } from "../files/disks/disk-status.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 
@@ -115,5 +117,4 @@ export const nodeReport: c.Codec<NodeReport> = c.versioned(
   }),
 );
 
-export const encodeNodeReport = (report: NodeReport): Uint8Array => nodeReport.encode(report);
-export const decodeNodeReport = (bytes: Uint8Array): NodeReport => nodeReport.decode(bytes);
+export const surveyCall: TypedCall<void, NodeReport> = defineCall(CallService.survey, c.nothing, nodeReport);

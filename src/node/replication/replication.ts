@@ -4,21 +4,19 @@
  * Leaves  each component to its own file.
  * Source  design/consensus.md#placement-and-repair.
  */
-import { EMPTY_BYTES } from "../../base/bytes.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle } from "../../group/handle.ts";
-import { CallService } from "../../group/peers/node-calls.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { NodeFiles } from "../files/node-files.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { NodeLiveness } from "../placement/node-liveness.ts";
 import { inconsistentTablets, type TabletScrub } from "../scrub/tablet-scrub.ts";
 import type { Keyspace } from "../tablets/keyspace.ts";
-import { decodeNodeReport, encodeNodeReport, type NodeReport, reportReplicas } from "./node-report.ts";
+import { type NodeReport, reportReplicas, surveyCall } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
 import { PlacementController } from "./placement-controller.ts";
 import { type ReplicationReport, replicationReport } from "./replication-report.ts";
@@ -83,7 +81,7 @@ export class Replication {
     };
     this.#scope.defer(directory.onChange(wake));
     this.#scope.defer(meta.onChange(wake));
-    keyspace.calls.handle(CallService.survey, async () => encodeNodeReport(await this.#ownReport()));
+    surveyCall.handle(keyspace.calls, () => this.#ownReport());
   }
 
   /** Asks all nodes, and takes at most two seconds. It needs no leader, and describes what this node can reach. */
@@ -140,16 +138,11 @@ export class Replication {
     const before = keyspace.map;
     const reports = new Map<NodeId, NodeReport>();
     const options = { timeoutMs: SURVEY_MS, ...(signal === undefined ? {} : { signal }) };
-    const responses = members.filter(holdsData).map(async ({ id }) => {
-      try {
-        return [id, await keyspace.calls.call(id, CallService.survey, EMPTY_BYTES, options)] as const;
-      } catch (error) {
-        if (!(error instanceof AlthingError) || hasCode(error, "ABORTED")) throw error;
-        return undefined;
-      }
-    });
-    for (const response of await Promise.all(responses))
-      if (response !== undefined) reports.set(response[0], decodeNodeReport(response[1]));
+    const asked = members.filter(holdsData).map(({ id }) => id);
+    for (const { node, response, error } of await surveyCall.each(keyspace.calls, asked, undefined, options)) {
+      if (error?.code === "ABORTED") throw error;
+      if (response !== undefined) reports.set(node, response);
+    }
     // A tablet that was created or merged away meanwhile may be in no report.
     const descriptors = before.descriptors.filter(({ tablet }) => keyspace.map.descriptorOf(tablet) !== undefined);
     const factor = settings.get("replication.factor");

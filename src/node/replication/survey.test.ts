@@ -5,7 +5,7 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import { tagOf } from "../../fs/erasure/shard-ids.ts";
 import type { ErasureLayout } from "../../fs/erasure/shard-layout.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
-import { decodeNodeReport, encodeNodeReport, type LeaderReport, type NodeReport } from "./node-report.ts";
+import { type LeaderReport, nodeReport, type NodeReport } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
 import { replicationReport } from "./replication-report.ts";
 import { combineReports } from "./survey.ts";
@@ -42,7 +42,7 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
     };
     return changes[id] === null
       ? []
-      : [[id, decodeNodeReport(encodeNodeReport({ ...usual, ...changes[id] }))] as const];
+      : [[id, nodeReport.decode(nodeReport.encode({ ...usual, ...changes[id] }))] as const];
   });
   const placement = {
     version: TABLE_VERSION,

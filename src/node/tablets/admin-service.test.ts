@@ -27,14 +27,7 @@ import { nodeRecord } from "../placement/node-records.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
 import { AdminService } from "./admin-service.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
-import {
-  BUSY_TABLETS_CALL,
-  decodeTabletCall,
-  encodeSummaries,
-  encodeTabletIds,
-  encodeTabletLeaderInfo,
-  SERVED,
-} from "./tablet-call-wire.ts";
+import { BUSY_TABLETS_CALL, decodeTabletCall, leaderInfo, SERVED, summaries, tabletIds } from "./tablet-call-wire.ts";
 
 const LEFT = FIRST_TABLET;
 const RIGHT = groupId(FIRST_TABLET + 1);
@@ -109,20 +102,20 @@ class Cluster {
   #busyAt(node: NodeId): Uint8Array {
     const busy = this.busy.get(node);
     if (busy === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
-    return encodeTabletIds(busy);
+    return tabletIds.encode(busy);
   }
 
   #respond(question: Uint8Array): Uint8Array {
     const { type, tablet } = decodeTabletCall(question);
     if (type === "transactions") {
       this.surveyed.push(tablet);
-      return Uint8Array.of(SERVED, ...encodeSummaries([]));
+      return Uint8Array.of(SERVED, ...summaries.encode([]));
     }
     const group = (type === "info" ? this.outdatedGroups.get(tablet) : undefined) ?? this.groups.get(tablet);
     if (group === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
     const members = group.map((id) => ({ id: nodeId(id), role: "voter" as const }));
     const loads = { sizeBytes: 0, requestsPerSecond: 0, locks: 0, waiting: 0, intents: 0 };
-    const response = type === "middle" ? this.middle : encodeTabletLeaderInfo({ node: nodeId(1), members, ...loads });
+    const response = type === "middle" ? this.middle : leaderInfo.encode({ node: nodeId(1), members, ...loads });
     return new ByteWriter(64).u8(SERVED).raw(response).finish();
   }
 }

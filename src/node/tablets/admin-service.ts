@@ -56,7 +56,7 @@ import type {
 } from "./keyspace-admin.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
-import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";
+import { leaderInfo, settled, summaries, type TabletCall } from "./tablet-call-wire.ts";
 
 export interface AdminServiceOptions {
   readonly directory: Directory;
@@ -107,7 +107,7 @@ export class AdminService implements KeyspaceAdmin {
     const describe = async (descriptor: TabletDescriptor): Promise<TabletInfo> => {
       const { tablet, range, epoch, replicas, pinned, change } = descriptor;
       const bytes = await this.#callLeader(descriptor, { type, tablet }, type === "info" ? CALL_MS : SETTLE_MS);
-      const leading = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
+      const leading = bytes === undefined ? undefined : leaderInfo.decode(bytes);
       return { tablet, range, epoch, replicas, pinned, change, leading };
     };
     const views: TabletInfo[] = [];
@@ -379,7 +379,7 @@ export class AdminService implements KeyspaceAdmin {
       const ask = (tablet: GroupId) => calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS);
       const parts = await Promise.all((busy ?? []).map(ask));
       if (busy === undefined || parts.includes(undefined)) silent.add(id);
-      return parts.flatMap((bytes) => (bytes === undefined ? [] : decodeSummaries(bytes)));
+      return parts.flatMap((bytes) => (bytes === undefined ? [] : summaries.decode(bytes)));
     };
     const dataNodes = nodes().filter(({ acceptor }) => acceptor !== true);
     const found = new Map<TransactionId, TransactionInfo>();
@@ -424,7 +424,7 @@ export class AdminService implements KeyspaceAdmin {
       const prepared = "if it is in pg_prepared_xacts, use COMMIT PREPARED or ROLLBACK PREPARED";
       throw conflict(`Cannot resolve transaction ${transaction}: ${reason}; ${prepared}`);
     }
-    return decodeSettled(bytes)?.type ?? "forgotten";
+    return settled.decode(bytes)?.type ?? "forgotten";
   }
 
   /** Undefined: no leader of the tablet has responded in time. */

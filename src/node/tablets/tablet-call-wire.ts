@@ -116,11 +116,3 @@ export const mergeReport: c.Codec<MergeReport> = c.struct({
   right: rightMerge,
   left: c.trailing(leftMerge),
 });
-
-export const encodeTabletIds = (ids: readonly GroupId[]): Uint8Array => tabletIds.encode(ids);
-export const encodeTabletLeaderInfo = (info: TabletLeaderInfo): Uint8Array => leaderInfo.encode(info);
-export const decodeTabletLeaderInfo = (bytes: Uint8Array): TabletLeaderInfo => leaderInfo.decode(bytes);
-export const encodeSummaries = (all: readonly TransactionSummary[]): Uint8Array => summaries.encode(all);
-export const decodeSummaries = (bytes: Uint8Array): readonly TransactionSummary[] => summaries.decode(bytes);
-export const decodeSettled = (bytes: Uint8Array): Decision | undefined => settled.decode(bytes);
-export const encodeMergeReport = (report: MergeReport): Uint8Array => mergeReport.encode(report);

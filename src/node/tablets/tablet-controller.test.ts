@@ -19,7 +19,7 @@ import {
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
-import { encodeMergeReport } from "./tablet-call-wire.ts";
+import { mergeReport } from "./tablet-call-wire.ts";
 import { TabletController, type TabletControllerOptions } from "./tablet-controller.ts";
 
 const tablet = FIRST_TABLET;
@@ -72,7 +72,7 @@ class World {
     group.isReadyLeader = false;
     await meanwhile();
     const { descriptors } = this.map;
-    response.resolve(encodeMergeReport(report));
+    response.resolve(mergeReport.encode(report));
     await controller.close();
     expect(this.map.descriptors).toEqual(descriptors);
   }

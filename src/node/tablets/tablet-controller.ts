@@ -65,7 +65,7 @@ import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
 import { tableBoundary } from "./table-boundary.ts";
-import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
+import { leaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
 import type { TabletGroup } from "./tablet-replicas.ts";
 import { verifyReplica } from "./verify-replica.ts";
@@ -478,7 +478,7 @@ export class TabletController {
     if (right.change !== undefined || right.pinned) return false;
     if (this.#lastMerge?.right === right.tablet && nowMs - this.#lastMerge.atMs < MERGE_RETRY_MS) return false;
     const bytes = await calls.call(right.replicas, { type: "info", tablet: right.tablet }, CHECK_MS);
-    const other = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
+    const other = bytes === undefined ? undefined : leaderInfo.decode(bytes);
     const isSmall = other !== undefined && other.sizeBytes + replica.store.sizeBytes < limits.mergeBytes;
     if (!isSmall || other.requestsPerSecond > limits.splitRequestsPerSecond / 4) return false;
     const closed = await calls.call(right.replicas, { type: "close-locks", tablet: right.tablet }, CHECK_MS);

@@ -21,14 +21,15 @@
  * With it node 3 stops, and version 2 stays pending until node 3 is upgraded or removed.
  */
 import { assert } from "../../base/assert.ts";
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import * as c from "../../base/codec.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { type Feature, type FeatureGates, featureVersions, showVersions } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Peers } from "../../group/peers/peers.ts";
+import { defineCall } from "../../group/peers/typed-call.ts";
 import { NEXT_NAME } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { VersionFloor } from "../version-floor.ts";
@@ -54,6 +55,9 @@ interface VersionEntry {
   readonly active: number;
   readonly pending?: number;
 }
+
+const versionEntry = c.json<VersionEntry>();
+const versionsCall = defineCall(CallService.versions, c.json<{ readonly required?: number }>(), c.json<Build>());
 
 export interface MemberBuild {
   readonly id: NodeId;
@@ -95,13 +99,12 @@ export class ClusterVersion implements FeatureGates {
     };
     floor.onRaised = onRaised;
     if (!floor.isStored) onRaised();
-    calls.handle(CallService.versions, async (request) => {
-      const { required } = decode<{ readonly required?: number }>(request);
+    versionsCall.handle(calls, async ({ required }) => {
       if (required !== undefined) {
         floor.raise(required);
         await floor.store();
       }
-      return encode(build);
+      return build;
     });
     const check = (): void => {
       this.#readEntry();
@@ -169,7 +172,7 @@ export class ClusterVersion implements FeatureGates {
     const before = this.#entry;
     // The directory is empty while a snapshot replaces it.
     if (stored === undefined || stored.version <= before.version) return;
-    const entry = decode<VersionEntry>(stored.bytes);
+    const entry = versionEntry.decode(stored.bytes);
     const isRising = before.version === 0 || entry.active >= before.active;
     assert(isRising, "version-floor/only-rises: the active version never falls", { before, entry });
     this.#entry = { ...entry, version: stored.version };
@@ -213,25 +216,24 @@ export class ClusterVersion implements FeatureGates {
   /** Changes nothing if the entry no longer has `version`. Either way this node then has the current entry. */
   async #write(version: number, entry: VersionEntry, also: DirectoryUpdate["expect"] = []): Promise<void> {
     const expect = [{ name: ENTRY, version }, ...also];
-    const changes = [{ name: ENTRY, bytes: encode(entry) }];
+    const changes = [{ name: ENTRY, bytes: versionEntry.encode(entry) }];
     await this.#options.directory.update({ expect, changes }, { signal: this.#task.signal });
     this.#readEntry();
   }
 
-  #callAll(request: { readonly required?: number }, timeoutMs: number): Promise<readonly CalledMember[]> {
+  async #callAll(request: { readonly required?: number }, timeoutMs: number): Promise<readonly CalledMember[]> {
     const { calls, meta } = this.#options;
-    const { signal } = this.#task;
-    return Promise.all(
-      meta.members.map(async ({ id, name }) => {
-        try {
-          const response = await calls.call(id, CallService.versions, encode(request), { timeoutMs, signal });
-          return { id, name, build: decode<Build>(response) };
-        } catch (error) {
-          if (!(error instanceof AlthingError)) throw error;
-          return { id, name, build: undefined, ...(error.code === "DISK_FULL" ? { failure: messageOf(error) } : {}) };
-        }
-      }),
-    );
+    const names = new Map(meta.members.map(({ id, name }) => [id, name]));
+    const results = await versionsCall.each(calls, [...names.keys()], request, {
+      timeoutMs,
+      signal: this.#task.signal,
+    });
+    return results.map(({ node: id, response: build, error }) => ({
+      id,
+      name: names.get(id) ?? "",
+      build,
+      ...(error?.code === "DISK_FULL" && { failure: error.message }),
+    }));
   }
 }
 
@@ -252,7 +254,3 @@ function blocked(target: number, why: string): AlthingError {
   const next = "start every member with the new release, or remove those that will not return";
   return new AlthingError("CONFLICT", `Cannot finalize cluster version ${target}: ${why}; ${next}`);
 }
-
-const encode = (value: object): Uint8Array => utf8(JSON.stringify(value));
-/** Only this module writes these bytes. */
-const decode = <T>(bytes: Uint8Array): T => JSON.parse(fromUtf8(bytes)) as T;

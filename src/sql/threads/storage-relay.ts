@@ -37,7 +37,8 @@ export class StorageRelay {
     switch (call.type) {
       case "get":
         this.reads++;
-        return storedValues.encode(await reads.get(storedValues.decode(given) as readonly Uint8Array[])); // no key is undefined
+        // No key is undefined.
+        return storedValues.encode(await reads.get(storedValues.decode(given) as readonly Uint8Array[]));
       case "first-pages":
         this.reads++;
         return rowPages.encode(await reads.firstPages(rangeScans.decode(given)));
