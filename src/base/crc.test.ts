@@ -1,7 +1,16 @@
 import { crc32 as zlibCrc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { CRC32_POLYNOMIAL, CRC32C_POLYNOMIAL, CrcCombiner, type CrcName, crc32With, crc64nvme } from "./crc.ts";
+import {
+  CRC32_POLYNOMIAL,
+  CRC32C_POLYNOMIAL,
+  CrcCombiner,
+  type CrcName,
+  crc32Of,
+  crc32With,
+  crc64nvme,
+} from "./crc.ts";
+import { Prng } from "./prng.ts";
 
 const check = new TextEncoder().encode("123456789");
 const crc32 = crc32With(CRC32_POLYNOMIAL);
@@ -55,4 +64,18 @@ describe.each(["crc32", "crc32c", "crc64nvme"] as const)("%s of parts", (name) =
       }),
     );
   });
+});
+
+it("crc32Of() equals the native CRC-32 for every position and seed", () => {
+  const prng = new Prng(17);
+  const bytes = Uint8Array.from({ length: 700 }, () => prng.below(256));
+  expect(crc32Of(new TextEncoder().encode("123456789"), 0, 9, 0)).toBe(0xcbf43926);
+  for (let length = 0; length <= 300; length++) {
+    const from = prng.below(bytes.length - length + 1);
+    const seed = prng.below(0x1_0000_0000);
+    expect(crc32Of(bytes, from, from + length, seed)).toBe(zlibCrc32(bytes.subarray(from, from + length), seed));
+  }
+  for (let from = 0; from < 16; from++) {
+    expect(crc32Of(bytes, from, from + 68, 7)).toBe(zlibCrc32(bytes.subarray(from, from + 68), 7));
+  }
 });

@@ -4,7 +4,7 @@
  */
 
 import { fromUtf8, utf8 } from "../base/bytes.ts";
-import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
+import { portableCrc32 } from "../base/crc.ts";
 import { AlthingError } from "../base/errors.ts";
 import { runToEnd } from "../base/slices.ts";
 import { WHOLE_FILE } from "../formats/text/record-reader.ts";
@@ -120,7 +120,7 @@ class InlineRun {
   readonly #job: AnyJob;
   readonly #options: EngineOptions & OutputOptions;
   readonly #params: Readonly<Record<string, string>>;
-  readonly #host: EngineHost = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+  readonly #host: EngineHost = { runs: new MemoryRunStore(), crc32: portableCrc32 };
   readonly badRecords: BadRecord[] = [];
   readonly outputs = new Map<string, Arena>();
 

@@ -5,11 +5,11 @@ import { md5, sha1 } from "@noble/hashes/legacy.js";
 import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
 import { sha224, sha256, sha384, sha512 } from "@noble/hashes/sha2.js";
 import { hashSync } from "bcryptjs";
-import { CRC32_POLYNOMIAL, CRC32C_POLYNOMIAL, type Crc32, crc32With, crc64nvme } from "../base/crc.ts";
+import { CRC32C_POLYNOMIAL, type Crc32, crc32With, crc64nvme, portableCrc32 } from "../base/crc.ts";
 import { hmacSha256 } from "../base/sha256.ts";
 import type { BlockCipher, Cipher, Kernels } from "../ports/kernels.ts";
 
-export const crc32: Crc32 = crc32With(CRC32_POLYNOMIAL);
+export const crc32: Crc32 = portableCrc32;
 
 /** The maximum number of characters per call of `String.fromCharCode`, because arguments are on the stack. */
 const CHUNK = 4_096;

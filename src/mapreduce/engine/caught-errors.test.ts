@@ -1,6 +1,6 @@
 /** Engine errors that user functions catch. Disk errors are tested in `jobs/job-executor.test.ts`. */
 import { expect, test } from "vitest";
-import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
+import { portableCrc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { lines } from "../formats/lines.ts";
 import { identityReduce } from "../identity-reduce.ts";
@@ -15,7 +15,7 @@ import { shufflePlan } from "./shuffle-plan.ts";
 import { OutputWriter } from "./task.ts";
 import { runAwaiting } from "./task-steps.ts";
 
-const crc32 = crc32With(CRC32_POLYNOMIAL);
+const crc32 = portableCrc32;
 const identity = { taskKey: "t", attempt: "t", params: {}, sidePaths: {} };
 
 /** Only the read with the given number fails. */

@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
-import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
+import { portableCrc32 } from "../../base/crc.ts";
 import { runToEnd } from "../../base/slices.ts";
 import { bytes, type Codec, str } from "../codecs.ts";
 import { fixed } from "../formats/binary.ts";
@@ -36,7 +36,7 @@ function sorted(
     output: binary(),
   }) as unknown as AnyJob;
   const plan = shufflePlan(sorting);
-  const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+  const host = { runs: new MemoryRunStore(), crc32: portableCrc32 };
   const output: number[] = [];
   const target = { append: (some: Uint8Array) => void output.push(...some) };
   const destination = { type: "shuffle", plan, partitioner: hashPartitioner(1) } as const;
@@ -80,7 +80,7 @@ test("identityReduce does not copy a key or value whose codec is not plain bytes
       output: binary(),
     });
     const plan = shufflePlan(copying);
-    const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+    const host = { runs: new MemoryRunStore(), crc32: portableCrc32 };
     const target = { append: () => undefined };
     const destination = { type: "shuffle", plan, partitioner: hashPartitioner(1) } as const;
     const task = new MapTask(copying, host, destination, target, identity, defaultEngineOptions);
@@ -97,7 +97,7 @@ test("a second attempt of a reduce merges the same records, for any number of ru
   for (const fanIn of [2, 3]) {
     for (let count = 1; count <= 3 * fanIn ** 2 + 1; count++) {
       const options = { ...defaultEngineOptions, memoryBytes: 1_000, blockBytes: 50, fanIn };
-      const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+      const host = { runs: new MemoryRunStore(), crc32: portableCrc32 };
       const runs = Array.from({ length: count }, (_, i) => {
         const output = new MapOutput(host, plan, hashPartitioner(1), `map-${i}`, options);
         output.add(Uint8Array.of(count - i), 1);
@@ -122,7 +122,7 @@ test("a sort of strings writes the same text whether it copies its records or de
     reduce: identityReduce,
   }) as unknown as AnyJob;
   const plan = shufflePlan(sorting);
-  const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+  const host = { runs: new MemoryRunStore(), crc32: portableCrc32 };
   const output = new MapOutput(host, plan, hashPartitioner(1), "map", defaultEngineOptions);
   const strings = ["é".repeat(200), "", "a\0", "😀", "Zoë has thirteen or more"];
   for (const key of strings) for (const value of strings) output.add(key, value);

@@ -2,7 +2,7 @@
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
+import { portableCrc32 } from "../../base/crc.ts";
 import { type BlockCodec, type EngineHost, type Run, RunCursor, RunWriter } from "./run-file.ts";
 import { MemoryRunStore } from "./run-store.ts";
 
@@ -28,7 +28,7 @@ function read(host: EngineHost, run: Run, partition?: number): readonly string[]
 
 test("run-file/detects-corruption (SPARK-4105) every flipped byte and every cut is noticed", () => {
   const runs = new MemoryRunStore();
-  const host = { runs, crc32: crc32With(CRC32_POLYNOMIAL) };
+  const host = { runs, crc32: portableCrc32 };
   const run = write(host, "map-1/attempt-1", "v");
   expect(read(host, run)).toHaveLength(15);
   expect(read(host, run, 1)).toEqual(read(host, run).filter((record) => record.startsWith("1 ")));
@@ -46,7 +46,7 @@ test("run-file/detects-corruption (SPARK-4105) every flipped byte and every cut 
 
 test("run-file/detects-corruption a block that the disk cannot read is lost like a damaged one", () => {
   const runs = new MemoryRunStore();
-  const host = { runs, crc32: crc32With(CRC32_POLYNOMIAL) };
+  const host = { runs, crc32: portableCrc32 };
   const run = write(host, "map-1/attempt-1", "v");
   runs.read = () => {
     throw new Error("EIO: i/o error, read");
@@ -68,7 +68,7 @@ test("run-file/detects-corruption packed blocks give the same records, and every
   });
   const host = (packs: boolean) => ({
     runs: new MemoryRunStore(),
-    crc32: crc32With(CRC32_POLYNOMIAL),
+    crc32: portableCrc32,
     codec: codec(packs),
   });
   const [plain, packing] = [host(false), host(true)];
@@ -91,7 +91,7 @@ test("run-file/detects-corruption packed blocks give the same records, and every
 
 test("run-file/bound-to-attempt (SPARK-8029) the data of another attempt are not mistaken for these", () => {
   const runs = new MemoryRunStore();
-  const host = { runs, crc32: crc32With(CRC32_POLYNOMIAL) };
+  const host = { runs, crc32: portableCrc32 };
   const first = write(host, "map-1/attempt-1", "a");
   const second = write(host, "map-1/attempt-2", "b");
   expect(() => read(host, { ...first, file: second.file })).toThrow("Cannot read the run of map-1/attempt-1");

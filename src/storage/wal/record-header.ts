@@ -16,10 +16,11 @@
  *     log's secret salt. Its low 32 bits are part of the checksum's seed, and its residue is in the header.
  */
 import { assert } from "../../base/assert.ts";
+import { crc32Of } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
-import { crc32Of } from "./crc32.ts";
+import type { Kernels } from "../../ports/kernels.ts";
 
 export const HEADER_BYTES = 72;
 /** Recovery looks for headers at multiples of this. */
@@ -224,4 +225,12 @@ function setU53(view: DataView, at: number, value: number): void {
 
 function getU53(view: DataView, at: number): number {
   return view.getUint32(at + 4, true) * 0x1_0000_0000 + view.getUint32(at, true);
+}
+
+/** Up to this length the native function is slower. */
+const SHORT_BYTES = 256;
+
+/** CRC-32 of a byte range, using whichever implementation is faster. */
+export function bodyCrc32(bytes: Uint8Array, from: number, to: number, kernels: Pick<Kernels, "crc32">): number {
+  return to - from <= SHORT_BYTES ? crc32Of(bytes, from, to, 0) : kernels.crc32(bytes.subarray(from, to));
 }

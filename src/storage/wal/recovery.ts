@@ -19,9 +19,9 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { bodyCrc32 } from "./crc32.ts";
 import {
   alignUp,
+  bodyCrc32,
   HEADER_BYTES,
   type HeaderCodec,
   nextMagic,

@@ -8,7 +8,7 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { bodyCrc32 } from "./crc32.ts";
+import { bodyCrc32 } from "./record-header.ts";
 import type { ScannedSegment } from "./recovered-log.ts";
 import type { SegmentBodies } from "./recovered-record.ts";
 import { segmentName } from "./segment-files.ts";

@@ -4,7 +4,7 @@
  * (`tablet/stored-value.ts`).
  * Source  Peng & Dabek 2010 (Percolator), section 2.2 (a lock is stored with its row); design/storage.md#segments.
  */
-import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
+import { portableCrc32 } from "../../base/crc.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
 import { compareKeys } from "../../keyspace/runs/layer-cursor.ts";
 import type { CursorRow, KeyCursor } from "../../keyspace/runs/provisional-run.ts";
@@ -17,7 +17,7 @@ import { lockStrengths } from "../tablet-protocol.ts";
 export type Checksums = Pick<Kernels, "crc32">;
 
 /** The same checksums as the native kernel, for callers without ports. */
-export const portableChecksums: Checksums = { crc32: crc32With(CRC32_POLYNOMIAL) };
+export const portableChecksums: Checksums = { crc32: portableCrc32 };
 
 const RANK_MASK = 15;
 export const IS_ABSENT = 16;
