@@ -6,6 +6,7 @@
  *     even if they come from different roles, as in etcd.
  */
 import { compareBytes } from "../base/bytes.ts";
+import { addToList } from "../base/maps.ts";
 import { compareEnds, type KeyRange, singleKeyRange } from "../keyspace/key-range.ts";
 import { type Action, ANY, type Permission, type Resource, type ResourceType } from "./principal.ts";
 
@@ -30,9 +31,10 @@ export class Grants {
     for (const { actions, resource } of permissions) {
       for (const action of actions) {
         const scope = this.#scope(resource.type, action);
-        if ("key" in resource) append(ranges, scope, singleKeyRange(resource.key));
-        else if ("from" in resource) append(ranges, scope, { from: resource.from, to: resource.to });
-        else append(scope.names, "name" in resource ? resource.name : ANY, "prefix" in resource ? resource.prefix : "");
+        if ("key" in resource) addToList(ranges, scope, singleKeyRange(resource.key));
+        else if ("from" in resource) addToList(ranges, scope, { from: resource.from, to: resource.to });
+        else
+          addToList(scope.names, "name" in resource ? resource.name : ANY, "prefix" in resource ? resource.prefix : "");
       }
     }
     for (const [scope, all] of ranges) scope.ranges = merge(all);
@@ -83,12 +85,6 @@ export class Grants {
     this.#scopes.set(type, scopes.set(action, scope));
     return scope;
   }
-}
-
-function append<Key, Value>(lists: Map<Key, Value[]>, key: Key, value: Value): void {
-  const list = lists.get(key);
-  if (list === undefined) lists.set(key, [value]);
-  else list.push(value);
 }
 
 function merge(ranges: KeyRange[]): readonly KeyRange[] {

@@ -7,6 +7,7 @@
  * Without any verdict a client is rejected. An operator reads the status of such an acceptor with its `admin.token`.
  */
 import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
+import { getOrAdd } from "../base/maps.ts";
 import type { Clock } from "../ports/clock.ts";
 
 /** Without either field: a client without credentials. */
@@ -45,9 +46,7 @@ export class MemberVerdicts {
     const text = textOf(claim);
     const known = this.#verdicts.get(text);
     if (known !== undefined && this.#clock.monotonicMs() - known.atMs < FRESH_MS) return undefined;
-    const asking = this.#asking.get(text) ?? this.#update(claim, text).finally(() => this.#asking.delete(text));
-    this.#asking.set(text, asking);
-    return asking;
+    return getOrAdd(this.#asking, text, () => this.#update(claim, text).finally(() => this.#asking.delete(text)));
   }
 
   async #update(claim: Claim, text: string): Promise<void> {

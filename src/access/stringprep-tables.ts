@@ -5,6 +5,7 @@
  * A table is a list of ranges in ascending order. A range is encoded as the distance of its first code point from the
  * end of the previous range and, after a dot, the distance from its first to its last code point, both in base 36.
  */
+import { partitionPoint } from "../base/partition-point.ts";
 
 export class CodePointTable {
   /** Alternately the start (inclusive) and the end (exclusive) of each range. */
@@ -15,15 +16,9 @@ export class CodePointTable {
   }
 
   has(codePoint: number): boolean {
-    let from = 0;
-    let to = this.#bounds.length;
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      if ((this.#bounds[middle] as number) <= codePoint)
-        from = middle + 1; // in range, because `from <= middle < to`
-      else to = middle;
-    }
-    return from % 2 === 1; // an odd position is inside a range
+    const bounds = this.#bounds;
+    // An odd position is inside a range.
+    return partitionPoint(0, bounds.length, (i) => (bounds[i] as number) <= codePoint) % 2 === 1;
   }
 }
 

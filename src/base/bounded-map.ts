@@ -1,5 +1,5 @@
 /** A map for caches, which `put` keeps at a maximum size. */
-export class BoundedMap<V> extends Map<string, V> {
+export class BoundedMap<V, K = string> extends Map<K, V> {
   readonly #entriesMax: number;
 
   constructor(entriesMax: number) {
@@ -7,10 +7,11 @@ export class BoundedMap<V> extends Map<string, V> {
     this.#entriesMax = entriesMax;
   }
 
-  /** Evicts the entry that was written least recently. */
-  put(key: string, value: V): void {
+  /** Evicts the entry that was written least recently. Returns the value. */
+  put(key: K, value: V): V {
     this.delete(key);
     this.set(key, value);
     if (this.size > this.#entriesMax) this.delete(this.keys().next().value ?? key);
+    return value;
   }
 }

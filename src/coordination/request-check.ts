@@ -3,6 +3,7 @@
  * Source  the request checks of etcd 3.4, in the same order, so that a request with two errors is rejected for the same
  *         one.
  */
+import { partitionPoint } from "../base/partition-point.ts";
 import type { EtcdErrorCode } from "./etcd-error.ts";
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from "./messages.ts";
 
@@ -118,14 +119,8 @@ function addNested(writes: Writes, nested: TxnRequest, latin1: Name): boolean {
 
 function isDeleted(writes: Writes, name: string): boolean {
   const { deletes } = writes;
-  let low = 0;
-  let high = deletes.length; // ends as the index of the first span that begins after the name
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((deletes[middle]?.from ?? "") <= name) low = middle + 1;
-    else high = middle;
-  }
-  return name < (deletes[low - 1]?.to ?? "");
+  const next = partitionPoint(0, deletes.length, (i) => (deletes[i]?.from ?? "") <= name);
+  return name < (deletes[next - 1]?.to ?? "");
 }
 
 /** Sorts the spans and merges those that overlap. */

@@ -1,5 +1,6 @@
 /** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
 import { AlthingError } from "../base/errors.ts";
+import { addToList } from "../base/maps.ts";
 import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { retriable } from "../mapreduce/engine/task-steps.ts";
 import { sourceOfBytes } from "../mapreduce/formats/format.ts";
@@ -45,9 +46,7 @@ async function tableOf<R>(
     record(record: R): void {
       const key = joinKeyOf(keyOf(record));
       if (key === undefined) return;
-      const records = table.get(key);
-      if (records === undefined) table.set(key, [record]);
-      else records.push(record);
+      addToList(table, key, record);
     },
     bad(reason: string): never {
       throw new AlthingError("JOB_FAILED", `Cannot read the record at ${reader.offset} of ${path}: ${reason}`);

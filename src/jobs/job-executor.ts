@@ -16,6 +16,7 @@ import { pathToFileURL } from "node:url";
 import { Worker } from "node:worker_threads";
 import { crc32 } from "node:zlib";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { getOrAdd } from "../base/maps.ts";
 import { moduleTypeAdvice } from "../host/module-type.ts";
 import { KeySample } from "../mapreduce/engine/key-sample.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
@@ -379,9 +380,7 @@ class AttemptFiles {
   }
 
   open(name: string): OutputFile {
-    const file = this.#open.get(name) ?? new OutputFile(join(this.#directory, name), this.#disk);
-    this.#open.set(name, file);
-    return file;
+    return getOrAdd(this.#open, name, () => new OutputFile(join(this.#directory, name), this.#disk));
   }
 
   /** Returns the names of the files that were open. */

@@ -1,4 +1,5 @@
 /** Rate-limits lookups of groups that get messages and are not open here. Memory and lookups stay bounded. */
+import { BoundedMap } from "../base/bounded-map.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Clock } from "../ports/clock.ts";
 
@@ -9,8 +10,8 @@ const LOOKUPS_MAX = 16;
 export class UnknownGroups {
   readonly #clock: Clock;
   readonly #lookUp: (group: GroupId, from: NodeId) => Promise<void>;
-  /** When each group was last looked up, oldest first. */
-  readonly #lookedUpMs = new Map<GroupId, number>();
+  /** When each group was last looked up. */
+  readonly #lookedUpMs = new BoundedMap<number, GroupId>(KNOWN_MAX);
   readonly #calls = new Set<Promise<void>>();
   #closed = false;
 
@@ -24,10 +25,7 @@ export class UnknownGroups {
     const nowMs = this.#clock.monotonicMs();
     const before = this.#lookedUpMs.get(group);
     if (before !== undefined && nowMs - before < LOOKUP_INTERVAL_MS) return;
-    this.#lookedUpMs.delete(group); // a map keeps the order of insertion
-    this.#lookedUpMs.set(group, nowMs);
-    const [oldest] = this.#lookedUpMs.keys();
-    if (this.#lookedUpMs.size > KNOWN_MAX && oldest !== undefined) this.#lookedUpMs.delete(oldest);
+    this.#lookedUpMs.put(group, nowMs);
     const call = this.#lookUp(group, from).finally(() => void this.#calls.delete(call));
     this.#calls.add(call);
   }

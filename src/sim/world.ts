@@ -18,6 +18,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { Heap } from "../base/heap.ts";
+import { addToList } from "../base/maps.ts";
 import { Prng } from "../base/prng.ts";
 import { RollingHash } from "./rolling-hash.ts";
 import type { SimProcess } from "./sim-process.ts";
@@ -302,9 +303,7 @@ export class World {
   }
 
   #hold(process: SimProcess, event: ScheduledEvent): void {
-    const held = this.#held.get(process);
-    if (held === undefined) this.#held.set(process, [event]);
-    else held.push(event);
+    addToList(this.#held, process, event);
   }
 
   #runDeferredWork(): void {

@@ -29,6 +29,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
+import { addToList } from "../../base/maps.ts";
 import { type Ballot, eraOf } from "./ballot.ts";
 import type { PaxosLog } from "./log.ts";
 import type { PaxosPromise, Report } from "./messages.ts";
@@ -97,9 +98,7 @@ export class PhaseOne {
   }
 
   addFetched(index: LogIndex, value: SlotValue): void {
-    const known = this.#fetched.get(index);
-    if (known === undefined) this.#fetched.set(index, [value]);
-    else known.push(value);
+    addToList(this.#fetched, index, value);
   }
 
   isComplete(from: NodeId): boolean {
@@ -169,9 +168,7 @@ export class PhaseOne {
     const slots = new Map<LogIndex, (Report & { readonly by?: NodeId })[]>();
     const add = (report: Report & { readonly by?: NodeId }): void => {
       if (report.index <= chosen || eraOf(report.ballot) !== era) return;
-      const known = slots.get(report.index);
-      if (known === undefined) slots.set(report.index, [report]);
-      else known.push(report);
+      addToList(slots, report.index, report);
     };
     for (const report of own) add(report);
     for (const [id, promised] of this.#promises) {
@@ -196,9 +193,7 @@ export class PhaseOne {
       if (available !== undefined) values.set(index, available);
       else {
         assert(report.by !== undefined, "this node has its own values", { index });
-        const list = requested.get(report.by);
-        if (list === undefined) requested.set(report.by, [index]);
-        else list.push(index);
+        addToList(requested, report.by, index);
       }
     }
     return requested.size > 0 ? { type: "fetch", requested } : { type: "plan", plan: { ...range, values } };

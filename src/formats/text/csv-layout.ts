@@ -9,6 +9,7 @@
  *     Ada;31        name;city     Ada;Ulm       3,75
  *     skipped       skipped       error         one column
  */
+import { getOrAdd } from "../../base/maps.ts";
 import { PLACEHOLDER } from "./column-types.ts";
 import { CsvReader } from "./csv-reader.ts";
 import { type FileOptions, shown, UnclearError } from "./file-options.ts";
@@ -70,11 +71,8 @@ export function layoutOf(head: FileHead, options: LayoutOptions): CsvLayout {
   const above = options.skip ?? (declared === undefined ? 0 : 1);
   const mayHaveTitle = options.skip === undefined && header !== false && !isRaw;
   const samples = new Map<string, readonly SampleRow[]>();
-  const sampleWith = (one: string): readonly SampleRow[] => {
-    const found = samples.get(one) ?? sample(head, above, { delimiter: one, isPadded: false, isRaw }, ROWS_MAX);
-    samples.set(one, found);
-    return found;
-  };
+  const sampleWith = (one: string): readonly SampleRow[] =>
+    getOrAdd(samples, one, () => sample(head, above, { delimiter: one, isPadded: false, isRaw }, ROWS_MAX));
   const delimiter = options.delimiter ?? declared ?? detectedDelimiter(head, options.path, sampleWith, mayHaveTitle);
   const isPadded = !isRaw && delimiter !== " " && hasPadding(sampleWith(delimiter));
   const dialect = { delimiter, isPadded };

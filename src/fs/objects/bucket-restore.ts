@@ -14,6 +14,7 @@
  *     the data keys of the backup.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { addToList } from "../../base/maps.ts";
 import type { RestoreControl, RestoreSource } from "../../database/restore-source.ts";
 import { decodeTuple, encodeTuple, type Tuple, tupleRange } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
@@ -212,11 +213,7 @@ export async function folderPaths(
         if (!isFolderRow(value)) continue;
         const [{ id }, parent] = [decodeFolder([], value), paths.get(folder)];
         if (parent !== undefined) add(id, parent + name);
-        else if (++others <= otherMax) {
-          const siblings = children.get(folder) ?? [];
-          siblings.push([id, name]);
-          children.set(folder, siblings);
-        }
+        else if (++others <= otherMax) addToList(children, folder, [id, name]);
       }
     }
     for (const [folder, path] of paths) for (const [id, name] of children.get(folder) ?? []) add(id, path + name);

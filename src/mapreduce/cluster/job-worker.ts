@@ -29,6 +29,7 @@
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liveness.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -431,8 +432,7 @@ export class JobWorker {
   /** The node of a new job's master starts the first executor, or a small job would start a process on every node. */
   #isBegunElsewhere(job: string, owner: string): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    const firstSeenMs = this.#firstSeenMs.get(job) ?? nowMs;
-    this.#firstSeenMs.set(job, firstSeenMs);
+    const firstSeenMs = getOrAdd(this.#firstSeenMs, job, () => nowMs);
     return owner !== this.#id && nowMs - firstSeenMs < this.#settings.timings.leaseMs;
   }
 
@@ -513,8 +513,7 @@ export class JobWorker {
   }
 
   #log(job: string, line: string): void {
-    const lines = this.#lines.get(job) ?? { count: 0, waiting: [], sending: undefined };
-    this.#lines.set(job, lines);
+    const lines = getOrAdd(this.#lines, job, () => ({ count: 0, waiting: [], sending: undefined }));
     if (lines.count++ >= LINES_MAX) return;
     lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
     this.wake(); // a small job may end before the next poll, and its submitter would miss the line

@@ -10,6 +10,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import { type ErasureLayout, shardCount, shardsPerZone } from "../../fs/erasure/shard-layout.ts";
 import { hashString, rehash } from "../../ring/key-hash.ts";
 import { Rendezvous } from "../../ring/rendezvous.ts";
@@ -44,9 +45,7 @@ export class ShardTable {
 
   /** The node of each shard. */
   owners(slot: number): readonly NodeId[] {
-    const owners = this.#owners.get(slot) ?? (this.#ring === undefined ? [] : this.#choose(this.#ring, slot));
-    this.#owners.set(slot, owners);
-    return owners;
+    return getOrAdd(this.#owners, slot, () => (this.#ring === undefined ? [] : this.#choose(this.#ring, slot)));
   }
 
   #choose(ring: Rendezvous, slot: number): readonly NodeId[] {

@@ -11,6 +11,7 @@
  *     when both say so. So one wrong clock deletes no run early.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import { storedTime } from "../admission/due-list.ts";
 import { type DueRun, instanceOf, type Purge } from "../journal.ts";
@@ -72,11 +73,7 @@ export class Retention {
   /** Reads each run once, because it may have thousands of children. An outcome that is recorded later only waits. */
   #awaitedSteps(): (run: string) => Promise<AwaitsStep> {
     const known = new Map<string, Promise<AwaitsStep>>();
-    return (run) => {
-      const found = known.get(run) ?? this.#readSteps(run);
-      known.set(run, found);
-      return found;
-    };
+    return (run) => getOrAdd(known, run, () => this.#readSteps(run));
   }
 
   /** A run that cannot be read awaits every step. */

@@ -10,6 +10,7 @@
  *     of overwrites, and a cycle through it has the same name.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { addToList } from "../../base/maps.ts";
 import { EdgeList, RW, strongComponents, WR, WW } from "./dependency-graph.ts";
 import { eachRealTimePair } from "./time-order.ts";
 import { checkTransactions, type RegisterOp, type Transaction, type TxnValue } from "./transaction.ts";
@@ -287,9 +288,7 @@ class RwRegisterCheck {
     const first = new Map<string, number[]>();
     for (let id = 0; id < versions.count; id++) {
       if (follows.has(id)) continue; // a transaction that saw no value missed this version through the ones before it
-      const known = first.get(versions.keyOf(id));
-      if (known === undefined) first.set(versions.keyOf(id), [id]);
-      else known.push(id);
+      addToList(first, versions.keyOf(id), id);
     }
     for (const { transaction, key, saw } of this.#reads) {
       if (saw !== NOTHING && this.#isIn(saw)) this.#edges.add(versions.writerOf(saw), transaction, WR, saw, saw);

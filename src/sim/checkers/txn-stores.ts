@@ -16,6 +16,7 @@
  *   read-committed.
  */
 import { assert } from "../../base/assert.ts";
+import { addToList, getOrAdd } from "../../base/maps.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Level } from "./anomalies.ts";
 import type { TxnValue } from "./transaction.ts";
@@ -88,9 +89,7 @@ class CommittedState {
     const at = ++this.#commits;
     for (const [key, values] of writes) {
       const contents = [...this.readAt(key, at), ...values];
-      const versions = this.#versions.get(key);
-      if (versions === undefined) this.#versions.set(key, [{ at, contents }]);
-      else versions.push({ at, contents });
+      addToList(this.#versions, key, { at, contents });
     }
   }
 }
@@ -104,9 +103,7 @@ class WriteBuffer {
   }
 
   add(key: string, value: TxnValue): void {
-    const values = this.#writes.get(key);
-    if (values === undefined) this.#writes.set(key, [value]);
-    else values.push(value);
+    addToList(this.#writes, key, value);
   }
 
   over(key: string, contents: Contents): Contents {
@@ -155,9 +152,7 @@ class ValidatingTransaction implements StoreTransaction {
 type Locks = Map<string, StoreTransaction>;
 
 function lock(locks: Locks, key: string, owner: StoreTransaction): boolean {
-  const holder = locks.get(key) ?? owner;
-  locks.set(key, holder);
-  return holder === owner;
+  return getOrAdd(locks, key, () => owner) === owner;
 }
 
 function unlockAll(locks: Locks, owner: StoreTransaction): void {
@@ -218,9 +213,7 @@ class ReadUncommittedTransaction implements StoreTransaction {
       return false;
     }
     this.#written.push({ key, value });
-    const contents = this.#shared.get(key);
-    if (contents === undefined) this.#shared.set(key, [value]);
-    else contents.push(value);
+    addToList(this.#shared, key, value);
     return true;
   }
 

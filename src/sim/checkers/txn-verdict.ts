@@ -3,6 +3,7 @@
  * possible, and for each anomaly a short example with the reason for every step.
  */
 import { checkChoice } from "../../base/known-options.ts";
+import { addToList, getOrAdd } from "../../base/maps.ts";
 import {
   type AnomalyName,
   anomalyNames,
@@ -78,8 +79,7 @@ export class DirectAnomalies<Op extends AppendOp | RegisterOp> {
 
   /** `why` refers to transactions as T and their index. Only the first few findings of each name are kept. */
   add(name: AnomalyName, transactions: readonly number[], why: string): void {
-    const examples = this.#examples.get(name) ?? [];
-    this.#examples.set(name, examples);
+    const examples = getOrAdd(this.#examples, name, () => []);
     if (examples.length >= EXAMPLES_MAX) return;
     const known = [...new Set(transactions)].filter((index) => index in this.#transactions);
     const text = [...known.map((index) => line(this.#transactions, index)), `  ${why}`].join("\n");
@@ -138,9 +138,7 @@ export function buildVerdict(input: VerdictInput, options: TxnCheckOptions): Txn
   const examples = new Map<AnomalyName, AnomalyExample[]>();
   for (const [name, some] of direct.found) examples.set(name, [...some]);
   for (const { name, cycle } of found) {
-    const some = examples.get(name) ?? [];
-    some.push({ transactions: cycle.map((edge) => edge.from), cycle, text: cycleText(input, cycle) });
-    examples.set(name, some);
+    addToList(examples, name, { transactions: cycle.map((edge) => edge.from), cycle, text: cycleText(input, cycle) });
   }
   const anomalies = anomalyNames.flatMap((name): readonly Anomaly[] => {
     const some = examples.get(name);

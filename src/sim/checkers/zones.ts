@@ -13,6 +13,7 @@
  * Example: "write a" ends at time 10, and a read that returns a begins at time 50. So the register holds a from 10 to
  * 50. A read that begins at 20, ends at 30 and returns b is therefore wrong.
  */
+import { partitionPoint } from "../../base/partition-point.ts";
 import type { Operation } from "./history.ts";
 
 /** How one operation is related to the value of the object. */
@@ -69,15 +70,7 @@ export function findZoneConflict<Input, Output>(
 
 /** How many zones start before a moment. */
 function countBefore(zones: readonly Zone<unknown, unknown>[], moment: number): number {
-  let low = 0;
-  let high = zones.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const zone = zones[middle];
-    if (zone !== undefined && zone.first.end < moment) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(0, zones.length, (i) => (zones[i]?.first.end ?? moment) < moment);
 }
 
 function zonesOf<Input, Output>(accesses: readonly Access<Input, Output>[]): Zone<Input, Output>[] {

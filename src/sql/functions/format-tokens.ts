@@ -2,6 +2,7 @@
  * Tokenizes the patterns of to_char, to_date and to_timestamp into fields and literal text.
  * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, parse_format() and DCH_keywords.
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 
 export type FormatToken = FieldToken | { readonly type: "text" | "separator"; readonly text: string };
 
@@ -33,15 +34,10 @@ const fields = [
 ];
 
 const CACHE_ENTRIES_MAX = 200;
-const cache = new Map<string, readonly FormatToken[]>();
+const cache = new BoundedMap<readonly FormatToken[]>(CACHE_ENTRIES_MAX);
 
 export function formatTokens(pattern: string): readonly FormatToken[] {
-  const cached = cache.get(pattern);
-  if (cached !== undefined) return cached;
-  const tokens = tokenize(pattern);
-  if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
-  cache.set(pattern, tokens);
-  return tokens;
+  return cache.get(pattern) ?? cache.put(pattern, tokenize(pattern));
 }
 
 /** A field is all upper case or all lower case, except for these. */

@@ -2,6 +2,7 @@
  * LIKE and SIMILAR TO. A LIKE pattern is split at its % signs, and each piece is searched for after the previous one.
  * The time is therefore at most the length of the string times that of a piece.
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { listOf, searcher } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { characterCount, isPlain } from "../values/text-order.ts";
@@ -10,16 +11,11 @@ type Matcher = (text: string) => boolean;
 
 const CACHE_ENTRIES_MAX = 500;
 const CACHED_LENGTH_MAX = 10_000;
-const cache = new Map<string, Matcher>();
+const cache = new BoundedMap<Matcher>(CACHE_ENTRIES_MAX);
 
 export function likeMatcher(pattern: string): Matcher {
-  const cached = cache.get(pattern);
-  if (cached !== undefined) return cached;
-  const test = compile(pattern);
-  if (pattern.length > CACHED_LENGTH_MAX) return test;
-  if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
-  cache.set(pattern, test);
-  return test;
+  if (pattern.length > CACHED_LENGTH_MAX) return compile(pattern);
+  return cache.get(pattern) ?? cache.put(pattern, compile(pattern));
 }
 
 /** A compiled pattern needs one object per character. */

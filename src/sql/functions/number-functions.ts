@@ -1,4 +1,5 @@
 /** Functions and operators of numeric, float4 and float8. */
+import { partitionPoint } from "../../base/partition-point.ts";
 import { SqlError } from "../sql-error.ts";
 import { Numeric } from "../values/numeric.ts";
 import {
@@ -269,13 +270,7 @@ export const numberFunctions: readonly FunctionDefinition[] = [
       const { items, lengths } = thresholds;
       if (lengths.length > 1) throw new SqlError("2202E", "thresholds must be one-dimensional array");
       if (items.includes(null)) throw new SqlError("22004", "thresholds array must not contain NULLs");
-      let [low, high] = [0, items.length];
-      while (low < high) {
-        const middle = (low + high) >> 1;
-        if (type.compare(value, items[middle] ?? null) < 0) high = middle;
-        else low = middle + 1;
-      }
-      return low;
+      return partitionPoint(0, items.length, (i) => type.compare(value, items[i] ?? null) >= 0);
     };
   }),
   ...floatOperators,

@@ -6,6 +6,7 @@
  *
  *     'key=abc123' and (.*?)(\d+)   the match is the shortest, key=abc1, so the second group is 1
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { marksOf, type Subject, scan } from "./regex-automaton.ts";
 import { parseRegex } from "./regex-parser.ts";
 import { type Captures, ReferenceSearch } from "./regex-references.ts";
@@ -28,18 +29,13 @@ export interface Pattern {
 
 const CACHED_LENGTH_MAX = 1_000;
 const CACHE_ENTRIES_MAX = 500;
-const cache = new Map<string, Pattern>();
+const cache = new BoundedMap<Pattern>(CACHE_ENTRIES_MAX);
 
 /** `flags` are PostgreSQL's: i, c, n, m, s, x, q. The caller handles `g`. Throws 2201B for an invalid pattern. */
 export function compilePattern(source: string, flags = ""): Pattern {
+  if (source.length > CACHED_LENGTH_MAX) return new CompiledPattern(source, flags);
   const key = `${flags}\0${source}`; // no text contains NUL
-  const cached = cache.get(key);
-  if (cached !== undefined) return cached;
-  const pattern = new CompiledPattern(source, flags);
-  if (source.length > CACHED_LENGTH_MAX) return pattern;
-  if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
-  cache.set(key, pattern);
-  return pattern;
+  return cache.get(key) ?? cache.put(key, new CompiledPattern(source, flags));
 }
 
 class CompiledPattern implements Pattern {

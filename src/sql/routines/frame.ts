@@ -1,4 +1,6 @@
 /** The state of one running routine, and the stack of these in a session. */
+import { BoundedMap } from "../../base/bounded-map.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import type { CacheSlot } from "../budget/charged-cache.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Routine } from "../catalog/routine.ts";
@@ -38,7 +40,7 @@ export interface QueryLoop {
 }
 
 const SCOPES_MAX = 64;
-const scopes = new WeakMap<CatalogVersion, Map<string, PlanScope>>();
+const scopes = new WeakMap<CatalogVersion, BoundedMap<PlanScope>>();
 
 export class CallStack {
   readonly session: SessionContext;
@@ -66,11 +68,9 @@ export class CallStack {
     const last = this.#last;
     if (last?.scope.catalog === catalog && last.settings === settings && last.authority === authority)
       return last.scope;
-    const known = scopes.get(catalog) ?? new Map<string, PlanScope>();
+    const known = getOrAdd(scopes, catalog, () => new BoundedMap(SCOPES_MAX));
     const key = authority.key + JSON.stringify(roles.path) + settings.get("plpgsql.variable_conflict");
-    const scope = known.get(key) ?? { catalog, programs: new WeakMap() };
-    if (known.size >= SCOPES_MAX) known.clear();
-    scopes.set(catalog, known.set(key, scope));
+    const scope = known.get(key) ?? known.put(key, { catalog, programs: new WeakMap() });
     this.#last = { scope, settings, authority };
     return scope;
   }

@@ -11,6 +11,7 @@
  * statistics/no-reads-in-statements. A statement uses the cache as it is, and at most requests a refresh.
  */
 import { concatBytes } from "../../base/bytes.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import {
@@ -171,10 +172,7 @@ export class StatisticsStore {
   }
 
   #cached(database: Oid): Cached {
-    let cached = this.#cache.get(database);
-    if (cached === undefined)
-      this.#cache.set(database, (cached = { statistics: NONE, activity: new Map(), writes: 0 }));
-    return cached;
+    return getOrAdd(this.#cache, database, () => ({ statistics: NONE, activity: new Map(), writes: 0 }));
   }
 
   async #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {

@@ -5,6 +5,7 @@
  *     run that its transaction has started.
  */
 
+import { getOrAdd } from "../../base/maps.ts";
 import { columnsOf } from "../catalog/system-relations.ts";
 import type { RunViews, ViewRow } from "../contract/sql-sagas.ts";
 import { warn } from "../execution/notices.ts";
@@ -29,9 +30,9 @@ async function viewsOf(execution: SessionExecution): Promise<RunViews> {
   const { owner, reads } = execution;
   const sagas = await sagasOf(owner);
   // saga-views/one-snapshot
-  const views = statements.get(execution) ?? sagas.views(sagaClientOf(owner), reads, (it) => warn(owner, "01000", it));
-  statements.set(execution, views);
-  return views;
+  return getOrAdd(statements, execution, () =>
+    sagas.views(sagaClientOf(owner), reads, (it) => warn(owner, "01000", it)),
+  );
 }
 
 class SagaView implements StreamedTable {

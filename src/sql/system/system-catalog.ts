@@ -7,6 +7,7 @@
  *     created, because it may read no stored row that reveals the newer version.
  */
 
+import { getOrAdd } from "../../base/maps.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findSystemRelation, type SystemRelation, systemRelation } from "../catalog/system-relations.ts";
@@ -79,9 +80,7 @@ class StatementRows implements SystemCall {
     for (const { liveRows } of parts) {
       const rows = await liveRows?.[relation]?.(this);
       if (rows === undefined) continue;
-      const indexed = liveIndexes.get(rows) ?? new IndexedRows([...rows]);
-      liveIndexes.set(rows, indexed);
-      segments.push(indexed);
+      segments.push(getOrAdd(liveIndexes, rows, () => new IndexedRows([...rows])));
     }
     this.#segments.set(relation, segments);
     return segments;
@@ -91,9 +90,7 @@ class StatementRows implements SystemCall {
 const statements = new WeakMap<SessionExecution, StatementRows>();
 
 function callOf(execution: SessionExecution): StatementRows {
-  let found = statements.get(execution);
-  if (found === undefined) statements.set(execution, (found = new StatementRows(execution)));
-  return found;
+  return getOrAdd(statements, execution, () => new StatementRows(execution));
 }
 
 /** system/verified-version */

@@ -8,6 +8,7 @@
  * collation/keys-are-bytewise. No stored key depends on ICU, whose rules change with the version of Node.js. So an
  *     index provides neither the order nor a range of an ICU collation.
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { compareArrays } from "./array-type.ts";
 import { withoutPadding } from "./comparison.ts";
@@ -95,15 +96,13 @@ function comparedPart(whole: string): string {
 }
 
 const COLLATORS_MAX = 100;
-const collators = new Map<string, Intl.Collator>();
+const collators = new BoundedMap<Intl.Collator>(COLLATORS_MAX);
 
 /** Fails with 0A000 for an option that `Intl.Collator` does not have. */
 export function icuCollation(id: Collation["id"], name: string, locale: string): Collation {
   if (locale.length > LOCALE_LENGTH_MAX)
     throw new SqlError("22023", `a locale has at most ${LOCALE_LENGTH_MAX} characters`);
-  const collator = collators.get(locale) ?? collatorOf(locale);
-  if (collators.size >= COLLATORS_MAX) collators.clear();
-  collators.set(locale, collator);
+  const collator = collators.get(locale) ?? collators.put(locale, collatorOf(locale));
   const compare = (a: string, b: string): number => {
     const order = collator.compare(comparedPart(a), comparedPart(b));
     return order === 0 ? compareText(a, b) : order; // collation/deterministic

@@ -20,6 +20,7 @@
  * No other operation writes "a". A write of "b" must not come next, because the read would then fit nowhere.
  */
 import { assert } from "../../../base/assert.ts";
+import { addToList, getOrAdd } from "../../../base/maps.ts";
 import type { Operation } from "../history.ts";
 import type { Model } from "../model.ts";
 import { type CallListEntry, link, relink, unlink } from "./call-list.ts";
@@ -117,15 +118,12 @@ export class Search<State, Input, Output> {
         this.#completedLeft++;
         if (saw !== undefined) this.#values.addWitness(saw, 1);
         const name = JSON.stringify([input, operation.output ?? null]);
-        const equalClass = equalClasses.get(name) ?? equalClasses.size;
-        equalClasses.set(name, equalClass);
+        const equalClass = getOrAdd(equalClasses, name, () => equalClasses.size);
         this.#classOf[index] = equalClass;
         continue;
       }
       const name = JSON.stringify(input);
-      const known = classes.get(name);
-      if (known === undefined) classes.set(name, [index]);
-      else known.push(index);
+      addToList(classes, name, index);
     }
     this.#firstOfClass = new Int32Array(equalClasses.size);
     this.#classRound = new Int32Array(equalClasses.size);

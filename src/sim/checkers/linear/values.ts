@@ -1,4 +1,5 @@
 /** Counts the remaining writers and readers of each value, for linear/keep-needed-value. */
+import { getOrAdd } from "../../../base/maps.ts";
 
 /** For each value: how many remaining operations write it, and how many remaining completed ones saw it. */
 export class Values {
@@ -21,10 +22,6 @@ export class Values {
   }
 
   #of(value: string): { writers: number; witnesses: number } {
-    const known = this.#left.get(value);
-    if (known !== undefined) return known;
-    const added = { writers: 0, witnesses: 0 };
-    this.#left.set(value, added);
-    return added;
+    return getOrAdd(this.#left, value, () => ({ writers: 0, witnesses: 0 }));
   }
 }

@@ -3,6 +3,7 @@
  * applied.
  * Source  PostgreSQL's documentation, "Dictionaries".
  */
+import { getOrAdd } from "../../../base/maps.ts";
 import type { Language } from "../../../ports/kernels.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { oidOfName } from "../../values/name-types.ts";
@@ -76,12 +77,9 @@ export class Configuration {
   }
 
   dictionariesOf({ type }: Token): readonly Dictionary[] {
-    let found = this.#dictionaries.get(type);
-    if (found === undefined) {
-      found = (this.#mappings[type] ?? []).map((oid) => dictionaryOf(this.#environment, oid));
-      this.#dictionaries.set(type, found);
-    }
-    return found;
+    return getOrAdd(this.#dictionaries, type, () =>
+      (this.#mappings[type] ?? []).map((oid) => dictionaryOf(this.#environment, oid)),
+    );
   }
 
   /** null: a stop word, which has a position. undefined: the token has none. */

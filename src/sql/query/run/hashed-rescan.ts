@@ -8,6 +8,7 @@
  *     filters for them (`loops/key-filter.ts`). It serves exactly their keys, because the rows of other keys may be
  *     incomplete. Any other key, as in the next round of a recursive query, starts a run without filters.
  */
+import { partitionPoint } from "../../../base/partition-point.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -135,12 +136,7 @@ class KeyedRows implements Closer {
     const [store, fences] = [this.#spilled, this.#fences];
     if (store === undefined || key === null) return;
     const hash = hashOf(key) >>> 1;
-    let [low, high] = [0, fences.length - 1];
-    while (low < high) {
-      const middle = (low + high + 1) >> 1;
-      if ((fences[middle] as number) < hash) low = middle;
-      else high = middle - 1;
-    }
+    const low = partitionPoint(1, fences.length, (i) => (fences[i] as number) < hash) - 1;
     for (let at = low * FENCE_ROWS; at < store.count; ) {
       const batch = await store.from(at);
       await this.#runtime.spend(batch.length);

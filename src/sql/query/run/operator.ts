@@ -13,6 +13,7 @@
  * An operator may also have a point form, which pushes single rows to its consumer and never waits. A plan whose
  * operators all have one is also a point program (design/sql.md#point-programs).
  */
+import { getOrAdd } from "../../../base/maps.ts";
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../../producer.ts";
@@ -237,10 +238,7 @@ export function measureOf(
   { measures }: Pick<Execution, "measures"> | Runtime,
 ): Measure | undefined {
   if (measures === undefined) return undefined;
-  let measure = measures.get(info);
-  if (measure === undefined)
-    measures.set(info, (measure = { rows: 0, loops: 0, milliseconds: 0, filtered: 0, unmatched: 0 }));
-  return measure;
+  return getOrAdd(measures, info, () => ({ rows: 0, loops: 0, milliseconds: 0, filtered: 0, unmatched: 0 }));
 }
 
 /** For EXPLAIN ANALYZE: the operator's condition has rejected these rows. */

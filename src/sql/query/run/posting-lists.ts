@@ -9,6 +9,7 @@
  * gin/skips-are-read. A row is skipped only because a read has shown that one of its entries is absent. So SERIALIZABLE
  *     detects a concurrent transaction that adds the entry.
  */
+import { partitionPoint } from "../../../base/partition-point.ts";
 import { type KeyRange, prefixRange } from "../../../keyspace/key-range.ts";
 import { keyName, keyOfName } from "../../../txn/key-name.ts";
 import { rowColumnsAt } from "../../catalog/gin-entries.ts";
@@ -48,13 +49,7 @@ function rowOf(key: Uint8Array, at: number): string {
 
 /** The position of the first row that is not below `row`. */
 function positionOf(rows: readonly string[], row: string): number {
-  let [low, high] = [0, rows.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((rows[middle] as string) < row) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(0, rows.length, (i) => (rows[i] as string) < row);
 }
 
 const contains = (rows: readonly string[], row: string): boolean => rows[positionOf(rows, row)] === row;

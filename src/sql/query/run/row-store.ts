@@ -4,6 +4,7 @@
  */
 
 import { ByteWriter } from "../../../base/bytes.ts";
+import { partitionPoint } from "../../../base/partition-point.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import { isLongRow } from "../../values/long-output.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -182,13 +183,8 @@ class PagedRows {
   }
 
   #pageOf(position: number): Page {
-    let [low, high] = [0, this.#pages.length - 1];
-    while (low < high) {
-      const middle = (low + high + 1) >> 1;
-      if ((this.#pages[middle] as Page).first <= position) low = middle;
-      else high = middle - 1;
-    }
-    return this.#pages[low] as Page; // the position is before the tail
+    const next = partitionPoint(1, this.#pages.length, (i) => (this.#pages[i] as Page).first <= position);
+    return this.#pages[next - 1] as Page; // the position is before the tail
   }
 
   async remove(): Promise<void> {

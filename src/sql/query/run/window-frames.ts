@@ -6,6 +6,7 @@
  * can evict another, so a repeated call gets the values that it has already taken from rows without reading them again.
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for the contents of frames.
  */
+import { partitionPoint } from "../../../base/partition-point.ts";
 import type { RangeLimit } from "../../functions/range-limits.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -82,12 +83,7 @@ export class Partition {
 
   /** Binary search for the first position from `low` to `high` at which `isBefore` is false. */
   search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.at(middle, isBefore)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(low, high, (position) => this.at(position, isBefore));
   }
 
   /** Advances to the next peer group. Most groups are small, so the search starts with small steps. */
