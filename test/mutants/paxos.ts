@@ -11,7 +11,7 @@ const recovery = "src/consensus/paxos/recovery.ts";
 const catchUp = "src/consensus/paxos/catch-up.ts";
 const leadership = "src/consensus/paxos/leadership.ts";
 const core = "src/consensus/paxos/paxos.ts";
-const reads = "src/consensus/paxos/read-queue.ts";
+const reads = "src/consensus/contract/waiting-reads.ts";
 
 const acceptor: readonly Mutant[] = [
   {

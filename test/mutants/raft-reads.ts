@@ -2,7 +2,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const reading = "src/consensus/raft/linearizable-reads.ts";
-const reads = "src/consensus/raft/read-queue.ts";
+const reads = "src/consensus/contract/waiting-reads.ts";
 
 export const raftReads: readonly Mutant[] = [
   {

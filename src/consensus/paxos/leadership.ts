@@ -444,7 +444,7 @@ export class Leadership {
 
   #grantReads(): void {
     const replica = this.#replica;
-    if (!this.reads.waiting) return;
+    if (!this.reads.isWaiting) return;
     const hasQuorum = (round: number): boolean =>
       replica.quorums.isPhase2(replica.maskOf((id) => id === replica.id || (this.peers.get(id)?.round ?? 0) >= round));
     for (const grant of this.reads.take(hasQuorum)) replica.out.grant(grant);

@@ -8,7 +8,8 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
-import type { CoreEvent, Effects, Outgoing, ReadGrant, StepOutcome } from "../contract/core.ts";
+import type { Effects } from "../contract/core.ts";
+import { EffectsBuilder } from "../contract/effects-builder.ts";
 import type { LogRecord } from "../contract/record.ts";
 import { encodePaxosMessage, type PaxosAccepted, type PaxosMessage } from "./messages.ts";
 
@@ -24,16 +25,11 @@ interface Ticket {
 
 const NOTHING: readonly never[] = [];
 
-export class Outbox {
+export class Outbox extends EffectsBuilder {
   #open: Ticket[] = [];
   #next = 1;
   #completed = 0;
-  #send: Outgoing[] = [];
   #waiting: Held[] = [];
-  #records: LogRecord[] = [];
-  #reads: ReadGrant[] = [];
-  #events: CoreEvent[] = [];
-  #outcome: StepOutcome | undefined;
 
   /** The ticket for the records of this step. */
   get ticket(): number {
@@ -46,37 +42,21 @@ export class Outbox {
   }
 
   get hasRecords(): boolean {
-    return this.#records.length > 0;
-  }
-
-  persist(record: LogRecord): void {
-    this.#records.push(record);
+    return this.records.length > 0;
   }
 
   send(to: NodeId, message: PaxosMessage): void {
-    this.#send.push({ to, frame: encodePaxosMessage(message), hasEntries: hasValues(message) });
+    this.outgoing.push({ to, frame: encodePaxosMessage(message), hasEntries: hasValues(message) });
   }
 
   /** Sends an `accept` message that is encoded already, because it goes to several nodes. */
   sendFrame(to: NodeId, frame: Uint8Array): void {
-    this.#send.push({ to, frame, hasEntries: true });
+    this.outgoing.push({ to, frame, hasEntries: true });
   }
 
   /** paxos/durable-before-send: sends the message when all records are durable. */
   sendAfterDurable(to: NodeId, message: PaxosMessage): void {
     this.#waiting.push({ to, message });
-  }
-
-  emit(event: CoreEvent): void {
-    this.#events.push(event);
-  }
-
-  grant(grant: ReadGrant): void {
-    this.#reads.push(grant);
-  }
-
-  setOutcome(outcome: StepOutcome): void {
-    this.#outcome = outcome;
   }
 
   /** Completes a ticket and all earlier ones. Sends the messages that waited for them, unless `isObsolete`. */
@@ -92,13 +72,8 @@ export class Outbox {
 
   /** Ends the step and returns its effects. `committed` is called when the records have their ticket. */
   finish(committed: () => readonly LogRecord[]): Effects {
-    const records = this.#records;
-    let persist: Effects["persist"];
-    if (records.length > 0) {
-      persist = { ticket: this.#next, records };
-      this.#open.push({ ticket: this.#next++, held: [] });
-      this.#records = [];
-    }
+    const ticket = this.hasRecords ? this.#next++ : undefined;
+    if (ticket !== undefined) this.#open.push({ ticket, held: [] });
     if (this.#waiting.length > 0) {
       const newest = this.#open.at(-1);
       for (const { to, message } of this.#waiting) {
@@ -107,20 +82,7 @@ export class Outbox {
       }
       this.#waiting = [];
     }
-    const entries = committed();
-    const effects: Effects = {
-      send: this.#send.length > 0 ? this.#send : NOTHING,
-      persist,
-      committed: entries,
-      reads: this.#reads.length > 0 ? this.#reads : NOTHING,
-      events: this.#events.length > 0 ? this.#events : NOTHING,
-      outcome: this.#outcome,
-    };
-    if (this.#send.length > 0) this.#send = [];
-    if (this.#reads.length > 0) this.#reads = [];
-    if (this.#events.length > 0) this.#events = [];
-    this.#outcome = undefined;
-    return effects;
+    return this.build(ticket, committed());
   }
 }
 

@@ -41,6 +41,6 @@ describe("paxos/read-index: PaxosReadQueue", () => {
     reads.hold(1);
     reads.add(2, logIndex(1));
     expect(reads.drain()).toEqual([2, 1]);
-    expect(reads.waiting).toBe(false);
+    expect(reads.isWaiting).toBe(false);
   });
 });

@@ -10,41 +10,11 @@
  *     new voters confirm nothing about the old era.
  */
 import type { LogIndex } from "../../base/ids.ts";
-import type { ReadGrant } from "../contract/core.ts";
+import { WaitingReads } from "../contract/waiting-reads.ts";
 
-interface PendingRead {
-  readonly context: number;
-  readonly index: LogIndex;
-  readonly round: number;
-}
-
-export class PaxosReadQueue {
-  #round = 0;
-  #pending: PendingRead[] = [];
-  #held: number[] = [];
-
-  get round(): number {
-    return this.#round;
-  }
-
-  get waiting(): boolean {
-    return this.#pending.length > 0;
-  }
-
-  add(context: number, index: LogIndex): void {
-    this.#pending.push({ context, index, round: this.#round + 1 });
-  }
-
-  hold(context: number): void {
-    this.#held.push(context);
-  }
-
-  release(index: LogIndex): void {
-    for (const context of this.#held.splice(0)) this.add(context, index);
-  }
-
+export class PaxosReadQueue extends WaitingReads {
   begin(): void {
-    this.#round++;
+    this.nextRound();
   }
 
   /**
@@ -53,26 +23,6 @@ export class PaxosReadQueue {
    * the read arrived.
    */
   renew(index: LogIndex): void {
-    this.#pending = this.#pending.map(({ context }) => ({ context, index, round: this.#round + 1 }));
-  }
-
-  /** Removes and returns the reads whose round a quorum has acknowledged. */
-  take(hasQuorum: (round: number) => boolean): readonly ReadGrant[] {
-    const granted: ReadGrant[] = [];
-    let known = -1;
-    for (let read = this.#pending[0]; read !== undefined && read.round <= this.#round; read = this.#pending[0]) {
-      if (read.round !== known && !hasQuorum(read.round)) break;
-      known = read.round;
-      this.#pending.shift();
-      granted.push({ context: read.context, index: read.index });
-    }
-    return granted;
-  }
-
-  drain(): readonly number[] {
-    const contexts = [...this.#pending.map((p) => p.context), ...this.#held];
-    this.#pending = [];
-    this.#held = [];
-    return contexts;
+    for (const context of this.takePending()) this.add(context, index);
   }
 }

@@ -72,7 +72,7 @@ export class LinearizableReads {
 
   /** The first entry of the leader's term is committed: the reads that waited for it can now be confirmed. */
   ownTermCommitted(state: Leader): void {
-    for (const context of state.reads.takeHeld()) state.reads.add(context, this.#replica.commit);
+    state.reads.release(this.#replica.commit);
     this.beginRound(state);
     this.#replicator.sendCommitIndex(state, (p) => !p.isVoter);
   }

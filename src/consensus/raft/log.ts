@@ -71,11 +71,7 @@ export class RaftLog {
   }
 
   configurationAt(index: LogIndex): Configuration {
-    for (let i = this.#configurations.length - 1; i >= 0; i--) {
-      const indexed = this.#configurations[i];
-      if (indexed !== undefined && indexed.index <= index) return indexed.configuration;
-    }
-    return this.#start.configuration;
+    return (this.#configurations.findLast((it) => it.index <= index) ?? this.#start).configuration;
   }
 
   startAt(index: LogIndex): LogStart | undefined {

@@ -47,6 +47,6 @@ describe("ReadQueue", () => {
     expect(new Set(reads.drain())).toEqual(new Set([1, 2]));
     reads.begin(0);
     expect(reads.take(() => true)).toEqual([]);
-    expect(reads.takeHeld()).toEqual([]);
+    expect(reads.drain()).toEqual([]);
   });
 });

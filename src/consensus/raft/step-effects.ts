@@ -10,7 +10,8 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
-import type { CoreEvent, Effects, Outgoing, ReadGrant, RejectionReason, StepOutcome } from "../contract/core.ts";
+import type { Effects, RejectionReason } from "../contract/core.ts";
+import { EffectsBuilder } from "../contract/effects-builder.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 import type { Durability } from "./durability.ts";
 import { type AppendResponse, encodeRaftMessage, type RaftMessage, type VoteResponse } from "./messages.ts";
@@ -21,15 +22,8 @@ import { type AppendResponse, encodeRaftMessage, type RaftMessage, type VoteResp
  */
 export type ImmediateMessage = Exclude<RaftMessage, AppendResponse | VoteResponse>;
 
-const NOTHING: readonly never[] = [];
-
-export class StepEffects {
-  #send: Outgoing[] = [];
+export class StepEffects extends EffectsBuilder {
   #afterDurable: { readonly to: NodeId; readonly message: RaftMessage }[] = [];
-  #records: LogRecord[] = [];
-  #reads: ReadGrant[] = [];
-  #events: CoreEvent[] = [];
-  #outcome: StepOutcome | undefined;
 
   /** For messages that say nothing about this node's disk. */
   sendNow(to: NodeId, message: ImmediateMessage): void {
@@ -37,7 +31,7 @@ export class StepEffects {
       message.type !== "vote" || message.pre,
       "raft/durable-before-send: a candidate's vote is durable before it requests votes",
     );
-    this.#send.push({ to, frame: encodeRaftMessage(message), hasEntries: message.type === "append" });
+    this.outgoing.push({ to, frame: encodeRaftMessage(message), hasEntries: message.type === "append" });
   }
 
   /** raft/durable-before-send: sends the message as soon as all records of this and earlier steps are durable. */
@@ -47,66 +41,36 @@ export class StepEffects {
 
   /** Sends a message whose disk write is complete. */
   release(to: NodeId, message: RaftMessage): void {
-    this.#send.push({ to, frame: encodeRaftMessage(message), hasEntries: false });
-  }
-
-  persist(record: LogRecord): void {
-    this.#records.push(record);
+    this.outgoing.push({ to, frame: encodeRaftMessage(message), hasEntries: false });
   }
 
   /** True if this step changes the term or the vote. */
   get writesVote(): boolean {
-    return this.#records.some((r) => r.kind === RecordKind.vote);
-  }
-
-  /** Responds to a read. A state that has applied the index may serve it. No index: this node cannot. */
-  grant(read: ReadGrant): void {
-    this.#reads.push(read);
-  }
-
-  emit(event: CoreEvent): void {
-    this.#events.push(event);
+    return this.records.some((r) => r.kind === RecordKind.vote);
   }
 
   /** Reports a message that changed nothing, and why. */
   ignore(from: NodeId, message: string, why: string): void {
-    this.#events.push({ type: "ignored", from, message, why });
+    this.emit({ type: "ignored", from, message, why });
   }
 
   accept(entry: Pick<LogRecord, "index" | "term">): void {
-    this.#outcome = { type: "accepted", index: entry.index, term: entry.term };
+    this.setOutcome({ type: "accepted", index: entry.index, term: entry.term });
   }
 
   reject(reason: RejectionReason, leader: NodeId | undefined, why?: string): void {
-    this.#outcome = { type: "rejected", reason, leader, ...(why === undefined ? {} : { why }) };
+    this.setOutcome({ type: "rejected", reason, leader, ...(why === undefined ? {} : { why }) });
   }
 
   /** Ends the step and returns its effects. `last` is the last index of the log. */
   take(durability: Durability, last: LogIndex, committed: readonly LogRecord[]): Effects {
-    const records = this.#records;
-    let persist: Effects["persist"];
-    if (records.length > 0) {
-      persist = { ticket: durability.begin(records, last), records };
-      this.#records = [];
-    }
+    const ticket = this.records.length > 0 ? durability.begin(this.records, last) : undefined;
     if (this.#afterDurable.length > 0) {
       for (const { to, message } of this.#afterDurable) {
         if (!durability.hold(to, message)) this.release(to, message);
       }
       this.#afterDurable = [];
     }
-    const effects: Effects = {
-      send: this.#send.length > 0 ? this.#send : NOTHING,
-      persist,
-      committed,
-      reads: this.#reads.length > 0 ? this.#reads : NOTHING,
-      events: this.#events.length > 0 ? this.#events : NOTHING,
-      outcome: this.#outcome,
-    };
-    if (this.#send.length > 0) this.#send = [];
-    if (this.#reads.length > 0) this.#reads = [];
-    if (this.#events.length > 0) this.#events = [];
-    this.#outcome = undefined;
-    return effects;
+    return this.build(ticket, committed);
   }
 }
