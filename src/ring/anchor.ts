@@ -12,8 +12,8 @@
  * old keys.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key, rehash } from "./key-hash.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { rehash } from "./key-hash.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { nodeSeeds, walkByRehash } from "./rehash-walk.ts";
 import {
@@ -51,7 +51,7 @@ interface Buckets {
   readonly node: Uint16Array;
 }
 
-export class Anchor implements Placement {
+export class Anchor extends SeededPlacement implements Placement {
   readonly type = "anchor";
   readonly nodes: readonly RingNode[];
   readonly capacity: number;
@@ -61,6 +61,7 @@ export class Anchor implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, and `unsupported` for weights. */
   constructor(options: AnchorOptions, buckets?: Buckets) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "capacity", "seed"]);
     this.nodes = checkNodesInOrder(options.nodes);
     rejectWeights("anchor", this.nodes);
@@ -90,10 +91,6 @@ export class Anchor implements Placement {
     return new Anchor({ nodes: parts.nodes, capacity, seed: numberOf(parts, "seed") }, buckets);
   }
 
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
-  }
-
   locate(hash: number): number {
     const { size, successor, node } = this.#buckets;
     let bucket = scale(hash, this.capacity);
@@ -108,14 +105,6 @@ export class Anchor implements Placement {
 
   walk(hash: number, visit: (node: number) => boolean): void {
     walkByRehash(hash, (next) => this.locate(next), this.#seeds, visit);
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   /** A new node gets the bucket that was removed last. Fails with `unsupported` if all buckets are in use. */

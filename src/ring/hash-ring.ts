@@ -9,8 +9,7 @@
  * The load of a node deviates by about 1/sqrt(virtualNodes · weight): 8 % with 160 points, 3 % with 1 000.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key } from "./key-hash.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { applyChanges, checkNodes, type NodeChange, type NodeSpec, type RingNode } from "./ring-node.ts";
 import { decodeSnapshotOf, encodeSnapshot, numberOf } from "./snapshot.ts";
@@ -27,7 +26,7 @@ export interface RingOptions {
 /** Sixteen million points, which take 96 MiB. */
 export const TOKENS_MAX: number = 2 ** 24;
 
-export class Ring implements Placement {
+export class Ring extends SeededPlacement implements Placement {
   readonly type = "ring";
   readonly nodes: readonly RingNode[];
   readonly virtualNodes: number;
@@ -36,6 +35,7 @@ export class Ring implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: RingOptions, circle?: TokenCircle) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "virtualNodes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.virtualNodes = checkInteger("virtualNodes", options.virtualNodes ?? 160, 1, 1_000_000);
@@ -50,24 +50,12 @@ export class Ring implements Placement {
     return new Ring(options, TokenCircle.from(parts));
   }
 
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
-  }
-
   locate(hash: number): number {
     return this.#circle.ownerOf(hash);
   }
 
   walk(hash: number, visit: (node: number) => boolean): void {
     this.#circle.walk(hash, visit);
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.#circle.ownerOf(hashKey(key, this.seed))] as RingNode).id; // owners are indexes of nodes
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   with(...changes: readonly NodeChange[]): Ring {

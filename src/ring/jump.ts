@@ -4,8 +4,8 @@
  * all have the same weight.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key, mix } from "./key-hash.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { mix } from "./key-hash.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { nodeSeeds, walkByRehash } from "./rehash-walk.ts";
 import {
@@ -56,7 +56,7 @@ export function jumpHash(high: number, low: number, buckets: number): number {
   return bucket;
 }
 
-export class Jump implements Placement {
+export class Jump extends SeededPlacement implements Placement {
   readonly type = "jump";
   readonly nodes: readonly RingNode[];
   readonly seed: number;
@@ -64,6 +64,7 @@ export class Jump implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, and `unsupported` for weights. */
   constructor(options: JumpOptions) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "seed"]);
     this.nodes = checkNodesInOrder(options.nodes);
     rejectWeights("jump", this.nodes);
@@ -76,24 +77,12 @@ export class Jump implements Placement {
     return new Jump({ nodes: parts.nodes, seed: numberOf(parts, "seed") });
   }
 
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
-  }
-
   locate(hash: number): number {
     return jumpHash(mix(hash), hash, this.nodes.length);
   }
 
   walk(hash: number, visit: (node: number) => boolean): void {
     walkByRehash(hash, (next) => this.locate(next), this.#seeds, visit);
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   /** Adds new nodes at the end. Fails with `unsupported` when any node but the last one is removed. */

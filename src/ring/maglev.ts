@@ -8,8 +8,8 @@
  * every second round.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, hashString, type Key, mix } from "./key-hash.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { hashString, mix } from "./key-hash.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { nodeSeeds, walkByRehash } from "./rehash-walk.ts";
 import { applyChanges, checkNodes, type NodeChange, type NodeSpec, type RingNode } from "./ring-node.ts";
@@ -23,7 +23,7 @@ export interface MaglevOptions {
   readonly seed?: number;
 }
 
-export class Maglev implements Placement {
+export class Maglev extends SeededPlacement implements Placement {
   readonly type = "maglev";
   readonly nodes: readonly RingNode[];
   readonly tableSize: number;
@@ -33,6 +33,7 @@ export class Maglev implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: MaglevOptions, table?: Uint16Array) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "tableSize", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.tableSize = checkInteger("tableSize", options.tableSize ?? 65_537, 2, 5_000_011);
@@ -53,24 +54,12 @@ export class Maglev implements Placement {
     return new Maglev({ nodes: parts.nodes, tableSize, seed: numberOf(parts, "seed") }, table);
   }
 
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
-  }
-
   locate(hash: number): number {
     return this.#table[hash % this.tableSize] as number; // below the table's size
   }
 
   walk(hash: number, visit: (node: number) => boolean): void {
     walkByRehash(hash, (next) => this.locate(next), this.#seeds, visit);
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   with(...changes: readonly NodeChange[]): Maglev {

@@ -7,8 +7,8 @@
  *     a new point can only take keys, and a removed point can only give its own keys away.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key, rehash } from "./key-hash.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { rehash } from "./key-hash.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { applyChanges, checkNodes, type NodeChange, type NodeSpec, type RingNode } from "./ring-node.ts";
 import { decodeSnapshotOf, encodeSnapshot, numberOf } from "./snapshot.ts";
@@ -25,7 +25,7 @@ export interface MultiProbeOptions {
 
 const WEIGHT_MAX = 1_000;
 
-export class MultiProbe implements Placement {
+export class MultiProbe extends SeededPlacement implements Placement {
   readonly type = "multi-probe";
   readonly nodes: readonly RingNode[];
   readonly probes: number;
@@ -34,6 +34,7 @@ export class MultiProbe implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: MultiProbeOptions, circle?: TokenCircle) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "probes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     for (const { id, weight } of this.nodes) {
@@ -53,10 +54,6 @@ export class MultiProbe implements Placement {
     const { nodes } = parts;
     const options = { nodes, probes: numberOf(parts, "probes"), seed: numberOf(parts, "seed") };
     return new MultiProbe(options, TokenCircle.from(parts));
-  }
-
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
   }
 
   locate(hash: number): number {
@@ -90,14 +87,6 @@ export class MultiProbe implements Placement {
     nearest.sort((a, b) => (a.distance === b.distance ? a.owner - b.owner : a.distance - b.distance));
     for (const { owner } of nearest) if (visit(owner)) return;
     circle.walk(rehash(hash, 0), visit);
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   with(...changes: readonly NodeChange[]): MultiProbe {

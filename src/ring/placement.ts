@@ -8,7 +8,7 @@
  *     in which nodes were added. (Jump and Anchor depend on the order of nodes and of changes, as in their papers.)
  */
 import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
-import type { Key } from "./key-hash.ts";
+import { hashKey, type Key } from "./key-hash.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { NODES_MAX, type NodeChange, type RingNode } from "./ring-node.ts";
 
@@ -54,6 +54,26 @@ export interface Placement {
   with(...changes: readonly NodeChange[]): Placement;
   /** The whole placement as one block of bytes, in shared memory if available: see `snapshot.ts`. */
   snapshot(): Uint8Array;
+}
+
+/** What the placements that hash keys with `hashKey` have in common. */
+export abstract class SeededPlacement {
+  abstract readonly nodes: readonly RingNode[];
+  abstract readonly seed: number;
+  abstract locate(hash: number): number;
+  abstract walk(hash: number, visit: (node: number) => boolean): void;
+
+  hash(key: Key): number {
+    return hashKey(key, this.seed);
+  }
+
+  get(key: Key): string {
+    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
+  }
+
+  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
+    return chooseN(this, key, n, options);
+  }
 }
 
 type Preferences = Pick<Placement, "nodes" | "hash" | "walk">;

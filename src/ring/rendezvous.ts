@@ -9,9 +9,9 @@
  *     compared, which gives the same order without logarithms.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key, mix } from "./key-hash.ts";
+import { mix } from "./key-hash.ts";
 import { lnOfFraction } from "./natural-logarithm.ts";
-import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
+import { type Placement, SeededPlacement } from "./placement.ts";
 import { checkInteger } from "./placement-error.ts";
 import { nodeSeeds } from "./rehash-walk.ts";
 import { applyChanges, checkNodes, type NodeChange, type NodeSpec, type RingNode } from "./ring-node.ts";
@@ -23,7 +23,7 @@ export interface RendezvousOptions {
   readonly seed?: number;
 }
 
-export class Rendezvous implements Placement {
+export class Rendezvous extends SeededPlacement implements Placement {
   readonly type = "rendezvous";
   readonly nodes: readonly RingNode[];
   readonly seed: number;
@@ -35,6 +35,7 @@ export class Rendezvous implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: RendezvousOptions) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.seed = checkInteger("seed", options.seed ?? 0, 0, 2 ** 32 - 1);
@@ -49,10 +50,6 @@ export class Rendezvous implements Placement {
     return new Rendezvous({ nodes: parts.nodes, seed: numberOf(parts, "seed") });
   }
 
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
-  }
-
   locate(hash: number): number {
     return this.#isEven ? this.#locateEven(hash) : this.#locateWeighted(hash);
   }
@@ -62,14 +59,6 @@ export class Rendezvous implements Placement {
     const draws = Float64Array.from(weights, (weight, i) => -lnOfFraction(this.#draw(hash, i)) / weight);
     const order = Array.from(draws.keys()).sort((a, b) => (draws[a] as number) - (draws[b] as number));
     for (const node of order) if (visit(node)) return;
-  }
-
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    return chooseN(this, key, n, options);
   }
 
   with(...changes: readonly NodeChange[]): Rendezvous {

@@ -13,8 +13,8 @@
  *     the one before.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import { hashKey, type Key } from "./key-hash.ts";
-import { chooseN, countZones, type Placement, type SpreadOptions } from "./placement.ts";
+import type { Key } from "./key-hash.ts";
+import { chooseN, countZones, type Placement, SeededPlacement, type SpreadOptions } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
 import { nodeSeeds, rendezvousOrder } from "./rehash-walk.ts";
 import { applyChanges, checkNodes, type NodeChange, type NodeSpec, type RingNode } from "./ring-node.ts";
@@ -64,7 +64,7 @@ interface Settings {
   readonly seed: number;
 }
 
-export class SlotTable implements Placement {
+export class SlotTable extends SeededPlacement implements Placement {
   readonly type = "slot-table";
   readonly nodes: readonly RingNode[];
   readonly slots: number;
@@ -80,6 +80,7 @@ export class SlotTable implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, `not-enough-nodes` or `not-enough-zones`. */
   constructor(options: SlotTableOptions, owners?: Uint16Array) {
+    super();
     checkKnownOptions("create the placement", options, ["nodes", "slots", "replicas", "minZones", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.#settings = checkSettings(options, this.nodes);
@@ -102,10 +103,6 @@ export class SlotTable implements Placement {
     const minZones = numberOf(parts, "zonesMin");
     const options = { nodes: parts.nodes, slots, replicas, seed: numberOf(parts, "seed") };
     return new SlotTable(minZones === 0 ? options : { ...options, minZones }, owners);
-  }
-
-  hash(key: Key): number {
-    return hashKey(key, this.seed);
   }
 
   /** The slot of a hash: its upper bits. */
@@ -135,12 +132,8 @@ export class SlotTable implements Placement {
     for (const node of rendezvousOrder(hash, this.#seeds)) if (visit(node)) return;
   }
 
-  get(key: Key): string {
-    return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
-  }
-
   /** Chooses among the nodes that hold the key's slot, unless `n` or `minZones` is larger than the table's. */
-  getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
+  override getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
     if (n > this.replicas || (options?.minZones ?? 0) > this.minZones) return chooseN(this, key, n, options);
     const hash = this.hash(key);
     const nodes = this.owners(this.slotOf(hash)).map((node) => this.nodes[node] as RingNode); // owners are indexes
