@@ -26,7 +26,7 @@ export interface ThreadPoolOptions<T> {
   readonly name: string;
   readonly start: () => T;
   readonly threadsMax: number;
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, "timer">;
   readonly observer: Observer;
 }
 
