@@ -7,7 +7,7 @@
  */
 import type { Encoding } from "./encoding.ts";
 import { LineReader } from "./line-reader.ts";
-import type { Range, RecordReader } from "./record-reader.ts";
+import { LayeredReader, type Range } from "./record-reader.ts";
 
 export type CsvRow = (string | null)[];
 
@@ -48,8 +48,8 @@ export interface CsvReaderOptions {
   readonly reusesRow?: boolean | undefined;
 }
 
-export class CsvReader implements RecordReader {
-  readonly #lines: LineReader;
+export class CsvReader extends LayeredReader {
+  protected readonly source: LineReader;
   readonly #sink: RowSink;
   readonly #options: CsvReaderOptions;
   /** The fields of the current block in rows without an escaped quote. */
@@ -58,6 +58,7 @@ export class CsvReader implements RecordReader {
   line: number;
 
   constructor(range: Range, sink: RowSink, options: CsvReaderOptions) {
+    super();
     this.#sink = sink;
     this.#options = options;
     this.line = options.line ?? 1;
@@ -76,7 +77,7 @@ export class CsvReader implements RecordReader {
         this.line++;
       },
     };
-    this.#lines = new LineReader(range, options.recordBytesMax, target, {
+    this.source = new LineReader(range, options.recordBytesMax, target, {
       rows: options.quotedNewlines === false ? undefined : options,
       encoding: options.encoding,
       startsLine: options.line !== undefined,
@@ -84,20 +85,8 @@ export class CsvReader implements RecordReader {
     });
   }
 
-  get from(): number {
-    return this.#lines.from;
-  }
-
   get offset(): number {
-    return this.#lines.offset;
-  }
-
-  push(bytes: Uint8Array): boolean {
-    return this.#lines.push(bytes);
-  }
-
-  end(): void {
-    this.#lines.end();
+    return this.source.offset;
   }
 
   /**
@@ -112,7 +101,7 @@ export class CsvReader implements RecordReader {
     let [nextQuote, nextReturn, nextDelimiter] = [-1, -1, -1];
     let fields: CsvRow = [];
     const separator = delimiter.charCodeAt(0);
-    for (let start = 0; start < length; this.#lines.lineAt = start) {
+    for (let start = 0; start < length; this.source.lineAt = start) {
       const newline = text.indexOf("\n", start);
       if (nextQuote < start) nextQuote = indexOrEnd(text, '"', start);
       if (nextReturn < start) nextReturn = indexOrEnd(text, "\r", start);
@@ -151,7 +140,7 @@ export class CsvReader implements RecordReader {
     const isMultibyte = text.length < bytes.length;
     let fields: CsvRow = [];
     let shift = 0; // `bytes[at]` is `text[at - shift]`
-    for (let at = 0; at < bytes.length; this.#lines.lineAt = at - shift) {
+    for (let at = 0; at < bytes.length; this.source.lineAt = at - shift) {
       const start = at - shift;
       if (!reusesRow) fields = new Array<string | null>(fields.length);
       let count = 0;

@@ -1,7 +1,7 @@
 /** The records of a JSON file as lines: a value on each line, or the elements of one array. */
 import { UnclearError } from "./file-options.ts";
 import { LineReader } from "./line-reader.ts";
-import { type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "./record-reader.ts";
+import { LayeredReader, type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "./record-reader.ts";
 import { emptyReader, TextFile, type TextFileOptions } from "./text-file.ts";
 import { stylesOf, type ValueStyle } from "./value-styles.ts";
 
@@ -13,15 +13,16 @@ export interface JsonFileOptions extends TextFileOptions {
 }
 
 /** The sink also gets blank lines. Its methods throw UnclearError. */
-export class JsonFile implements RecordReader {
-  readonly #file: TextFile;
+export class JsonFile extends LayeredReader {
+  protected readonly source: TextFile;
   /** These two are known before the first record. */
   isArray = false;
   /** Of the dates in the strings of the file. */
   style: ValueStyle | undefined;
 
   constructor(range: Range, sink: RecordSink<string>, options: JsonFileOptions) {
-    this.#file = new TextFile(range, options, (head, own) => {
+    super();
+    this.source = new TextFile(range, options, (head, own) => {
       const { encoding } = head;
       const text = new TextDecoder().decode(head.bytes);
       const dates = (): readonly (readonly string[])[] => Array.from(text.matchAll(DATE), ([, date = ""]) => [date]);
@@ -33,20 +34,8 @@ export class JsonFile implements RecordReader {
     });
   }
 
-  get from(): number {
-    return this.#file.from;
-  }
-
   get offset(): number {
-    return this.#file.offset;
-  }
-
-  push(bytes: Uint8Array): boolean {
-    return this.#file.push(bytes);
-  }
-
-  end(): void {
-    this.#file.end();
+    return this.source.offset;
   }
 }
 

@@ -3,7 +3,7 @@ import { fromValidUtf8, textOfFile, utf8 } from "../../base/bytes.ts";
 import { decoderOf, type Encoding, NOT_UTF8 } from "./encoding.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
-import { excerptOf, type Range, type RecordReader, type RecordSink } from "./record-reader.ts";
+import { excerptOf, LayeredReader, type Range, type RecordSink } from "./record-reader.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
@@ -34,8 +34,8 @@ export interface LineOptions {
 }
 
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
-export class LineReader implements RecordReader, LineTarget {
-  readonly #blocks: LineBlocks | RowBlocks;
+export class LineReader extends LayeredReader implements LineTarget {
+  protected readonly source: LineBlocks | RowBlocks;
   readonly #sink: RecordSink<string>;
   readonly #bytesMax: number;
   readonly #options: LineOptions;
@@ -49,8 +49,9 @@ export class LineReader implements RecordReader, LineTarget {
   #knownOffset = 0;
 
   constructor(range: Range, bytesMax: number, sink: RecordSink<string>, options: LineOptions = {}) {
+    super();
     const { rows, startsLine, encoding = "utf-8" } = options;
-    this.#blocks =
+    this.source =
       rows === undefined
         ? new LineBlocks(range, bytesMax, this, startsLine)
         : new RowBlocks(range, bytesMax, this, rows);
@@ -69,18 +70,6 @@ export class LineReader implements RecordReader, LineTarget {
       this.#knownOffset += code < 0x80 ? 1 : code < 0x800 || code >> 11 === 0xd800 >> 11 ? 2 : 3;
     }
     return this.#knownOffset;
-  }
-
-  get from(): number {
-    return this.#blocks.from;
-  }
-
-  push(bytes: Uint8Array): boolean {
-    return this.#blocks.push(bytes);
-  }
-
-  end(): void {
-    this.#blocks.end();
   }
 
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void {

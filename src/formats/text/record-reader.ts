@@ -32,3 +32,21 @@ export const excerptOf = (bytes: Uint8Array): string => String.fromCharCode(...b
 
 /** A longer line or file is a bad record. */
 export const RECORD_BYTES_MAX: number = 64 * 1024 * 1024;
+
+/** A reader that passes its bytes to another one, and makes its records from what that one delivers. */
+export abstract class LayeredReader implements RecordReader {
+  protected abstract readonly source: Omit<RecordReader, "offset">;
+  abstract readonly offset: number;
+
+  get from(): number {
+    return this.source.from;
+  }
+
+  push(bytes: Uint8Array): boolean {
+    return this.source.push(bytes);
+  }
+
+  end(): void {
+    this.source.end();
+  }
+}

@@ -10,7 +10,13 @@ import { layoutOf } from "../../formats/text/csv-layout.ts";
 import { distinctNames } from "../../formats/text/csv-reader.ts";
 import { shown, UnclearError } from "../../formats/text/file-options.ts";
 import { LineBlocks, type LineTarget } from "../../formats/text/line-blocks.ts";
-import { excerptOf, type Range, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
+import {
+  excerptOf,
+  LayeredReader,
+  type Range,
+  type RecordReader,
+  type RecordSink,
+} from "../../formats/text/record-reader.ts";
 import { emptyReader, TextFile } from "../../formats/text/text-file.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
@@ -85,8 +91,8 @@ function openTable(range: Range, sink: RecordSink<ByteRow>, read: ReadOptions, o
   });
 }
 
-class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
-  readonly #blocks: LineBlocks;
+class ByteCsvReader extends LayeredReader implements LineTarget, ByteRow {
+  protected readonly source: LineBlocks;
   readonly #sink: RecordSink<ByteRow>;
   readonly #path: string;
   readonly #separator: number;
@@ -114,24 +120,13 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     { path, recordBytesMax, head }: ReadOptions,
     { header, separator, hasFirstRow }: { header: boolean; separator: string; hasFirstRow: boolean },
   ) {
-    this.#blocks = new LineBlocks(range, recordBytesMax, this, hasFirstRow);
+    super();
+    this.source = new LineBlocks(range, recordBytesMax, this, hasFirstRow);
     this.#sink = sink;
     this.#path = path;
     this.#separator = separator.charCodeAt(0);
     this.#hasNames = header;
     if (!hasFirstRow) this.#readHead(head);
-  }
-
-  get from(): number {
-    return this.#blocks.from;
-  }
-
-  push(bytes: Uint8Array): boolean {
-    return this.#blocks.push(bytes);
-  }
-
-  end(): void {
-    this.#blocks.end();
   }
 
   line(line: Uint8Array, offset: number): void {

@@ -4,7 +4,7 @@
  */
 
 import { LineBlocks, type LineTarget } from "../../formats/text/line-blocks.ts";
-import { excerptOf, type Range, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
+import { excerptOf, LayeredReader, type Range, type RecordSink } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
@@ -29,8 +29,8 @@ const format: Format<Slice> = {
   open: (range, sink, { recordBytesMax }) => new ByteLineReader(range, recordBytesMax, sink),
 };
 
-class ByteLineReader implements RecordReader, LineTarget {
-  readonly #blocks: LineBlocks;
+class ByteLineReader extends LayeredReader implements LineTarget {
+  protected readonly source: LineBlocks;
   readonly #sink: RecordSink<Slice>;
   readonly #line = new Slice();
   readonly #words = textWords();
@@ -39,20 +39,9 @@ class ByteLineReader implements RecordReader, LineTarget {
   offset = 0;
 
   constructor(range: Range, bytesMax: number, sink: RecordSink<Slice>) {
-    this.#blocks = new LineBlocks(range, bytesMax, this);
+    super();
+    this.source = new LineBlocks(range, bytesMax, this);
     this.#sink = sink;
-  }
-
-  get from(): number {
-    return this.#blocks.from;
-  }
-
-  push(bytes: Uint8Array): boolean {
-    return this.#blocks.push(bytes);
-  }
-
-  end(): void {
-    this.#blocks.end();
   }
 
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void {
