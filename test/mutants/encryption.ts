@@ -31,7 +31,7 @@ export const encryptionMutants: readonly Mutant[] = [
     test: "src/fs/encryption/encryption.test.ts",
     edits: [
       {
-        file: "src/fs/inodes/compactor.ts",
+        file: "src/fs/objects/owned-content.ts",
         find: "extents.some(isEncrypted) ? MANAGED : undefined",
         replace: "undefined",
       },

@@ -29,6 +29,8 @@ export type Content =
   | { readonly type: "inline"; readonly bytes: Uint8Array }
   | { readonly type: "blobs"; readonly byteCount: number; readonly extents: readonly Extent[] };
 
+export type Blobs = Extract<Content, { readonly type: "blobs" }>;
+
 /** Blobs `first`, `first + 1`, … of a session, each with 8 MiB but the last one. Session 0 is a hole. */
 export interface Extent {
   readonly session: number;

@@ -16,13 +16,11 @@
 import { hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { blobCount, bytesIn } from "../contents/content-blobs.ts";
-import type { Content, Extent } from "../contents/content-store.ts";
+import type { Blobs, Extent } from "../contents/content-store.ts";
 import { nextIteration } from "../contents/extent-steps.ts";
-import { MANAGED } from "../encryption/encrypted-contents.ts";
-import { isEncrypted } from "../encryption/extent-cipher.ts";
 import { isRequestError } from "../objects/change-queue.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
-import { owning } from "../objects/owned-content.ts";
+import { owning, rewritten } from "../objects/owned-content.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { cutExtents } from "../objects/stored-content.ts";
 import type { InodeRef } from "./inode-service.ts";
@@ -52,8 +50,6 @@ interface Written {
   readonly firstMs: number;
   readonly dueMs: number;
 }
-
-type Blobs = Extract<Content, { readonly type: "blobs" }>;
 
 /** A file is examined after this pause, or `BUSY_MS` after its first write. */
 export const IDLE_MS = 5_000;
@@ -157,7 +153,10 @@ export class Compactor {
     const chosen = new Set([...this.#wasteful(slices), ...this.#fragmented(slices)]);
     for (const step of this.#stepsOf(slices.filter((slice) => chosen.has(slice)))) {
       if (signal.aborted) return;
-      const copy = await this.#copy(step.map(({ extent }) => extent));
+      const copy = await rewritten(
+        this.#options.parts.contents,
+        step.map(({ extent }) => extent),
+      );
       const replace = (work: InodeWork): Promise<void> => this.#replace(work, file, step, copy);
       await owning(parts.contents, [copy], () =>
         inTransaction(parts, { bucket }, { refs: [file], contents: [copy] }, {}, replace),
@@ -222,20 +221,6 @@ export class Compactor {
       steps.at(-1)?.push(slice);
     }
     return steps;
-  }
-
-  async #copy(extents: readonly Extent[]): Promise<Blobs> {
-    const { contents } = this.#options.parts;
-    const byteCount = bytesIn(extents);
-    const writer = contents.write({ inline: false, encryption: extents.some(isEncrypted) ? MANAGED : undefined });
-    try {
-      for await (const bytes of contents.read({ type: "blobs", byteCount, extents }, 0, byteCount))
-        await writer.write(bytes);
-      return (await writer.finish()) as Blobs; // not inline
-    } catch (error) {
-      writer.abandon();
-      throw error;
-    }
   }
 
   /** compaction/same-content */

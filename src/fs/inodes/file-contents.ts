@@ -17,7 +17,7 @@
  */
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { type Blobs, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
 import { type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts";
 import { keyForRow } from "../encryption/encrypted-writes.ts";
 import { markedFor } from "../encryption/object-encryption.ts";
@@ -63,7 +63,6 @@ export interface ContentChange {
 
 type Request = Sequenced & AttributeChange & { readonly file: InodeRef };
 type Written = Found & { readonly previousEtag: string };
-type Blobs = Extract<Content, { readonly type: "blobs" }>;
 /** A content, and the references that its row holds. */
 type Owned = Pick<ObjectRow, "content" | "isShared">;
 

@@ -1,7 +1,9 @@
 /** Contents that were written and that no row references yet. */
 import { AlthingError } from "../../base/errors.ts";
-import type { Content, ContentStore } from "../contents/content-store.ts";
-import type { EncryptedContents, EncryptionKey } from "../encryption/encrypted-contents.ts";
+import { bytesIn } from "../contents/content-blobs.ts";
+import type { Blobs, Content, ContentStore, Extent } from "../contents/content-store.ts";
+import { type EncryptedContents, type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts";
+import { isEncrypted } from "../encryption/extent-cipher.ts";
 
 export const isInBlobs = ({ type }: Content): boolean => type === "blobs";
 
@@ -29,11 +31,7 @@ export function discardOrAudit(store: ContentStore, contents: readonly Content[]
 }
 
 /** Converts a content to blobs, so that it can become part of a larger one. */
-export async function asBlobs(
-  store: EncryptedContents,
-  content: Content,
-  encryption?: EncryptionKey,
-): Promise<Extract<Content, { type: "blobs" }>> {
+export async function asBlobs(store: EncryptedContents, content: Content, encryption?: EncryptionKey): Promise<Blobs> {
   if (content.type === "blobs") return content;
   if (content.bytes.length === 0) return { type: "blobs", byteCount: 0, extents: [] };
   const writer = store.write({ inline: false, encryption });
@@ -41,4 +39,18 @@ export async function asBlobs(
   const written = await writer.finish();
   if (written.type === "blobs") return written;
   throw new TypeError("a content store keeps a content in blobs on request");
+}
+
+/** Copies the bytes of scattered extents into new blobs. */
+export async function rewritten(contents: EncryptedContents, extents: readonly Extent[]): Promise<Blobs> {
+  const byteCount = bytesIn(extents);
+  const writer = contents.write({ inline: false, encryption: extents.some(isEncrypted) ? MANAGED : undefined });
+  try {
+    for await (const bytes of contents.read({ type: "blobs", byteCount, extents }, 0, byteCount))
+      await writer.write(bytes);
+    return (await writer.finish()) as Blobs; // not inline
+  } catch (error) {
+    writer.abandon();
+    throw error;
+  }
 }

@@ -13,19 +13,15 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { bytesIn, isHole } from "../contents/content-blobs.ts";
-import type { Content, Extent } from "../contents/content-store.ts";
-import { MANAGED } from "../encryption/encrypted-contents.ts";
-import { isEncrypted } from "../encryption/extent-cipher.ts";
+import type { Blobs, Extent } from "../contents/content-store.ts";
 import type { ObjectName } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
-import { owning } from "./owned-content.ts";
+import { owning, rewritten } from "./owned-content.ts";
 import type { StoreParts } from "./store-parts.ts";
 
 /** Minimum number of blobs per merge. */
 const EXTENTS_MIN = 16;
 const BYTES_MAX = 8 * 1024 * 1024;
-
-type Blobs = Extract<Content, { readonly type: "blobs" }>;
 
 export class TailMerger {
   readonly #parts: StoreParts;
@@ -50,24 +46,12 @@ export class TailMerger {
   async #merge(name: ObjectName, run: readonly Extent[], object: string): Promise<void> {
     const old: Blobs = { type: "blobs", byteCount: bytesIn(run), extents: run };
     try {
-      const merged = await this.#write(old);
+      const merged = await rewritten(this.#parts.contents, run);
       await owning(this.#parts.contents, [merged], () => this.#replace(name, old, merged)); // tail-join/safe-discard
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
     } finally {
       this.#busy.delete(object);
-    }
-  }
-
-  async #write(old: Blobs): Promise<Blobs> {
-    const { contents } = this.#parts;
-    const writer = contents.write({ inline: false, encryption: old.extents.some(isEncrypted) ? MANAGED : undefined });
-    try {
-      for await (const bytes of contents.read(old, 0, old.byteCount)) await writer.write(bytes);
-      return (await writer.finish()) as Blobs; // not inline
-    } catch (error) {
-      writer.abandon();
-      throw error;
     }
   }
 
