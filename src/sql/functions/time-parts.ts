@@ -222,29 +222,22 @@ export function partOfInterval(unitText: string, { months, days, micros }: Inter
 
 const yearsOf = { year: 1, decade: 10, century: 100, millennium: 1_000 } as const;
 
+/** The units that are shorter than a day. */
+const microsOf: ReadonlyMap<string, number> = new Map(
+  Object.entries({ microsecond: 1, millisecond: 1_000, second: 1_000_000, minute: MINUTE, hour: HOUR }),
+);
+
 /** Whether the unit is a day or longer. A timestamptz then needs the UTC offset in effect at the result. */
-export const isLongUnit = (unitText: string): boolean => {
-  const unit = canonical(unitText);
-  return !["hour", "minute", "second", "millisecond", "microsecond"].includes(unit);
-};
+export const isLongUnit = (unitText: string): boolean => !microsOf.has(canonical(unitText));
 
 export function truncateTimestamp(unitText: string, at: bigint, typeName: string): bigint {
   const unit = truncationUnit(unitText);
   if (!isFiniteTimestamp(at)) return at;
   const { year, month, day, days, micros } = localTimeOf(at);
   const start = (y: number, m = 1, d = 1): bigint => joinTimestamp(daysOfCivil(y, m, d), 0);
-  const truncate = (size: number): bigint => joinTimestamp(days, micros - (micros % size));
+  const size = microsOf.get(unit);
+  if (size !== undefined) return joinTimestamp(days, micros - (micros % size));
   switch (unit) {
-    case "microsecond":
-      return at;
-    case "millisecond":
-      return truncate(1_000);
-    case "second":
-      return truncate(1_000_000);
-    case "minute":
-      return truncate(MINUTE);
-    case "hour":
-      return truncate(HOUR);
     case "day":
       return start(year, month, day);
     case "week":
@@ -260,8 +253,8 @@ export function truncateTimestamp(unitText: string, at: bigint, typeName: string
     case "century":
     case "millennium": {
       // 2000 is the last year of its century.
-      const size = yearsOf[unit];
-      return start((floorYears(year, size) - (year > 0 ? 1 : 0)) * size + 1);
+      const years = yearsOf[unit];
+      return start((floorYears(year, years) - (year > 0 ? 1 : 0)) * years + 1);
     }
     default:
       if (unit.startsWith("timezone")) throw unsupportedUnit(unitText, typeName);
@@ -271,18 +264,9 @@ export function truncateTimestamp(unitText: string, at: bigint, typeName: string
 
 export function truncateInterval(unitText: string, { months, days, micros }: Interval): Interval {
   const unit = truncationUnit(unitText);
-  const truncate = (size: number): Interval => new Interval(months, days, micros - (micros % BigInt(size)));
+  const size = microsOf.get(unit);
+  if (size !== undefined) return new Interval(months, days, micros - (micros % BigInt(size)));
   switch (unit) {
-    case "microsecond":
-      return new Interval(months, days, micros);
-    case "millisecond":
-      return truncate(1_000);
-    case "second":
-      return truncate(1_000_000);
-    case "minute":
-      return truncate(MINUTE);
-    case "hour":
-      return truncate(HOUR);
     case "day":
       return new Interval(months, days, 0n);
     case "month":

@@ -4,6 +4,7 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/json.c and jsonb.c.
  */
 import { SqlError } from "../sql-error.ts";
+import { nestItems } from "../values/array-text.ts";
 import { isFiniteTimestamp } from "../values/date-time.ts";
 import { dateText, timestampText, timestamptzText } from "../values/date-time-text.ts";
 import { parseJson } from "../values/json-parser.ts";
@@ -77,15 +78,9 @@ export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvir
   return type.textOf(value, environment);
 }
 
-function arrayText({ items, lengths }: SqlArray, element: SqlType, environment: SqlEnvironment, comma: string): string {
-  let parts = items.map((item) => toJsonText(item, element, environment));
-  for (const [depth, length] of [...lengths.entries()].reverse()) {
-    const lists: string[] = [];
-    for (let i = 0; i < parts.length; i += length)
-      lists.push(`[${parts.slice(i, i + length).join(depth === 0 ? comma : ",")}]`);
-    parts = lists;
-  }
-  return parts[0] ?? "[]";
+function arrayText(array: SqlArray, element: SqlType, environment: SqlEnvironment, comma: string): string {
+  const items = array.items.map((item) => toJsonText(item, element, environment));
+  return nestItems(items, array.lengths, (list, depth) => `[${list.join(depth === 0 ? comma : ",")}]`) ?? "[]";
 }
 
 type Field = readonly [name: string, value: SqlValue, type: SqlType];
@@ -111,13 +106,8 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
   if (name === "bool") return value === true;
   if (type.representation === "array") {
     const { items, lengths } = value as SqlArray;
-    let parts: readonly JsonNode[] = items.map((item) => toJsonNode(item, type.element as SqlType, environment));
-    for (const length of [...lengths].reverse()) {
-      const lists: JsonNode[] = [];
-      for (let i = 0; i < parts.length; i += length) lists.push(parts.slice(i, i + length));
-      parts = lists;
-    }
-    return parts[0] ?? [];
+    const nodes = items.map((item) => toJsonNode(item, type.element as SqlType, environment));
+    return nestItems<JsonNode>(nodes, lengths, (list) => list) ?? [];
   }
   if (type.representation === "record") {
     const fields = fieldsOf(value as SqlRecord, environment);

@@ -4,8 +4,7 @@ import { endOfCommit } from "../../database/changes/log-rows.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { PublicationMember } from "../catalog/publication.ts";
-import { identityIndex, publicationsOf, publishedTables, slotsOf } from "../catalog/publications.ts";
-import type { Oid } from "../catalog/relation.ts";
+import { publicationsOf, publishedTables, slotsOf } from "../catalog/publications.ts";
 import { findPublication } from "../ddl/publications.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { readFeedPage } from "../feed/feed-pages.ts";
@@ -215,9 +214,5 @@ export const publicationPart: SystemPart = {
         ]);
       },
     ),
-    systemFunction("pg_get_replica_identity_index(regclass) regclass", ({ catalog }, oid: Oid) => {
-      const table = catalog.tableOf(oid);
-      return table && identityIndex(table)?.oid;
-    }),
   ],
 };

@@ -28,14 +28,22 @@ const quoted = (text: string, budget: Budget): string =>
 
 export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string, budget: Budget): string {
   if (array.lengths.length === 0) return "{}";
-  let parts = array.items.map((item) => (item === null ? "NULL" : quoted(itemText(item), budget)));
-  // The innermost lists first, then lists of them.
-  for (const length of [...array.lengths].reverse()) {
-    const lists: string[] = [];
-    for (let i = 0; i < parts.length; i += length) lists.push(`{${joinChecked(parts.slice(i, i + length), ",")}}`);
-    parts = lists;
+  const items = array.items.map((item) => (item === null ? "NULL" : quoted(itemText(item), budget)));
+  return boundsText(array) + (nestItems(items, array.lengths, (list) => `{${joinChecked(list, ",")}}`) ?? "");
+}
+
+/** Combines the items of an array to its innermost lists, and those to lists of lists. Undefined: it is empty. */
+export function nestItems<T>(
+  items: readonly T[],
+  lengths: readonly number[],
+  listOf: (list: readonly T[], depth: number) => T,
+): T | undefined {
+  for (const [depth, length] of [...lengths.entries()].reverse()) {
+    const lists: T[] = [];
+    for (let i = 0; i < items.length; i += length) lists.push(listOf(items.slice(i, i + length), depth));
+    items = lists;
   }
-  return boundsText(array) + parts.join("");
+  return items[0];
 }
 
 /** `arrayText` for a long array. An empty piece marks work without output. */
