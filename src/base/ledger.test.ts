@@ -37,14 +37,13 @@ describe("Resource", () => {
 });
 
 describe("Holding", () => {
-  it("moves to a user only within that user's share", () => {
+  it("releases its charge once, however often it is closed", () => {
     const resource = resourceOf(100);
     const address = addressAccount("192.0.2.1");
     const holding = new Holding(resource, address);
     holding.charge(5);
     takeAll(resource, ada);
-    expect([holding.tryMoveTo(ada), resource.heldBy(address)]).toEqual([false, 5]);
-    expect([holding.tryMoveTo(bob), resource.heldBy(address), resource.heldBy(bob)]).toEqual([true, 0, 5]);
+    expect(resource.heldBy(address)).toBe(5);
     holding.close();
     holding.close();
     expect([...resource.holders.keys()]).toEqual([ada]);

@@ -230,16 +230,6 @@ export class Holding {
     this.#account = account;
     this.resource.charge(account, this.#used);
   }
-
-  /** Transfers the holding, as after a login. False: it does not fit there, and stays with its account. */
-  tryMoveTo(account: Account): boolean {
-    if (account === this.#account) return true;
-    this.resource.release(this.#account, this.#used);
-    const fits = this.#used === 0 || this.resource.tryAcquire(account, this.#used);
-    if (fits) this.#account = account;
-    else this.resource.charge(this.#account, this.#used);
-    return fits;
-  }
 }
 
 /** All resources of one node. */

@@ -165,20 +165,22 @@ function isLossy(value: unknown): boolean {
   return (Array.isArray(value) ? value : Object.values(value)).some(isLossy);
 }
 
-/** Many applications give bigints a `toJSON`. Then they cause no error, and look like strings or numbers. */
-const isExact = (text: string, value: unknown): boolean =>
-  !(MAYBE_LOSSY.test(text) || "toJSON" in BigInt.prototype) || !isLossy(value);
+/** Undefined: plain JSON would change the value. */
+function exactJson(value: unknown): string | undefined {
+  try {
+    const text = stringify(value);
+    // Many applications give bigints a `toJSON`. Then they cause no error, and look like strings or numbers.
+    if (!(MAYBE_LOSSY.test(text) || "toJSON" in BigInt.prototype) || !isLossy(value)) return text;
+  } catch (error) {
+    // JSON has no bigint. Any other error of an object occurs again in the caller.
+    if (typeof value !== "object" && typeof value !== "bigint") throw error;
+  }
+  return undefined;
+}
 
 /** For output. Throws TypeError for what has no JSON, or would be written as `null` or `{}`. */
 export function jsonText(value: unknown): string {
-  try {
-    const text = stringify(value);
-    if (isExact(text, value)) return text;
-  } catch (error) {
-    // As in `losslessJson`
-    if (typeof value !== "object" && typeof value !== "bigint") throw error;
-  }
-  return JSON.stringify(value, toOutput);
+  return exactJson(value) ?? JSON.stringify(value, toOutput);
 }
 
 /** A replacer for `JSON.stringify`, with the rules of `jsonText`. */
@@ -231,14 +233,7 @@ function fromTyped(_name: string, value: unknown): unknown {
 
 /** The string that `json()` stores. Throws TypeError for what has no JSON, or would be written as `{}`. */
 export function losslessJson(value: unknown): string {
-  try {
-    const text = stringify(value);
-    if (isExact(text, value)) return text;
-  } catch (error) {
-    // JSON has no bigint. Any other error of an object occurs again below.
-    if (typeof value !== "object" && typeof value !== "bigint") throw error;
-  }
-  return TYPED + JSON.stringify(value, toTyped);
+  return exactJson(value) ?? TYPED + JSON.stringify(value, toTyped);
 }
 
 const jsonCodec: Codec<unknown> = {
