@@ -14,7 +14,7 @@ import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Worker } from "node:worker_threads";
-import { crc32 } from "node:zlib";
+import { constants, crc32, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { getOrAdd } from "../base/maps.ts";
 import { moduleTypeAdvice } from "../host/module-type.ts";
@@ -28,7 +28,7 @@ import {
   userPartitioner,
 } from "../mapreduce/engine/partitioner.ts";
 import { reduceTask } from "../mapreduce/engine/reduce-task.ts";
-import type { EngineHost, Run } from "../mapreduce/engine/run-file.ts";
+import type { BlockCodec, EngineHost, Run } from "../mapreduce/engine/run-file.ts";
 import { shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
 import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
 import { runAwaiting } from "../mapreduce/engine/task-steps.ts";
@@ -69,7 +69,13 @@ import { type ClusterAccess, Storages } from "./storages.ts";
 import { gatherRuns, type RunStorage, storeRuns } from "./stored-runs.ts";
 import { streamingJob, streamMap, streamReduce } from "./streaming.ts";
 import { TaskDisk } from "./task-disk.ts";
-import { zstdCodec } from "./zstd-codec.ts";
+
+/** Compresses the blocks of runs. Level 1 on one core matches a 1 Gbit/s link, so it pays off up to that speed. */
+const zstdCodec = (packs: boolean): BlockCodec => ({
+  packs,
+  pack: (bytes) => zstdCompressSync(bytes, { params: { [constants.ZSTD_c_compressionLevel]: 1 } }),
+  unpack: (bytes, length) => zstdDecompressSync(bytes, { maxOutputLength: length }),
+});
 
 type Command<Type extends TaskCommand["type"]> = TaskCommand & { readonly type: Type };
 

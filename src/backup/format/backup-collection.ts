@@ -21,7 +21,6 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
 import { BackupChain, OpenBackup } from "./backup-chain.ts";
-import { boundedList, LIST_BYTES_MAX } from "./bounded-list.ts";
 import type { TargetAccess } from "./data-file.ts";
 import { damaged, FileFrames, keyIdOf } from "./frames.ts";
 import {
@@ -40,7 +39,7 @@ import {
   manifestSchema,
   markerSchema,
 } from "./manifest.ts";
-import { type BackupTarget, backupError } from "./target.ts";
+import { type BackupTarget, backupError, type TargetFile } from "./target.ts";
 
 export interface BackupListing {
   /** Ordered by `to`. */
@@ -375,3 +374,20 @@ const foreignError = ({ target }: TargetAccess, reason: string): AlthingError =>
     `Cannot write backups to ${target.url}: ${reason}; nothing was changed`,
     "choose a new directory or prefix",
   );
+
+/** About 800,000 data files, or 25 TiB in one backup. */
+const LIST_BYTES_MAX = 128 * 1024 * 1024;
+const ENTRY_BYTES = 128;
+
+/** backup-target/bounded-reads. Fails with DATA_CORRUPT if there are too many files, and as the target does. */
+async function* boundedList(target: BackupTarget, folder: string): AsyncGenerator<TargetFile, void, undefined> {
+  let usedBytes = 0;
+  for await (const { name, bytes } of target.list(folder)) {
+    usedBytes += ENTRY_BYTES + name.length;
+    if (usedBytes > LIST_BYTES_MAX) {
+      const message = `Cannot list ${folder} in the backup target ${target.url}: it has too many files`;
+      throw backupError("DATA_CORRUPT", message, "remove the files that are not backups, or use a new target");
+    }
+    yield { name: fromUtf8(utf8(name)), bytes }; // a copy, because a substring would retain the whole response
+  }
+}

@@ -35,7 +35,6 @@ import { Garbage } from "./garbage.ts";
 import { InodeIndex } from "./inode-index.ts";
 import { JoinedWrites } from "./joined-writes.ts";
 import { Lifecycle } from "./lifecycle.ts";
-import { idsOf } from "./new-ids.ts";
 import { deleteChange, putChange } from "./object-changes.ts";
 import { ObjectEvents } from "./object-events.ts";
 import { bucketKey, countKey, NAMES } from "./object-keys.ts";
@@ -588,3 +587,18 @@ const pathsIn = (
   roots: ReadonlyMap<string, string | undefined>,
 ): readonly { readonly root: string; readonly path: string }[] =>
   objects.map(({ bucket, key }) => ({ root: roots.get(bucket) ?? "", path: key })).filter(({ root }) => root !== "");
+
+const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
+
+/**
+ * Generates unique ids: a random 72-bit prefix and a counter. So the folders that one node creates are adjacent, and a
+ * batch of its changes touches few tablets.
+ */
+function idsOf(random: Random): () => string {
+  const prefix = Array.from({ length: 12 }, () => ALPHABET.charAt(random.below(ALPHABET.length))).join("");
+  let count = 0;
+  return () => {
+    const number = (count++).toString(36);
+    return prefix + ALPHABET.charAt(number.length) + number;
+  };
+}

@@ -4,8 +4,8 @@
  * shuffle/partition-by-group. All keys of a group have the same partition: only the group's bytes decide.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { mix32 } from "../../base/murmur.ts";
 import { compareRanges, prefixAt } from "./arena.ts";
-import { hashOf } from "./hash.ts";
 
 export interface Partitioner {
   readonly count: number;
@@ -68,4 +68,12 @@ export function userPartitioner(
       );
     },
   };
+}
+
+/** FNV-1a, and then `mix32`. The result is a signed 32-bit integer, because other numbers are heap-allocated. */
+function hashOf(bytes: Uint8Array, from: number, to: number): number {
+  let hash = 0x811c9dc5;
+  // In range, as the caller guarantees
+  for (let i = from; i < to; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
+  return mix32(hash);
 }

@@ -13,7 +13,6 @@ import type { Attempt } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
 import { errorOf, failureOfAttempt } from "../failure.ts";
 import type { OpenSpan, RunTrace } from "../tracing.ts";
-import { LazyAbort } from "./lazy-abort.ts";
 import type { StepWork } from "./program.ts";
 import type { RunEvent } from "./run-events.ts";
 import type { RunServices } from "./run-services.ts";
@@ -157,5 +156,28 @@ export class StepAttempts {
       );
     }
     this.#running.clear();
+  }
+}
+
+/** An AbortController that creates its signal lazily: that takes microseconds, and many steps never use theirs. */
+class LazyAbort {
+  #controller: AbortController | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    return this.#controller.signal;
+  }
+
+  get isAborted(): boolean {
+    return this.#controller?.signal.aborted === true;
+  }
+
+  abort(reason: unknown): void {
+    this.#controller ??= new AbortController();
+    this.#controller.abort(reason);
+  }
+
+  throwIfAborted(): void {
+    this.#controller?.signal.throwIfAborted();
   }
 }

@@ -27,7 +27,6 @@ import { type CallListEntry, link, relink, unlink } from "./call-list.ts";
 import type { Item } from "./item.ts";
 import { Revisions } from "./revisions.ts";
 import { DoneSet, NONE_USED, type UsedUp, VisitedStates } from "./search-state.ts";
-import { Values } from "./values.ts";
 
 const POLL_EVERY = 16_384;
 /** The maximum number of cached pairs of set and state per partition. They take some hundred megabytes. */
@@ -367,4 +366,29 @@ export class Search<State, Input, Output> {
 /** The operations that led to the last level, in their order. */
 function taken<State>(frames: readonly Frame<State>[]): readonly number[] {
   return frames.flatMap((frame) => (frame.taken === undefined ? [] : [frame.taken.operation]));
+}
+
+/** linear/keep-needed-value. For each value: how many remaining operations write it, and how many saw it. */
+class Values {
+  readonly #left = new Map<string, { writers: number; witnesses: number }>();
+
+  addWriter(value: string, change: number): void {
+    this.#of(value).writers += change;
+  }
+
+  addWitness(value: string, change: number): void {
+    this.#of(value).witnesses += change;
+  }
+
+  canBeWritten(value: string): boolean {
+    return (this.#left.get(value)?.writers ?? 0) > 0;
+  }
+
+  witnessesLeft(value: string): number {
+    return this.#left.get(value)?.witnesses ?? 0;
+  }
+
+  #of(value: string): { writers: number; witnesses: number } {
+    return getOrAdd(this.#left, value, () => ({ writers: 0, witnesses: 0 }));
+  }
 }
