@@ -98,7 +98,8 @@ export function transactionOfRow(name: Uint8Array): TransactionId | undefined {
 function textOf(bytes: Uint8Array): TransactionId {
   if (last !== undefined && equalBytes(last.bytes, bytes)) return last.id;
   const copy = new Uint8Array(TRANSACTION_ID_BYTES);
-  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) putDigits((copy[i] = bytes[i] as number), 2 * i, 2 * i + 2); // in bounds
+  // The index is in bounds.
+  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) putDigits((copy[i] = bytes[i] as number), 2 * i, 2 * i + 2);
   last = { id: String.fromCharCode(...digits) as TransactionId, bytes: copy }; // the brand's constructor from bytes
   return last.id;
 }

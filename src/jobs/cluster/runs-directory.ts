@@ -1,4 +1,7 @@
-/** The runs on this node's disk, which `node/jobs/shuffle-service.ts` serves. Failed removals are retried at the next poll. */
+/**
+ * The sorted runs on this node's disk, which `node/jobs/shuffle-service.ts` serves. Failed removals are retried at the
+ * next poll.
+ */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type NodeRuns, stageOf } from "../../mapreduce/cluster/node-runs.ts";

@@ -249,7 +249,8 @@ export class Segment {
   block(number: number): Block {
     const cache = this.#source?.blockCache;
     const cached = this.#cached ?? this.#enterCache();
-    const known = cached === undefined ? this.#unsavedBlocks[number] : (cached.get(number) as Block | undefined); // no page
+    // The entry of a block is never a page.
+    const known = cached === undefined ? this.#unsavedBlocks[number] : (cached.get(number) as Block | undefined);
     if (known !== undefined) {
       if (cache !== undefined && cached !== undefined) cache.hits++;
       return known;

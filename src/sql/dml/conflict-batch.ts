@@ -120,7 +120,8 @@ export class ConflictBatch {
   /** conflict-batch/unchanged */
   async #lockLarge(rows: readonly ConflictKeys[], strength: LockStrength | undefined): Promise<boolean> {
     const all: Keys = new Map();
-    for (const { keys, names } of rows) for (const [i, name] of names.entries()) all.set(name, keys[i] as Uint8Array); // one each
+    // Each name has a key.
+    for (const { keys, names } of rows) for (const [i, name] of names.entries()) all.set(name, keys[i] as Uint8Array);
     const values = new Map<string, Uint8Array | undefined>();
     if (!(await this.#read(all, values))) return false;
     const [absent, found, unread]: [Keys, Keys, Keys] = [new Map(), new Map(), new Map()];

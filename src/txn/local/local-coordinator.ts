@@ -63,7 +63,8 @@ export function commitInTablets(transaction: StagedTransaction, work: CommitWork
   }
   if (anchor === undefined || !unconfirmed.isConfirmedByPrepares(tablets)) return false;
   const at = tablets[parts.indexOf(anchor)]?.proofs.commitTimestamp();
-  if (at === undefined || (work.lease !== undefined && work.lease.check(at) !== "valid")) return false; // commit/within-lease
+  // commit/within-lease
+  if (at === undefined || (work.lease !== undefined && work.lease.check(at) !== "valid")) return false;
   if (!parts.every((part) => part.check(at))) return false; // local-coordinator/all-or-none
   machine.committing(new LocalCoordinator(transaction, work, parts, anchor, at));
   return true;
