@@ -8,6 +8,8 @@ export class ActiveSegment {
   readonly file: DiskFile;
   /** wal/sticky-records: the segment has a durable copy of them. False after startup: the copy may be torn. */
   hasStickyCopy = false;
+  /** The batches that this process has written to it. */
+  writes = 0;
 
   constructor(segment: Segment, file: DiskFile) {
     this.segment = segment;

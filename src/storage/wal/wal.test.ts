@@ -146,6 +146,18 @@ describe("segments", () => {
     expect(world.disk.content(second)).toEqual(new Uint8Array(8_192));
   });
 
+  it("are not prepared while the batches are large", async () => {
+    world = new WalWorld(kernels);
+    world.segmentBytes = 2 * 1024 * 1024;
+    await world.open();
+    await world.write(GROUP_A, world.record(command, 1, 600_000));
+    await settle();
+    expect(world.disk.names()).toHaveLength(1);
+    for (const index of [2, 3]) await world.write(GROUP_A, world.record(command, index, 10));
+    await settle();
+    expect(world.disk.names()).toHaveLength(2);
+  });
+
   it("are reused once trimmed, the oldest first, without a gap in their numbers", async () => {
     for (let round = 0; round < 12; round++) {
       await fill(round * 8 + 1, round * 8 + 8);

@@ -50,6 +50,8 @@ const SEGMENT_BYTES_MIN = 4 * 1024;
 /** After this time without a batch, a note is written (wal/durable-note). */
 const NOTE_MS = 50;
 const FULL_RETRY_MS = 250;
+/** While batches have this size on average, zeroes would double the writes, and save their syncs next to nothing. */
+const BULK_WRITE_BYTES = 256 * 1024;
 
 export type WalPorts = Pick<Ports, "disk" | "kernels" | "observer" | "clock">;
 
@@ -386,6 +388,7 @@ export class Wal implements NodeLog {
     const written = (error: unknown): void => {
       if (error !== undefined) return this.#batchFailed(batch, error);
       active.hasStickyCopy = true;
+      active.writes++;
       segment.bytes += encoded.bytes;
       this.#nextLsn += encoded.records;
       for (let i = from; i < to; i++) {
@@ -496,13 +499,14 @@ export class Wal implements NodeLog {
   }
 
   /**
-   * True if no other segment is prepared and a quarter of the active one is used. Below the reserve the next segment is
-   * prepared immediately, if it fits: deletions will need it, and no other writer can then take its space.
+   * True if no other segment is prepared and small batches have used a quarter of the active one. Below the reserve the
+   * next segment is prepared immediately, if it fits: deletions will need it, and no other writer can then take it.
    */
   #wantsSegment(): boolean {
     if (this.#files.prepared > 0) return false;
     if (!this.#space.hasSpace) return this.#space.freeBytes >= this.#segmentBytes;
-    return (this.#active?.segment.bytes ?? 0) > this.#segmentBytes / 4;
+    const bytes = this.#active?.segment.bytes ?? 0;
+    return bytes > this.#segmentBytes / 4 && bytes < (this.#active?.writes ?? 0) * BULK_WRITE_BYTES;
   }
 
   /** wal/stop-after-error: remembers the error for all later calls, and rejects all pending flushes. */
