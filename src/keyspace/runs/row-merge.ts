@@ -11,7 +11,7 @@ import { type Discards, includes, NO_DISCARDS } from "./discards.ts";
 import { type CursorOptions, compareKeys, type KeyPosition, LayerCursor } from "./layer-cursor.ts";
 import type { CursorRow, KeyCursor } from "./provisional-run.ts";
 import type { Segment } from "./segment.ts";
-import { type Layer, oldestOf, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
+import { type Layer, newestOf, oldestOf, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
 import { copy } from "./segment-writer.ts";
 
 class MergedRow implements CursorRow {
@@ -155,11 +155,11 @@ export class RowMerge extends KeyRows implements KeyCursor {
     return this.#direction * compareKeys(this.keyBytes, this.keyLength, key, key.length);
   }
 
-  /** Adds to `rows` the newest version up to `at` that each layer has of the key. */
+  /** Adds to `rows` the newest version up to `at` that each layer has of the key, unless `rows` has a newer one. */
   addVersionsAt(at: number, rows: KeyRows): void {
     for (let i = 0; i < this.tied; i++) {
       const cursor = this.active[i] as LayerCursor; // below `tied`
-      rows.addVersionAt(at, cursor.part, cursor);
+      if (newestOf(cursor.part) >= (rows.newest?.stamp ?? 0)) rows.addVersionAt(at, cursor.part, cursor);
     }
   }
 
