@@ -21,7 +21,7 @@ import { parseHex, uuidOfHex } from "./text-types.ts";
 const KINDS: readonly Numeric["kind"][] = ["finite", "nan", "infinity", "-infinity"];
 
 /** Strings up to this length are encoded and decoded with a plain loop. */
-const TEXT_SHORT = 24;
+const TEXT_SHORT = 12;
 
 /** Shared, because creating a view costs more than writing through it. */
 const scratch = new DataView(new ArrayBuffer(8));
@@ -209,15 +209,27 @@ export function writeNode(out: ByteWriter, node: JsonNode, depth = 0): void {
 /** Decodes the bytes in [`at`, `end`). Created once per column, so a scan does not dispatch on each value's type. */
 export type StoredReader = (bytes: Uint8Array, at: number, end: number) => SqlValue;
 
+type TextSlice = (this: Uint8Array, at: number, end: number) => string;
+
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+/** Node.js's needs no view, and takes half the time. This layer has no types of Node.js. */
+const nativeSlice = (globalThis as { readonly Buffer?: { readonly prototype: { readonly utf8Slice?: TextSlice } } })
+  .Buffer?.prototype.utf8Slice;
+/** A runtime whose function drops a byte order mark uses the decoder. */
+const textSlice: TextSlice =
+  nativeSlice?.call(Uint8Array.of(0xef, 0xbb, 0xbf), 0, 3) === "\ufeff"
+    ? nativeSlice
+    : function (at, end) {
+        return decoder.decode(this.subarray(at, end));
+      };
 
 /** Most strings are short ASCII, for which calling the decoder costs more than a loop. */
 export function readText(bytes: Uint8Array, at: number, end: number): string {
-  if (end - at > TEXT_SHORT) return decoder.decode(bytes.subarray(at, end));
+  if (end - at > TEXT_SHORT) return textSlice.call(bytes, at, end);
   let text = "";
   for (let i = at; i < end; i++) {
     const byte = bytes[i] as number; // i is below the length, here and below
-    if (byte >= 0x80) return decoder.decode(bytes.subarray(at, end));
+    if (byte >= 0x80) return textSlice.call(bytes, at, end);
     text += String.fromCharCode(byte);
   }
   return text;

@@ -61,7 +61,8 @@ export function trimTrailing(text: string, character: string): string {
 }
 
 function trimmedLength(text: string, character: string): number {
+  const unit = character.charCodeAt(0);
   let end = text.length;
-  while (end > 0 && text[end - 1] === character) end--;
+  while (end > 0 && text.charCodeAt(end - 1) === unit) end--;
   return end;
 }

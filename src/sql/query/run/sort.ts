@@ -10,7 +10,6 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { comparePadded, trimTrailing } from "../../values/text-order.ts";
-import { textType } from "../../values/text-types.ts";
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
@@ -45,7 +44,7 @@ export function compareKey(
   a: SqlValue,
   b: SqlValue,
 ): number {
-  if (a === b) return 0;
+  if (typeof a !== "string" && a === b) return 0; // strings of one length are not compared twice
   if (a === null) return nullsFirst ? -1 : 1;
   if (b === null) return nullsFirst ? 1 : -1;
   const order = type.compare(a, b);
@@ -223,14 +222,17 @@ class SortedRuns {
   }
 }
 
+/** A trimmed string is a slice, which is slower to compare than a value with less padding than this. */
+const LONG_PADDING = "    ";
+
 /** Trims a char(n) once for its row, and not in each comparison. */
 function withoutPadding(key: CompiledSortKey): CompiledSortKey {
   if (key.type.compare !== comparePadded) return key;
   const compute: Compute = (row, runtime) => {
     const value = key.compute(row, runtime);
-    return typeof value === "string" ? trimTrailing(value, " ") : value;
+    return typeof value === "string" && value.endsWith(LONG_PADDING) ? trimTrailing(value, " ") : value;
   };
-  return { ...key, compute, type: textType };
+  return { ...key, compute };
 }
 
 /** With `limit`, the sort holds not many more rows in memory than the query takes (top-N). */
