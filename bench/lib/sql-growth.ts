@@ -1,8 +1,10 @@
 /**
  * `npm run bench sql -- --only growth`: loads one table in 50 equal transactions, then updates a fifth of it in one.
- * Meanwhile it samples the memory of each node, the latency of point selects and the leaders of all groups.
+ * Meanwhile it samples the memory of each node, the latency of point selects and the leaders of all groups. After the
+ * first and the last transaction it measures short statements on random rows.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { Prng } from "../../src/base/prng.ts";
 import { anonymousBytesOf, childrenOf } from "./process-cost.ts";
 import { CREATE_EVENTS, eventLines, kindOf } from "./sql-bulk.ts";
 import { figure, type PartContext, rowCountOf, table } from "./sql-report.ts";
@@ -17,6 +19,42 @@ const STEPS = 50;
 const STEPS_COMPARED = 3;
 const SELECT_INTERVAL_MS = 10;
 const SAMPLE_INTERVAL_MS = 500;
+const CLIENTS = 16;
+/** Of each kind, before and during a measurement. */
+const STATEMENTS = 16_000;
+
+/** `$1` is the id of a random row. A new row gets the negative of a counter. */
+const SHORT_STATEMENTS = {
+  "point select": "SELECT kind FROM events WHERE id = $1",
+  "UPDATE by key": "UPDATE events SET note = 'changed' WHERE id = $1",
+  INSERT: "INSERT INTO events VALUES ($1, 0, 0, 'new')",
+} as const;
+
+/** The CPU time of each short statement in µs, on a table with the ids below `rows`. Its new rows are deleted again. */
+async function shortCosts(system: System, rows: number): Promise<number[]> {
+  const clients = await Promise.all(Array.from({ length: CLIENTS }, () => connectTo(system)));
+  await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all(clients.map((each) => each.end()))) };
+  const random = new Prng(rows);
+  const costs: number[] = [];
+  let inserted = 0;
+  for (const [name, text] of Object.entries(SHORT_STATEMENTS)) {
+    const run = async (client: (typeof clients)[number]): Promise<void> => {
+      for (let i = 0; i < STATEMENTS / CLIENTS; i++) {
+        const { rowCount } = await client.query({
+          name,
+          text,
+          values: [name === "INSERT" ? --inserted : random.below(rows)],
+        });
+        if (rowCount !== 1) throw new Error(`wrong row count of ${text}: ${rowCount}`);
+      }
+    };
+    await Promise.all(clients.map(run));
+    const { cpuMs } = await timed(system, () => Promise.all(clients.map(run)));
+    costs.push((cpuMs * 1_000) / STATEMENTS);
+  }
+  await clients[0]?.query("DELETE FROM events WHERE id < 0");
+  return costs;
+}
 
 /** Runs `action` and returns the rows of the page about it. Point selects read the first `readable` ids. */
 async function observe(system: System, readable: number, action: () => Promise<void>): Promise<string[][]> {
@@ -76,6 +114,8 @@ export async function growthPart(context: PartContext): Promise<void> {
   };
   await client.query(CREATE_EVENTS);
   await load(0); // not measured: V8 compiles the code
+  await shortCosts(own, step); // not measured either
+  const shortFirst = await shortCosts(own, step);
   const steps: Timing[] = [];
   const loading = await observe(own, step, async () => {
     for (let i = 1; i < STEPS; i++) {
@@ -85,13 +125,22 @@ export async function growthPart(context: PartContext): Promise<void> {
     }
   });
   await expect("SELECT count(*) FROM events", rows);
+  const compared = (name: string, first: number, last: number): string[] => {
+    const figures = `${figure(first)}; ${figure(last)} (${(last / first).toFixed(2)} ×)`;
+    return [`${name} after ${figure(step)} rows and at the end, µs`, figures, "≤ 1.5 ×"];
+  };
   const cost = (name: string, field: keyof Timing): string[] => {
     const micros = (some: readonly Timing[]): number => (median(some.map((one) => one[field])) * 1_000) / step;
-    const [first, last] = [micros(steps.slice(0, STEPS_COMPARED)), micros(steps.slice(-STEPS_COMPARED))];
-    const figures = `${figure(first)}; ${figure(last)} (${(last / first).toFixed(2)} ×)`;
-    return [`${name} per row after ${figure(step)} rows and at the end, µs`, figures, "≤ 1.5 ×"];
+    return compared(`${name} per row`, micros(steps.slice(0, STEPS_COMPARED)), micros(steps.slice(-STEPS_COMPARED)));
   };
-  const costs = [cost("time", "ms"), cost("CPU time", "cpuMs")];
+  const shortLast = await shortCosts(own, rows);
+  const costs = [
+    cost("time", "ms"),
+    cost("CPU time", "cpuMs"),
+    ...Object.keys(SHORT_STATEMENTS).map((name, i) =>
+      compared(`CPU time per ${name}`, shortFirst[i] ?? 0, shortLast[i] ?? 0),
+    ),
+  ];
   report.detail(table([`Loading ${figure(rows)} rows`, own.name, "Target"], [...costs, ...loading]));
 
   const updated = rows / 5;
