@@ -85,4 +85,18 @@ export const localTransactionMutants: readonly Mutant[] = [
     ["local/local-transaction.ts", 'return isNewer ? "general" : this.read(key);', "return this.read(key);"],
     "REPEATABLE READ loses an update",
   ),
+  ...[
+    mutant(
+      "new-leader-repeats-tickets",
+      "tickets/one-leader",
+      ["tablet/ticket-counters.ts", "next: isNew ? 0 : undefined", "next: 0"],
+      "a sequence returns the same value before and after a leader change",
+    ),
+    mutant(
+      "earlier-draw-returns-tickets",
+      "tickets/last-draw",
+      ["tablet/ticket-counters.ts", " && unused.draw === counter.draws", ""],
+      "a sequence returns a value that another statement has taken",
+    ),
+  ].map((each) => ({ ...each, test: "src/sql/services/shared-blocks.test.ts" })),
 ];

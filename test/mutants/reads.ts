@@ -213,6 +213,34 @@ export const readMutants: readonly Mutant[] = [
     why: "leaders move back and forth under a load near the limit",
   },
   {
+    name: "remote-row-of-another-catalog",
+    engine: "unit",
+    invariant: "point/one-snapshot",
+    test: "src/sql/session/remote-rows.test.ts",
+    edits: [
+      {
+        file: "src/sql/session/remote-rows.ts",
+        find: " || this.#header.versionIn(header) !== this.#version",
+        replace: "",
+      },
+    ],
+    why: "a point query decodes a row with the columns of an older table",
+  },
+  {
+    name: "delegation-to-other-voters",
+    engine: "unit",
+    invariant: "delegation/same-voters",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/oracle-delegations.ts",
+        find: " || voters !== countVoters(group.members)",
+        replace: "",
+      },
+    ],
+    why: "a new oracle waits for a tablet that has lost its quorum, although the meta group has one",
+  },
+  {
     name: "oracle-ignores-delegations",
     engine: "unit",
     invariant: "oracle/delegations-first",
