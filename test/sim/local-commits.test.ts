@@ -7,6 +7,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { Coordinator } from "../../src/txn/gateway/coordinator.ts";
 import { LocalParticipant } from "../../src/txn/local/local-participant.ts";
+import { LocalTablet } from "../../src/txn/local/local-tablet.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { changeTablets } from "./lib/planned-changes.ts";
@@ -24,11 +25,20 @@ const SCHEMA = `
   insert into account select i, 0, 0, repeat('x', 1500) from generate_series(1, ${ACCOUNTS}) i on conflict do nothing`;
 const TOTALS = "select sum(balance)::int, (sum(moves) - 2 * (select count(*) from history))::int from account";
 
+const DEFINITIONS = [
+  "create index if not exists by_moves on account (moves)",
+  "drop index if exists by_moves",
+  "alter table account add if not exists note float8 default random()",
+  "alter table account drop if exists note",
+];
+/** An index entry for each row, or none. */
+const INDEXED = "select count(*)::int from account where moves >= 0";
+
 /** The scenario of this load has whole nodes. */
 const wholeNodes = (client: Client): SimClient<KeyspaceNode> => client as SimClient<KeyspaceNode>;
 
 /** Transfers at the oracle's node. Each snapshot has whole transfers, and the end exactly the committed ones. */
-function transferLoad(mayFail: boolean): Load {
+function transferLoad(mayFail: boolean, definitionChance = 0): Load {
   const ends: End[] = [];
   let isMade = false;
 
@@ -75,10 +85,22 @@ function transferLoad(mayFail: boolean): Load {
     return end;
   };
 
+  const define = async (client: Client): Promise<End> => {
+    const { end, value = [[ACCOUNTS]] } = await inSession(client, async (session) => {
+      await rowsOf(session, "set enable_seqscan = off");
+      await rowsOf(session, client.random.pick(DEFINITIONS));
+      return await rowsOf(session, INDEXED);
+    });
+    assert(String(value) === `${ACCOUNTS}`, "a local transaction writes the entries of a new index", { value });
+    return end;
+  };
+
   return {
     step: async (client) => {
       if (client.number === 1 && !isMade) isMade = await make(client);
       if (!isMade) return "aborted";
+      if (client.number === 1 && definitionChance > 0 && client.random.chance(definitionChance))
+        return await define(client);
       return client.random.chance(0.1) ? await audit(client) : await transfer(client);
     },
     last: async (client) => {
@@ -94,13 +116,18 @@ function transferLoad(mayFail: boolean): Load {
   };
 }
 
-async function run(seed: number, options: Partial<KeyspaceRunOptions>): Promise<Record<"local" | "handed", number>> {
+/** `single`: local commits in one tablet. */
+type Counts = Record<"local" | "handed" | "single", number>;
+
+async function run(seed: number, options: Partial<KeyspaceRunOptions>): Promise<Counts> {
+  const commits = vi.spyOn(LocalTablet.prototype, "commit");
   const [ends, takeOvers] = [vi.spyOn(LocalParticipant.prototype, "end"), vi.spyOn(Coordinator.prototype, "takeOver")];
   const { tuning, ...shape } = shapeOf(seed);
   const nodes = seed % 3 === 0 ? 1 : 3;
   const all = { ...shape, consensus: "raft", nodes, tuning: { ...tuning, commitForm: "staged" }, ...options } as const;
   await runSimulation(keyspaceScenario(seed, { durationMs: 6_000, commitsMin: 60, ...all }));
-  const counts = { local: ends.mock.calls.length, handed: takeOvers.mock.calls.length };
+  const single = commits.mock.results.filter(({ value }) => value !== undefined).length;
+  const counts = { local: ends.mock.calls.length, handed: takeOvers.mock.calls.length, single };
   vi.restoreAllMocks();
   return counts;
 }
@@ -112,6 +139,37 @@ testSeeds(
   { usual: [1], long: 200, further: 8 },
   (seed) => run(seed, { loads: [transferLoad(true)], clients: 6, operations }),
   (runs) => expect(sumOf(runs, ({ local }) => local)).toBeGreaterThan(20),
+);
+
+testSeeds(
+  "the same during DDL and moves, with room for one to three buffered writes in every other seed",
+  { usual: [1], long: 200, further: 8 },
+  (seed) => {
+    const limits = seed % 2 === 0 ? { writeBufferRowsMax: 1 + ((seed >> 1) % 3) } : {};
+    const changes = { nodes: 4, operations: ["gather", "move", "gather", "split"] } as const;
+    return run(seed, { loads: [transferLoad(true, 0.5)], clients: 6, ...changes, ...limits });
+  },
+  // A rewrite of the table moves all accounts to one tablet.
+  (runs) => expect(sumOf(runs, ({ local, single }) => local + single)).toBeGreaterThan(20),
+);
+
+testSeeds(
+  "the same when all nodes lose power, at the write that the seed counts",
+  { usual: [], long: 120 },
+  (seed) => {
+    const nodes = seed % 3 === 0 ? 1 : 3;
+    const kill = {
+      type: "kill-at-write",
+      atMs: 2_000,
+      write: Math.ceil(seed / 2),
+      mode: "power",
+      downMs: 200,
+    } as const;
+    const when = seed % 2 === 0 ? "after" : "before";
+    const faults = Array.from({ length: nodes }, (_, i) => ({ ...kill, node: i + 1, when }) as const);
+    return run(seed, { loads: [transferLoad(true)], clients: 6, nodes, faults, operations: [], durationMs: 2_500 });
+  },
+  (runs) => expect(sumOf(runs, ({ local }) => local)).toBeGreaterThan(0),
 );
 
 testSeeds(

@@ -25,6 +25,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { Manager } from "../../src/tm/manager.ts";
+import type { LocalLink } from "../../src/txn/local/local-tablet.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
 import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { type LargeNode, largeConfig, startNode } from "./lib/large-cluster.ts";
@@ -269,6 +270,9 @@ test.for(Object.entries(cases))("every kind of work finishes with %s", async ([,
     let fatalType = "";
     const watchedLink = (link: TabletLink): TabletLink => {
       const send = link.send.bind(link);
+      const local: TabletLink & LocalLink = link;
+      const localTablet = local.localTablet?.bind(link);
+      local.localTablet = (key) => (fatalType === "" ? localTablet?.(key) : undefined); // a local commit sends nothing
       link.send = (key, request, ...rest) => {
         if (request.type !== fatalType) return send(key, request, ...rest);
         crashed.resolve();
