@@ -4,7 +4,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const validation = "src/txn/tablet/validation.test.ts";
-const fastPaths = "src/txn/gateway/statement-now.test.ts";
+const fastPaths = "src/txn/gateway/statement-paths.test.ts";
 const boundaries = "src/sql/dml/batch-boundaries.test.ts";
 const readCommitted = "src/sql/session/read-committed.test.ts";
 
@@ -66,16 +66,6 @@ export const lockAndBatchMutants: readonly Mutant[] = [
       },
     ],
     why: "half of the reads are forgotten when the timestamp cache grows",
-  },
-  {
-    name: "local-read-sees-later-writes",
-    engine: "unit",
-    invariant: "isolation/one-timestamp",
-    test: fastPaths,
-    edits: [
-      { file: "src/txn/gateway/statement-now.ts", find: "buffer.get(key, written))", replace: "buffer.get(key))" },
-    ],
-    why: "the fast path of a read sees later writes of its transaction",
   },
   {
     name: "last-child-of-a-batch-unchecked",

@@ -40,12 +40,11 @@ import type {
 } from "../transaction-service.ts";
 import { MALFORMED } from "../txn-limits.ts";
 import { firstReads, type PrefetchedReads } from "./first-reads.ts";
-import type { LocalAccess } from "./statement-now.ts";
 import type { Transaction, TransactionEffect, TransactionEvent, TransactionOptions } from "./transaction.ts";
 import type { Savepoint } from "./transaction-state.ts";
 
 /** The gateway services that a transaction uses. */
-export interface GatewayContext extends LocalAccess, LocalGateway {
+export interface GatewayContext extends LocalGateway {
   readonly routing: Routing;
   /** Takes consecutive timestamps, and passes `request` and the result to `timestampTaken` or `timestampFailed`. */
   takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void;
@@ -443,8 +442,6 @@ export class GatewayTransaction implements PlainTransaction, LocalOwner {
     const at = "at" in statement ? statement.at : undefined;
     // Possibly read with `readNow`, outside the transaction
     if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at);
-    const result = machine.runNow(statement, this.#gateway);
-    if (result !== undefined) return this.#statementDone(result, machine);
     const id = ++this.#statements;
     this.runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));
   }

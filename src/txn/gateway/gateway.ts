@@ -188,8 +188,6 @@ export class Gateway implements TransactionService {
           ? link.readNow?.(key, request)
           : undefined;
       },
-      readNow: (read) => (read.type === "read" && read.keys.length <= KEYS_NOW_MAX ? this.readNow(read) : undefined),
-      lockNow: (key, request) => (this.#closing === undefined ? link.lockNow?.(key, request) : undefined),
       hasSeen: (at) => at <= this.#newest,
       localTablet: (key) => this.#localTablet(key),
       spendRows: (rows) => {

@@ -69,7 +69,6 @@ import { LockTransfer } from "./lock-transfer.ts";
 import { statementError } from "./statement-check.ts";
 import type { StatementEffect } from "./statement-effects.ts";
 import { StatementMachine } from "./statement-machine.ts";
-import { type LocalAccess, statementNow } from "./statement-now.ts";
 import { type Savepoint, type StatementOptions, TransactionState } from "./transaction-state.ts";
 
 export interface TransactionOptions extends StatementOptions {
@@ -214,17 +213,6 @@ export class Transaction implements OwnLocks {
   /** READ COMMITTED: records that the client has read at this timestamp, so a statement may continue at it. */
   hasRead(at: Timestamp): void {
     if (at > this.#state.newestSnapshot) this.#state.newestSnapshot = at;
-  }
-
-  /** The result of a statement that needs no request. undefined: `step` has to run it. */
-  runNow(statement: Statement | Ingest, local: LocalAccess): StatementResult | undefined {
-    if (
-      this.#phase.type !== "open" ||
-      (statement.type !== "read" && statement.type !== "write" && statement.type !== "locked-read")
-    )
-      return undefined;
-    if (this.#state.isBufferFull || statementError(statement, this.#options.limits) !== undefined) return undefined;
-    return statementNow(statement, this.#state, local);
   }
 
   useLease(use: LeaseUse): boolean {

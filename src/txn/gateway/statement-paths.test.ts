@@ -1,4 +1,4 @@
-/** The fast paths of a gateway against its plain path, and its checks at the boundaries of their batches. */
+/** A gateway's synchronous responses against those with messages, and its checks at the boundaries of their batches. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
