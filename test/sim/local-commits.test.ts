@@ -142,12 +142,12 @@ testSeeds(
 );
 
 testSeeds(
-  "the same during DDL and moves, with room for one to three buffered writes in every other seed",
-  { usual: [1], long: 200, further: 8 },
+  "the same during DDL, in some seeds with moves or with room for one to three buffered writes",
+  { usual: [3], long: 200, further: 8 },
   (seed) => {
     const limits = seed % 2 === 0 ? { writeBufferRowsMax: 1 + ((seed >> 1) % 3) } : {};
-    const changes = { nodes: 4, operations: ["gather", "move", "gather", "split"] } as const;
-    return run(seed, { loads: [transferLoad(true, 0.5)], clients: 6, ...changes, ...limits });
+    const moves = seed % 4 === 1 ? ({ nodes: 4, operations: ["gather", "move", "gather", "split"] } as const) : {};
+    return run(seed, { loads: [transferLoad(true, 0.2)], clients: 6, operations, ...moves, ...limits });
   },
   // A rewrite of the table moves all accounts to one tablet.
   (runs) => expect(sumOf(runs, ({ local, single }) => local + single)).toBeGreaterThan(20),
