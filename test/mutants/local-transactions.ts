@@ -85,6 +85,12 @@ export const localTransactionMutants: readonly Mutant[] = [
     ["local/local-transaction.ts", 'return isNewer ? "general" : this.read(key);', "return this.read(key);"],
     "REPEATABLE READ loses an update",
   ),
+  mutant(
+    "wait-for-own-lost-lock",
+    "row-lock/lost-lock",
+    ["local/local-transaction.ts", 'found === "locked" && state.locks.covers(key, strength)', "key.length < 0"],
+    "a statement restarts forever without yielding, which stops the node",
+  ),
   ...[
     mutant(
       "new-leader-repeats-tickets",

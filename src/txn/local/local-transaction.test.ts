@@ -199,6 +199,21 @@ describe("a local transaction", () => {
     expect(await get("a")).toBe("10");
   });
 
+  test("a lost lock that another transaction has taken is left to the general steps", async () => {
+    const { link, begin, set } = rig();
+    await set({ a: 1 });
+    const transaction = begin();
+    localOf(transaction).lockRow(utf8("a"), "no-key-update");
+    await finish(callsOf(transaction), true);
+    link.changeLeaders();
+    expect(add(localOf(begin()), "a", 1)).toBe(2);
+    // A wait would end immediately, because the gateway believes that it has the lock. So would each further one.
+    expect(add(localOf(transaction), "a", 1)).toBe("general");
+    callsOf(transaction).leave();
+    const write = { key: utf8("a"), value: utf8("2"), strength: "no-key-update" } as const;
+    expect(await link.until(transaction.commit([write]))).toMatchObject({ type: "retry" });
+  });
+
   test("local-tablet/newest-timestamp: a timestamp below an accepted write is not used", async () => {
     const { link, begin, set, get } = rig();
     await set({ a: 1 });

@@ -236,6 +236,8 @@ export class LocalTransaction implements LocalCalls {
     // local-txn/snapshot-after-locks: others may have locked the row since the snapshot of the last wait.
     const isLate = this.#snapshot !== undefined && !this.#isSnapshotNew && !state.holds(key, strength);
     const found = tablet.lock(state, key, strength, own === undefined ? rule : "key");
+    // row-lock/lost-lock. A wait requests no lock that the transaction believes it has, so it would repeat forever.
+    if (found === "locked" && state.locks.covers(key, strength)) return "general";
     if (found === "locked") this.#blockedOn = { type: "lock", keys: [key], strength };
     if (typeof found === "string") return found;
     const { value, seen, grant, predecessor } = found;
