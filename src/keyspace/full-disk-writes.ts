@@ -46,5 +46,7 @@ export function freesSpace({
   readonly value: Uint8Array | undefined;
 }): boolean {
   if (value === undefined) return true;
-  return ALLOWED.some((range) => containsKey(range, key)) || isLayoutCount(key);
+  // Each commit asks. Most keys differ from a range's prefix in their first byte.
+  for (const range of ALLOWED) if (range.from[0] === key[0] && containsKey(range, key)) return true;
+  return isLayoutCount(key);
 }

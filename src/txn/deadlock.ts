@@ -132,8 +132,8 @@ const NOTHING: readonly DeadlockEffect[] = [];
 
 export class DeadlockDetector {
   readonly #options: DeadlockOptions;
-  /** This gateway's transactions, and the edges of each. */
-  readonly #waits = new RenewedMap<TransactionId, { readonly locks: OwnLocks; readonly edges: Map<string, Edge> }>();
+  /** This gateway's transactions, and the edges of those that have some. */
+  readonly #waits = new RenewedMap<TransactionId, { readonly locks: OwnLocks; edges: Map<string, Edge> | undefined }>();
   readonly #seen = new Set<string>();
   #rounds = 0;
   readonly #totals = { waits: 0, waitedMs: 0, deadlocks: 0 };
@@ -145,13 +145,13 @@ export class DeadlockDetector {
   step(event: DeadlockEvent): readonly DeadlockEffect[] {
     switch (event.type) {
       case "begun":
-        this.#waits.set(event.transaction, { locks: event.locks, edges: new Map() });
+        this.#waits.set(event.transaction, { locks: event.locks, edges: undefined });
         return NOTHING;
       case "ended":
         this.#waits.delete(event.transaction);
         return NOTHING;
       case "unblocked":
-        this.#waits.get(event.transaction)?.edges.delete(keyName(event.key));
+        this.#waits.get(event.transaction)?.edges?.delete(keyName(event.key));
         return NOTHING;
       case "message":
         return this.#message(event.message, event.nowMs);
@@ -182,9 +182,10 @@ export class DeadlockDetector {
     const strength = waits.locks.requestedLock(key);
     if (strength === undefined) return NOTHING; // deadlock/confirmed-edge
     const name = keyName(key);
-    const before = waits.edges.get(name);
+    const before = waits.edges?.get(name);
     const count = (before?.count ?? 0) + 1;
     const firstSeenMs = before?.firstSeenMs ?? nowMs;
+    waits.edges ??= new Map();
     waits.edges.set(name, { key, strength, holders, isQueued, firstSeenMs, lastSeenMs: nowMs, count });
     if (before === undefined) this.#totals.waits++;
     this.#totals.waitedMs += before === undefined ? BLOCKED_MS : nowMs - before.lastSeenMs;
@@ -261,12 +262,12 @@ export class DeadlockDetector {
   /** For display. A wait is shown as long as its request is pending, even if an overloaded tablet reports it late. */
   waitsOf(transaction: TransactionId): readonly Edge[] {
     const waits = this.#waits.get(transaction);
-    return [...(waits?.edges.values() ?? [])].filter(({ key }) => waits?.locks.requestedLock(key) !== undefined);
+    return [...(waits?.edges?.values() ?? [])].filter(({ key }) => waits?.locks.requestedLock(key) !== undefined);
   }
 
   #waitsNow(transaction: TransactionId, nowMs: number): readonly Edge[] {
     const waits = this.#waits.get(transaction);
-    if (waits === undefined) return [];
+    if (waits?.edges === undefined) return [];
     return [...waits.edges.values()].filter(({ lastSeenMs }) => nowMs - lastSeenMs <= this.#options.edgeMs);
   }
 

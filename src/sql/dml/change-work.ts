@@ -79,6 +79,8 @@ export class ChangeWork {
   readonly #tables: Pick<Catalog, "tableOf">;
   /** Allocated lazily, because queries have a `ChangeWork` too. */
   #unique: Map<string, UniqueEntry> | undefined;
+  /** Entries that are not in `#unique` yet, because most statements never look for one. */
+  #newUnique: (UniqueEntry & { readonly key: Uint8Array })[] | undefined;
   #checks: ConstraintCheck[] = [];
   /** The number of checks after the last `spillChecks`. */
   #keptChecks = 0;
@@ -131,7 +133,7 @@ export class ChangeWork {
 
   /** The writes so far have been sent, and were no duplicates. */
   async forgetKeys(context: SortContext): Promise<void> {
-    this.#unique = undefined;
+    this.#unique = this.#newUnique = undefined;
     await this.affected?.spill(context);
   }
 
@@ -144,8 +146,15 @@ export class ChangeWork {
   }
 
   recordUnique(key: Uint8Array, table: Table, index: Index, values: readonly SqlValue[]): void {
-    this.#unique ??= new Map();
-    this.#unique.set(keyName(key), { table, index, values });
+    const entry = { key, table, index, values };
+    if (this.#newUnique === undefined) this.#newUnique = [entry];
+    else this.#newUnique.push(entry);
+  }
+
+  #uniqueEntry(key: Uint8Array): UniqueEntry | undefined {
+    for (const entry of this.#newUnique ?? []) (this.#unique ??= new Map()).set(keyName(entry.key), entry);
+    this.#newUnique = undefined;
+    return this.#unique?.get(keyName(key));
   }
 
   /** No-op unless the index is that of a deferrable key or of an EXCLUDE constraint. */
@@ -157,12 +166,12 @@ export class ChangeWork {
 
   /** Whether the statement has inserted this entry of a unique index. */
   hasInserted(key: Uint8Array): boolean {
-    return this.#unique?.has(keyName(key)) === true;
+    return this.#uniqueEntry(key) !== undefined;
   }
 
   /** Returns the 23505 error for an existing entry. */
   duplicateOf(key: Uint8Array): SqlError {
-    const entry = this.#unique?.get(keyName(key));
+    const entry = this.#uniqueEntry(key);
     return entry === undefined
       ? new SqlError("23505", "duplicate key value violates unique constraint")
       : this.duplicate(entry);

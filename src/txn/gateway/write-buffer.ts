@@ -34,7 +34,7 @@ export class WriteBuffer {
   #ascending: Write[] | undefined = [];
   readonly #log: Entry[] = [];
   /** The position of the last write of each key. */
-  readonly #last = new Map<string, number>();
+  #last: Map<string, number> | undefined;
   /** All keys in order; undefined: they have to be sorted again. */
   #sorted: readonly string[] | undefined = [];
   #bytes = 0;
@@ -76,6 +76,7 @@ export class WriteBuffer {
 
   #add(write: Write): void {
     const name = keyName(write.key);
+    this.#last ??= new Map();
     const before = this.#last.get(name) ?? -1;
     this.#log.push({ key: write.key, value: write.value, strength: write.strength, name, before });
     this.#last.set(name, this.#log.length - 1);
@@ -106,9 +107,9 @@ export class WriteBuffer {
       const entry = this.#log.pop();
       if (entry === undefined) return;
       this.#bytes -= sizeOf(entry);
-      if (entry.before >= 0) this.#last.set(entry.name, entry.before);
+      if (entry.before >= 0) this.#last?.set(entry.name, entry.before);
       else {
-        this.#last.delete(entry.name);
+        this.#last?.delete(entry.name);
         this.#sorted = undefined;
       }
     }
@@ -131,7 +132,7 @@ export class WriteBuffer {
     for (const [at, write] of this.#ascending?.entries() ?? []) yield [{ write, position: base + at }];
     for (const name of this.#names()) {
       const history: PositionedWrite[] = [];
-      for (let at = this.#last.get(name) ?? -1, write = this.#log[at]; write !== undefined; write = this.#log[at]) {
+      for (let at = this.#last?.get(name) ?? -1, write = this.#log[at]; write !== undefined; write = this.#log[at]) {
         history.push({ write, position: base + at });
         at = write.before;
       }
@@ -145,7 +146,7 @@ export class WriteBuffer {
     this.#base = this.position + skipped;
     this.#ascending = [];
     this.#log.length = 0;
-    this.#last.clear();
+    this.#last = undefined;
     this.#sorted = [];
     this.#bytes = 0;
   }
@@ -183,13 +184,13 @@ export class WriteBuffer {
   }
 
   #entry(name: string, position: number = this.#log.length): Entry | undefined {
-    let at = this.#last.get(name) ?? -1;
+    let at = this.#last?.get(name) ?? -1;
     while (at >= position) at = this.#log[at]?.before ?? -1;
     return this.#log[at];
   }
 
   #names(): readonly string[] {
-    this.#sorted ??= sortFew([...this.#last.keys()], byCodeUnits);
+    this.#sorted ??= sortFew([...(this.#last?.keys() ?? [])], byCodeUnits);
     return this.#sorted;
   }
 }

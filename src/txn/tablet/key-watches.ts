@@ -80,6 +80,11 @@ export class KeyWatches {
     return last;
   }
 
+  /** False: a write of the key ends no wait. */
+  isWatched(name: string): boolean {
+    return this.#ranges.size > 0 || this.#byName.has(name);
+  }
+
   /** tablet-watch/no-missed-commit: ends the waits for these keys, and returns the changed keys for each request. */
   changed(names: readonly string[]): ReadonlyMap<number, readonly string[]> {
     const changes = new Map<number, string[]>();

@@ -49,8 +49,11 @@ export class LeaderWatches {
     return isBeingCommitted(state, key);
   }
 
+  readonly #isWatched = ({ key }: { readonly key: Uint8Array }): boolean =>
+    this.#watches.isWatched(this.#memory.latin1(key));
+
   written(writes: readonly { readonly key: Uint8Array }[]): void {
-    if (this.#watches.size === 0) return;
+    if (this.#watches.size === 0 || !writes.some(this.#isWatched)) return;
     const names = writes.map(({ key }) => this.#memory.latin1(key));
     for (const [id, changed] of this.#watches.changed(names))
       this.#respond(id, { type: "changed", keys: changed.map(keyOfName) });

@@ -102,6 +102,7 @@ export interface HeldLock {
 type MaybeRank = StrengthRank;
 
 interface Holder {
+  readonly transaction: TransactionId;
   /** Number of the present hint, or of the last one. */
   grant: number;
   hint: MaybeRank;
@@ -121,7 +122,8 @@ interface Waiter extends LockRequest {
 
 interface Lock {
   readonly name: string;
-  readonly holders: Map<TransactionId, Holder>;
+  /** Nearly always one, and each new request is compared with all of them anyway. */
+  holders: Holder[];
   /** In the order in which they will be served. */
   readonly waiters: Waiter[];
 }
@@ -149,6 +151,15 @@ const RESERVES = [
 ] as const;
 
 const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
+
+function holderOf(lock: Lock | undefined, transaction: TransactionId): Holder | undefined {
+  if (lock !== undefined) for (const holder of lock.holders) if (holder.transaction === transaction) return holder;
+  return undefined;
+}
+
+/** Whether it is another transaction's, and conflicts with `rank`. */
+const excludes = (holder: Holder, transaction: TransactionId, rank: StrengthRank): boolean =>
+  holder.transaction !== transaction && ranksConflict(held(holder), rank);
 
 const isInLine = ({ yieldsTo }: Waiter): boolean => yieldsTo === undefined;
 
@@ -190,7 +201,7 @@ export class LockTable {
     assert(!this.#waiters.has(request.id), "a lock request's number is its own", { id: request.id });
     const rank = rankOf(request.strength);
     const lock = this.#locks.get(request.name);
-    const own = lock?.holders.get(request.transaction);
+    const own = holderOf(lock, request.transaction);
     const { epoch = 0 } = request;
     if (own !== undefined && rankCovers(own.hint, rank)) {
       own.epoch = Math.max(own.epoch, epoch);
@@ -227,7 +238,7 @@ export class LockTable {
   #enqueue(lock: Lock, request: LockRequest, rank: StrengthRank): LockReply {
     const runs = lock.waiters.length === 0 ? NO_RUNS : this.#runHolders(lock.name); // only the position depends on them
     const run = runs.find(({ transaction }) => transaction === request.transaction);
-    const isUpgrade = run !== undefined || lock.holders.has(request.transaction);
+    const isUpgrade = run !== undefined || holderOf(lock, request.transaction) !== undefined;
     const isHeld = run !== undefined && rankCovers(run.rank, rank);
     const position = isHeld ? 0 : isUpgrade ? firstWithoutHold(lock) : lock.waiters.length;
     if (this.#isFree(lock, request.transaction, rank, position)) {
@@ -254,7 +265,7 @@ export class LockTable {
   ): boolean {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
-    const own = lock?.holders.get(transaction);
+    const own = holderOf(lock, transaction);
     if (own !== undefined && rankCovers(own.hint, rank)) {
       own.epoch = Math.max(own.epoch, epoch);
       return true;
@@ -280,7 +291,7 @@ export class LockTable {
     if (lock === undefined) return NONE;
     // lock-table/unlock-epoch
     const isEarlier = (epoch: LockEpoch = 0): boolean => partial === undefined || epoch < partial.epoch;
-    const own = lock.holders.get(transaction);
+    const own = holderOf(lock, transaction);
     if (own !== undefined && isEarlier(own.epoch)) {
       if (partial?.keep === undefined) this.#dropHint(lock, transaction);
       else if (rankCovers(own.hint, rankOf(partial.keep))) own.hint = rankOf(partial.keep);
@@ -320,13 +331,8 @@ export class LockTable {
   pin(transaction: TransactionId, name: string, strength: LockStrength): void {
     const lock = this.#lock(name);
     const rank = rankOf(strength);
-    for (const [other, holder] of lock.holders) {
-      const isOther = other !== transaction;
-      assert(!isOther || !ranksConflict(held(holder), rank), "lock-table/no-conflict: a pin conflicts with nobody", {
-        transaction,
-        other,
-      });
-    }
+    const other = lock.holders.find((holder) => excludes(holder, transaction, rank))?.transaction;
+    assert(other === undefined, "lock-table/no-conflict: a pin conflicts with nobody", { transaction, other });
     const own = this.#holder(lock, transaction);
     own.pin = combineRanks(own.pin, rank);
   }
@@ -334,10 +340,10 @@ export class LockTable {
   /** Ends a pin; a hint of the transaction stays. Returns the requests that are granted by it. */
   unpin(transaction: TransactionId, name: string): readonly number[] {
     const lock = this.#locks.get(name);
-    const own = lock?.holders.get(transaction);
+    const own = holderOf(lock, transaction);
     if (lock === undefined || own === undefined || own.pin < 0) return NONE;
     own.pin = -1;
-    this.#settle(lock, transaction, own);
+    this.#settle(lock, own);
     return this.#serve(lock);
   }
 
@@ -356,7 +362,7 @@ export class LockTable {
 
   /** Whether the transaction has a hint that is at least this strong, and with `grant` has that number. */
   covers(transaction: TransactionId, name: string, strength: LockStrength, grant?: number): boolean {
-    const holder = this.#locks.get(name)?.holders.get(transaction);
+    const holder = holderOf(this.#locks.get(name), transaction);
     return (
       holder !== undefined && rankCovers(holder.hint, rankOf(strength)) && (grant ?? holder.grant) === holder.grant
     );
@@ -371,8 +377,9 @@ export class LockTable {
   *heldByOthers(transaction: TransactionId, from: string, to: string): Iterable<readonly [string, StrengthRank]> {
     for (const [other, { locks }] of this.#held) {
       if (other === transaction) continue;
-      for (const { name, holders } of locks) {
-        const holder = name >= from && name < to ? holders.get(other) : undefined;
+      for (const lock of locks) {
+        const { name } = lock;
+        const holder = name >= from && name < to ? holderOf(lock, other) : undefined;
         if (holder !== undefined) yield [name, held(holder)];
       }
     }
@@ -450,9 +457,7 @@ export class LockTable {
     const lock = this.#locks.get(name);
     const rank = rankOf(strength);
     if (lock !== undefined)
-      for (const [other, holder] of lock.holders) {
-        if (other !== transaction && ranksConflict(held(holder), rank)) return other;
-      }
+      for (const holder of lock.holders) if (excludes(holder, transaction, rank)) return holder.transaction;
     return this.#conflictingRuns(name, transaction, rank)[0];
   }
 
@@ -469,13 +474,13 @@ export class LockTable {
 
   /** lock-table/grant-number: the number of the transaction's hint; undefined: it holds none. */
   grantOf(transaction: TransactionId, name: string): number | undefined {
-    const holder = this.#locks.get(name)?.holders.get(transaction);
+    const holder = holderOf(this.#locks.get(name), transaction);
     return holder === undefined || holder.hint < 0 ? undefined : holder.grant;
   }
 
   /** The strength of the transaction's hint and pin, as a rank. */
   holds(transaction: TransactionId, name: string): { readonly hint: number; readonly pin: number } | undefined {
-    const holder = this.#locks.get(name)?.holders.get(transaction);
+    const holder = holderOf(this.#locks.get(name), transaction);
     return holder === undefined ? undefined : { hint: holder.hint, pin: holder.pin };
   }
 
@@ -485,7 +490,7 @@ export class LockTable {
     if (waiter === undefined) return [];
     const { lock, rank, transaction } = waiter;
     const found = new Set(this.#conflictingRuns(lock.name, transaction, rank));
-    for (const [other, holder] of lock.holders) if (ranksConflict(held(holder), rank)) found.add(other);
+    for (const holder of lock.holders) if (excludes(holder, transaction, rank)) found.add(holder.transaction);
     for (const before of lock.waiters) {
       if (before === waiter || found.size >= max) break;
       if (blocks(before, rank)) found.add(before.transaction);
@@ -500,9 +505,7 @@ export class LockTable {
     for (const waiter of this.#waiters.values()) {
       if (waiter.sinceMs > sinceMs) continue;
       const { transaction, name, lock, rank } = waiter;
-      const holding = [...lock.holders]
-        .filter(([other, holder]) => other !== transaction && ranksConflict(held(holder), rank))
-        .map(([other]) => other);
+      const holding = lock.holders.flatMap((holder) => (excludes(holder, transaction, rank) ? holder.transaction : []));
       for (const other of this.#conflictingRuns(name, transaction, rank))
         if (!holding.includes(other)) holding.push(other);
       const isQueued = holding.length === 0;
@@ -515,7 +518,7 @@ export class LockTable {
   /** The hints of each key that has some. */
   *hints(): Iterable<readonly [name: string, hints: readonly HeldLock[]]> {
     for (const { name, holders } of this.#locks.values()) {
-      const hints = [...holders].flatMap(([transaction, { hint, grant, epoch }]) =>
+      const hints = holders.flatMap(({ transaction, hint, grant, epoch }) =>
         hint < 0 ? [] : { transaction, rank: hint, grant, epoch },
       );
       if (hints.length > 0) yield [name, hints];
@@ -539,10 +542,10 @@ export class LockTable {
         this.#removeWaiter(waiter);
         dropped.push(waiter.id);
       }
-      for (const [transaction, holder] of [...lock.holders]) {
-        this.#dropHint(lock, transaction);
+      for (const holder of [...lock.holders]) {
+        this.#dropHint(lock, holder.transaction);
         holder.pin = -1;
-        this.#settle(lock, transaction, holder);
+        this.#settle(lock, holder);
       }
       this.#removeIfUnused(lock);
     }
@@ -553,16 +556,12 @@ export class LockTable {
   check(): void {
     let hints = 0;
     for (const lock of this.#locks.values()) {
-      const holders = [...lock.holders];
-      for (const [a, holder] of holders) {
+      for (const holder of lock.holders) {
         assert(held(holder) >= 0, "a holder holds something");
         if (holder.hint >= 0) hints++;
-        for (const [b, other] of holders) {
-          assert(
-            a === b || !ranksConflict(held(holder), held(other)),
-            "lock-table/no-conflict: holders are compatible",
-            { a, b },
-          );
+        for (const other of lock.holders) {
+          const [a, b] = [holder.transaction, other.transaction];
+          assert(!excludes(other, a, held(holder)), "lock-table/no-conflict: holders are compatible", { a, b });
         }
       }
       for (const waiter of lock.waiters) {
@@ -580,9 +579,7 @@ export class LockTable {
    * lock-table/fifo: true if the request is compatible with all holders and with the first `position` waiting requests.
    */
   #isFree(lock: Lock, transaction: TransactionId, rank: StrengthRank, position: number): boolean {
-    for (const [other, holder] of lock.holders) {
-      if (other !== transaction && ranksConflict(held(holder), rank)) return false;
-    }
+    for (const holder of lock.holders) if (excludes(holder, transaction, rank)) return false;
     for (let i = 0; i < position; i++) {
       const waiter = lock.waiters[i];
       if (waiter !== undefined && waiter.transaction !== transaction && blocks(waiter, rank)) return false;
@@ -613,17 +610,19 @@ export class LockTable {
   #lock(name: string): Lock {
     let lock = this.#locks.get(name);
     if (lock === undefined) {
-      lock = { name, holders: new Map(), waiters: [] };
+      lock = { name, holders: [], waiters: [] };
       this.#locks.set(name, lock);
     }
     return lock;
   }
 
   #holder(lock: Lock, transaction: TransactionId, account?: Account): Holder {
-    let holder = lock.holders.get(transaction);
+    let holder = holderOf(lock, transaction);
     if (holder === undefined) {
-      holder = { grant: 0, hint: -1, pin: -1, epoch: 0 };
-      lock.holders.set(transaction, holder);
+      holder = { transaction, grant: 0, hint: -1, pin: -1, epoch: 0 };
+      // `push` would allocate room for 17.
+      if (lock.holders.length === 0) lock.holders = [holder];
+      else lock.holders.push(holder);
       let holdings = this.#held.get(transaction);
       if (holdings === undefined) this.#held.set(transaction, (holdings = { locks: new Set(), balance: undefined }));
       if (holdings.balance === undefined && account !== undefined) {
@@ -648,17 +647,20 @@ export class LockTable {
   }
 
   #dropHint(lock: Lock, transaction: TransactionId): void {
-    const holder = lock.holders.get(transaction);
+    const holder = holderOf(lock, transaction);
     if (holder === undefined || holder.hint < 0) return;
     holder.hint = -1;
     this.#hints--;
-    this.#settle(lock, transaction, holder);
+    this.#settle(lock, holder);
   }
 
   /** Removes a holder that holds nothing any more. */
-  #settle(lock: Lock, transaction: TransactionId, holder: Holder): void {
-    if (held(holder) >= 0) return;
-    lock.holders.delete(transaction);
+  #settle(lock: Lock, holder: Holder): void {
+    const at = held(holder) < 0 ? lock.holders.indexOf(holder) : -1;
+    if (at < 0) return;
+    const { transaction } = holder;
+    if (at === lock.holders.length - 1) lock.holders.pop();
+    else lock.holders.splice(at, 1);
     const holdings = this.#held.get(transaction);
     if (holdings?.locks.delete(lock) !== true) return;
     const { locks, balance } = holdings;
@@ -675,7 +677,7 @@ export class LockTable {
   }
 
   #removeIfUnused(lock: Lock): void {
-    if (lock.holders.size === 0 && lock.waiters.length === 0) this.#locks.delete(lock.name);
+    if (lock.holders.length === 0 && lock.waiters.length === 0) this.#locks.delete(lock.name);
   }
 }
 
@@ -686,6 +688,6 @@ const NO_NAMES: readonly string[] = [];
 
 /** The position of an upgrade in the queue: behind the upgrades that are already queued. */
 function firstWithoutHold(lock: Lock): number {
-  const at = lock.waiters.findIndex(({ transaction }) => !lock.holders.has(transaction));
+  const at = lock.waiters.findIndex(({ transaction }) => holderOf(lock, transaction) === undefined);
   return at < 0 ? lock.waiters.length : at;
 }
