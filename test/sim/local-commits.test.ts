@@ -91,7 +91,9 @@ function transferLoad(mayFail: boolean, definitionChance = 0): Load {
       await rowsOf(session, client.random.pick(DEFINITIONS));
       return await rowsOf(session, INDEXED);
     });
-    assert(String(value) === `${ACCOUNTS}`, "a local transaction writes the entries of a new index", { value });
+    assert(value.flat().map(String).join() === `${ACCOUNTS}`, "a local transaction writes the entries of a new index", {
+      value,
+    });
     return end;
   };
 
