@@ -193,7 +193,6 @@ test("eight tablets cost no more round trips than one", async () => {
   // A locked read whose values the client sees checks the lease at a timestamp that it takes concurrently.
   expect(eight).toEqual({
     ...one,
-    "tpcbCommit at the leader": commit(4, 1),
     "forUpdate at the follower": cost(1, 1, 1, 0),
     "tpcbBody at the follower": cost(4, 3, 1, 0),
     "tpcbCommit at the follower": commit(4, 0),
