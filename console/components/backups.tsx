@@ -1,9 +1,10 @@
 /** Backup schedules and recent jobs, as in `althing backup list`. It is empty in a cluster that has neither. */
 import type { JSX } from "preact";
-import type { JobView } from "../../src/api/backups.ts";
+import type { JobView, ScheduleView } from "../../src/api/backups.ts";
 import { formatBytes, formatDuration, formatTime } from "../data/format.ts";
 import { usePolling } from "../data/hooks.ts";
 import { State, type Tone } from "./basics.tsx";
+import { Table } from "./table.tsx";
 
 const POLLING = { intervalMs: 5_000 };
 const ENDED_JOBS_SHOWN = 5;
@@ -19,51 +20,37 @@ export function Backups(): JSX.Element | null {
   const all = usePolling("GET backups/jobs", {}, POLLING).value?.jobs ?? [];
   const { schedules = [] } = usePolling("GET backups/schedules", {}, POLLING).value ?? {};
   const jobs = all.filter(({ finishedAtMs }, i) => finishedAtMs === null || i < ENDED_JOBS_SHOWN);
-  if (jobs.length + schedules.length === 0) return null;
+  const rows = [...schedules.map(scheduleRow), ...jobs.map(jobRow)];
+  if (rows.length === 0) return null;
   return (
     <section aria-label="Backups">
       <h2>Backups</h2>
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th>Schedule or job</th>
-              <th>State</th>
-              <th>Target</th>
-              <th>Details</th>
-            </tr>
-          </thead>
-          <tbody>
-            {schedules.map(({ name, target, failures, lastSuccessAtMs, nextAtMs, error }) => (
-              <tr key={name}>
-                <th scope="row">schedule {name}</th>
-                <td>
-                  <State tone={failures > 0 ? "bad" : "good"}>{failures > 0 ? "failing" : "active"}</State>
-                </td>
-                <td class="wrap">{target}</td>
-                <td class="wrap">
-                  Last success: {lastSuccessAtMs === null ? "never" : formatTime(lastSuccessAtMs)}. Next:{" "}
-                  {formatTime(nextAtMs)}. {error?.message}
-                </td>
-              </tr>
-            ))}
-            {jobs.map((job) => (
-              <tr key={job.id}>
-                <th scope="row">
-                  {job.kind} {job.id}
-                </th>
-                <td>
-                  <State tone={tones[job.state]}>{job.state}</State>
-                </td>
-                <td class="wrap">{job.target}</td>
-                <td class="wrap">{detailsOf(job)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <Table
+        rows={rows}
+        keyOf={({ name }) => name}
+        columns={[
+          ["Schedule or job", ({ name }) => name, "header"],
+          ["State", ({ tone, state }) => <State tone={tone}>{state}</State>],
+          ["Target", ({ target }) => target, "wrap"],
+          ["Details", ({ details }) => details, "wrap"],
+        ]}
+      />
     </section>
   );
+}
+
+type Row = Readonly<Record<"name" | "state" | "target" | "details", string>> & { readonly tone: Tone };
+
+function scheduleRow({ name, target, failures, lastSuccessAtMs, nextAtMs, error }: ScheduleView): Row {
+  const last = lastSuccessAtMs === null ? "never" : formatTime(lastSuccessAtMs);
+  const details = `Last success: ${last}. Next: ${formatTime(nextAtMs)}. ${error?.message ?? ""}`;
+  const [tone, state] = failures > 0 ? (["bad", "failing"] as const) : (["good", "active"] as const);
+  return { name: `schedule ${name}`, tone, state, target, details };
+}
+
+function jobRow(job: JobView): Row {
+  const { kind, id, state, target } = job;
+  return { name: `${kind} ${id}`, tone: tones[state], state, target, details: detailsOf(job) };
 }
 
 function detailsOf({ error, progress, createdAtMs, finishedAtMs }: JobView): string {

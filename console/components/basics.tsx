@@ -1,6 +1,7 @@
 /** Small components shared by all pages. */
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
 
 export type Tone = "good" | "bad" | "warn" | "quiet";
 
@@ -14,12 +15,49 @@ export function State({ tone, children }: { readonly tone: Tone; readonly childr
   );
 }
 
-/** An error message. */
-export function Alert({ children }: { readonly children: ComponentChildren }): JSX.Element {
+/** An error message. It shows nothing if there is none. */
+export function Alert({ children }: { readonly children: ComponentChildren }): JSX.Element | null {
+  if (children === undefined || children === null) return null;
   return (
     <p class="problem" role="alert">
       {children}
     </p>
+  );
+}
+
+/** Problems with their next steps. */
+export function Problems({ advice }: { readonly advice: readonly (Advice & { readonly tone?: Tone })[] }): JSX.Element {
+  return (
+    <ul class="problems" aria-live="polite">
+      {advice.map(({ problem, next, tone = "bad" }) => (
+        <li key={problem}>
+          <State tone={tone}>{problem}</State>
+          <span class="next">Next: {next}</span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+interface FilterProps {
+  readonly label: string;
+  readonly choices: readonly string[];
+  /** Empty for all choices. */
+  readonly value: string;
+  readonly onChange: (value: string) => void;
+}
+
+export function Filter({ label, choices, value, onChange }: FilterProps): JSX.Element {
+  return (
+    <label>
+      {label}{" "}
+      <select value={value} onChange={({ currentTarget }) => onChange(currentTarget.value)}>
+        <option value="">all</option>
+        {choices.map((choice) => (
+          <option key={choice}>{choice}</option>
+        ))}
+      </select>
+    </label>
   );
 }
 
@@ -115,6 +153,34 @@ export function Pager({ text, isAlwaysShown = false, onBack, onNext }: PagerProp
       </button>
     </div>
   );
+}
+
+interface Pages {
+  /** Where the current page starts. Undefined for the first one. */
+  readonly from: string | undefined;
+  /** Makes the page that starts at `from` the first one. */
+  restart(from?: string): void;
+  /** `next`: where the next page starts, if there is one. */
+  pager(next: string | null | undefined): JSX.Element;
+}
+
+/** The position in a list that is read page by page. */
+export function usePages(): Pages {
+  const [starts, setStarts] = useState<readonly (string | undefined)[]>([undefined]);
+  const from = starts.at(-1);
+  // A list that shows its previous page while it loads still has the `next` of that page.
+  const advance = (next: string): void => setStarts(next === from ? starts : [...starts, next]);
+  return {
+    from,
+    restart: (first) => setStarts([first]),
+    pager: (next) => (
+      <Pager
+        text={`Page ${starts.length}`}
+        onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
+        onNext={typeof next === "string" ? () => advance(next) : undefined}
+      />
+    ),
+  };
 }
 
 export interface Tab {

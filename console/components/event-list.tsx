@@ -1,7 +1,7 @@
 /** The list of recent cluster events. */
 import type { JSX } from "preact";
 import type { ClusterEvent, ClusterEventType } from "../../src/api/node.ts";
-import type { NodeView } from "../data/cluster.ts";
+import { nodeName, type NodeView } from "../data/cluster.ts";
 import { formatTime } from "../data/format.ts";
 
 const texts: Readonly<Record<ClusterEventType, (name: string, event: ClusterEvent) => string>> = {
@@ -29,7 +29,6 @@ interface EventListProps {
 const EVENTS_MAX = 40;
 
 export function EventList({ events, nodes }: EventListProps): JSX.Element {
-  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
   const newest = events.slice(-EVENTS_MAX).toReversed();
   return (
     <section aria-label="Events">
@@ -42,7 +41,7 @@ export function EventList({ events, nodes }: EventListProps): JSX.Element {
             <li key={`${event.type}${event.number}`}>
               <time>{formatTime(event.atMs)}</time>
               <i class={`dot ${isGood(event) ? "good" : "bad"}`} />
-              {texts[event.type](nameOf(event.node), event)}
+              {texts[event.type](nodeName(nodes, event.node), event)}
             </li>
           ))}
         </ol>

@@ -7,6 +7,7 @@ import { useAction, usePolling } from "../data/hooks.ts";
 import { call } from "../data/request.ts";
 import { mayAdminister } from "../data/session.ts";
 import { Alert, ConfirmButton } from "./basics.tsx";
+import { Table } from "./table.tsx";
 
 const POLL_MS = 4_000;
 const COLUMNS = 7;
@@ -14,59 +15,43 @@ const COLUMNS = 7;
 /** Shows nothing if there are no sessions. */
 export function FileSessions(): JSX.Element | null {
   const { value, refresh } = usePolling("GET file-sessions", {}, { intervalMs: POLL_MS });
-  const { isBusy, error, run } = useAction();
+  const { isBusy, error, run } = useAction(refresh);
   const [open, setOpen] = useState<string>();
   if (value === undefined || value.sessions.length === 0) return null;
-  const terminate = (id: string): void =>
-    run(async () => {
-      await call("POST file-sessions/{session}/terminate", { session: id });
-      refresh();
-    });
+  const terminate = (id: string): void => run(() => call("POST file-sessions/{session}/terminate", { session: id }));
+  const actions = ({ id, client }: (typeof value.sessions)[number]): JSX.Element => (
+    <>
+      <button
+        type="button"
+        class="small"
+        aria-expanded={open === id}
+        onClick={() => setOpen(open === id ? undefined : id)}
+      >
+        Locks
+      </button>{" "}
+      {mayAdminister("operate") && (
+        <ConfirmButton label="Terminate" of={client} isDisabled={isBusy} onConfirm={() => terminate(id)} />
+      )}
+    </>
+  );
   return (
     <section aria-label="Mounts and file handles">
       <h2>Mounts and file handles</h2>
-      {error !== undefined && <Alert>{error}</Alert>}
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th>Client</th>
-              <th>Address</th>
-              <th>Bucket</th>
-              <th>User</th>
-              <th>Opened</th>
-              <th class="number">Locked files</th>
-              <th />
-            </tr>
-          </thead>
-          {value.sessions.map(({ id, client, address, bucket, user, openedMs, lockedFiles }) => (
-            <tbody key={id}>
-              <tr>
-                <th scope="row">{client}</th>
-                <td>{address}</td>
-                <td>{bucket}</td>
-                <td>{user}</td>
-                <td>{formatTime(openedMs)}</td>
-                <td class="number">{lockedFiles}</td>
-                <td class="number">
-                  <button
-                    type="button"
-                    class="small"
-                    aria-expanded={open === id}
-                    onClick={() => setOpen(open === id ? undefined : id)}
-                  >
-                    Locks
-                  </button>{" "}
-                  {mayAdminister("operate") && (
-                    <ConfirmButton label="Terminate" of={client} isDisabled={isBusy} onConfirm={() => terminate(id)} />
-                  )}
-                </td>
-              </tr>
-              {open === id && <Locks session={id} />}
-            </tbody>
-          ))}
-        </table>
-      </div>
+      <Alert>{error}</Alert>
+      <Table
+        rows={value.sessions}
+        keyOf={({ id }) => id}
+        detailsOf={({ id }) => open === id && <Locks session={id} />}
+        columns={[
+          ["Client", ({ client }) => client, "header"],
+          ["Address", ({ address }) => address],
+          ["Bucket", ({ bucket }) => bucket],
+          ["User", ({ user }) => user],
+          ["Opened", ({ openedMs }) => formatTime(openedMs)],
+          ["Locked files", ({ lockedFiles }) => lockedFiles, "number"],
+          ["", actions, "number"],
+        ]}
+      />
     </section>
   );
 }

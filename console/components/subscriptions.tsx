@@ -6,6 +6,7 @@ import { formatBytes } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call } from "../data/request.ts";
 import { Alert, ConfirmButton, State, type Tone } from "./basics.tsx";
+import { Table } from "./table.tsx";
 
 const POLL_MS = 4_000;
 const tones: Readonly<Record<ListedSubscription["state"], Tone>> = {
@@ -18,49 +19,29 @@ const OVERFLOWED = "Its events were discarded. Remove it, and subscribe again.";
 /** Shows nothing if there are no subscriptions. */
 export function Subscriptions(): JSX.Element | null {
   const { value, refresh } = usePolling("GET events/subscriptions", {}, { intervalMs: POLL_MS });
-  const { isBusy, error, run } = useAction();
+  const { isBusy, error, run } = useAction(refresh);
   if (value === undefined || value.subscriptions.length === 0) return null;
-  const remove = (name: string): void =>
-    run(async () => {
-      await call("POST events/unsubscribe", { name });
-      refresh();
-    });
+  const removeButton = ({ name }: ListedSubscription): JSX.Element => {
+    const remove = (): void => run(() => call("POST events/unsubscribe", { name }));
+    return <ConfirmButton label="Remove" of={name} isDisabled={isBusy} onConfirm={remove} />;
+  };
   return (
     <section aria-label="Subscriptions">
       <h2>Subscriptions</h2>
-      {error !== undefined && <Alert>{error}</Alert>}
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th>Name</th>
-              <th>Source</th>
-              <th>Target</th>
-              <th>State</th>
-              <th class="number">Backlog</th>
-              <th>Note</th>
-              <th />
-            </tr>
-          </thead>
-          <tbody>
-            {value.subscriptions.map(({ name, source, target, state, backlogBytes, failure }) => (
-              <tr key={name}>
-                <th scope="row">{name}</th>
-                <td>{source}</td>
-                <td>{target}</td>
-                <td>
-                  <State tone={tones[state]}>{state}</State>
-                </td>
-                <td class="number">{formatBytes(backlogBytes)}</td>
-                <td class="key">{state === "overflowed" ? OVERFLOWED : failure}</td>
-                <td class="number">
-                  <ConfirmButton label="Remove" of={name} isDisabled={isBusy} onConfirm={() => remove(name)} />
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <Alert>{error}</Alert>
+      <Table
+        rows={value.subscriptions}
+        keyOf={({ name }) => name}
+        columns={[
+          ["Name", ({ name }) => name, "header"],
+          ["Source", ({ source }) => source],
+          ["Target", ({ target }) => target],
+          ["State", ({ state }) => <State tone={tones[state]}>{state}</State>],
+          ["Backlog", ({ backlogBytes }) => formatBytes(backlogBytes), "number"],
+          ["Note", ({ state, failure }) => (state === "overflowed" ? OVERFLOWED : failure), "key"],
+          ["", removeButton, "number"],
+        ]}
+      />
     </section>
   );
 }

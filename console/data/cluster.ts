@@ -69,6 +69,12 @@ export const cluster: Observable<ClusterView> = new Observable<ClusterView>({
   failoverTarget: undefined,
 });
 
+/** The command line that runs `words` on the machine of a node. */
+export const commandOf = (words: string): string => `${cluster.value.latest?.invocation ?? "althing"} ${words}`;
+
+export const nodeName = (nodes: readonly NodeView[], id: number): string =>
+  nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
+
 const known = new Map<number, NodeState>();
 let here = 0;
 let hereFailures = 0;

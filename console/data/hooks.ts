@@ -73,8 +73,8 @@ export function usePolling<L extends Line>(
   };
 }
 
-/** Runs an action started by the user. `error` is the message of the most recent failure. */
-export function useAction(): {
+/** Runs an action started by the user, and then `onDone`. `error` is the message of the most recent failure. */
+export function useAction(onDone?: () => void): {
   readonly isBusy: boolean;
   readonly error: string | undefined;
   readonly run: (work: () => Promise<unknown>) => void;
@@ -83,12 +83,14 @@ export function useAction(): {
     isBusy: false,
     error: undefined,
   });
-  const run = useCallback((work: () => Promise<unknown>) => {
+  const run = (work: () => Promise<unknown>): void => {
     setState({ isBusy: true, error: undefined });
-    work().then(
-      () => setState({ isBusy: false, error: undefined }),
-      (error: unknown) => setState({ isBusy: false, error: errorMessage(error) }),
-    );
-  }, []);
+    work()
+      .then(onDone)
+      .then(
+        () => setState({ isBusy: false, error: undefined }),
+        (error: unknown) => setState({ isBusy: false, error: errorMessage(error) }),
+      );
+  };
   return { ...state, run };
 }

@@ -1,9 +1,10 @@
-/** The Audit page: the newest records of all nodes, as in `althing audit list`, and the verification of their chains. */
+/** The Audit page: the newest records of all nodes, as in `althing audit list`, and a check of their chains. */
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type AuditOutcome, auditCategories, auditOutcomes } from "../../src/access/audit/audit-log.ts";
-import { Alert, State, type Tone } from "../components/basics.tsx";
+import { Alert, Filter, State, type Tone } from "../components/basics.tsx";
+import { Table } from "../components/table.tsx";
 import { formatCount, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call, type ResponseAt } from "../data/request.ts";
@@ -41,11 +42,25 @@ export function Audit(): JSX.Element {
           Verify
         </button>
       </header>
-      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
+      <Alert>{failure ?? error}</Alert>
       {verification !== undefined && <Verdict verification={verification} />}
       {value !== undefined && problemsOf(value).map((problem) => <Alert key={problem}>{problem}</Alert>)}
-      {value?.records.length === 0 && <p class="empty">No records.</p>}
-      {value !== undefined && value.records.length > 0 && <Records records={value.records} />}
+      <Table
+        rows={value?.records}
+        keyOf={({ node, hash }) => `${node} ${hash}`}
+        empty="No records."
+        columns={[
+          ["Time", ({ atMs }) => formatTime(atMs)],
+          ["Node", ({ node }) => node, "number"],
+          ["User", ({ user }) => user ?? "–"],
+          ["Address", ({ address }) => address ?? "–"],
+          ["Action", ({ action }) => action, "header"],
+          ["Target", ({ target }) => target ?? "–", "wrap"],
+          ["Outcome", ({ outcome }) => <State tone={tones[outcome]}>{outcome}</State>],
+          ["Count", ({ count }) => formatCount(count), "number"],
+          ["Details", detailsOf, "wrap"],
+        ]}
+      />
       {value?.records.length === RECORDS_MAX && (
         <p class="quiet">
           These are the newest {RECORDS_MAX} records. For older ones, use <code>althing audit list --until TIME</code>.
@@ -70,64 +85,8 @@ function Verdict({ verification }: { readonly verification: Verification }): JSX
   );
 }
 
-function Filter(props: {
-  readonly label: string;
-  readonly choices: readonly string[];
-  readonly value: string;
-  readonly onChange: (value: string) => void;
-}): JSX.Element {
-  return (
-    <label>
-      {props.label}{" "}
-      <select value={props.value} onChange={({ currentTarget }) => props.onChange(currentTarget.value)}>
-        <option value="">all</option>
-        {props.choices.map((choice) => (
-          <option key={choice}>{choice}</option>
-        ))}
-      </select>
-    </label>
-  );
-}
-
-function Records({ records }: Pick<Listing, "records">): JSX.Element {
-  return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Time</th>
-            <th class="number">Node</th>
-            <th>User</th>
-            <th>Address</th>
-            <th>Action</th>
-            <th>Target</th>
-            <th>Outcome</th>
-            <th class="number">Count</th>
-            <th>Details</th>
-          </tr>
-        </thead>
-        <tbody>
-          {records.map((record) => (
-            <tr key={`${record.node} ${record.hash}`}>
-              <td>{formatTime(record.atMs)}</td>
-              <td class="number">{record.node}</td>
-              <td>{record.user ?? "–"}</td>
-              <td>{record.address ?? "–"}</td>
-              <th scope="row">{record.action}</th>
-              <td class="wrap">{record.target ?? "–"}</td>
-              <td>
-                <State tone={tones[record.outcome]}>{record.outcome}</State>
-              </td>
-              <td class="number">{formatCount(record.count)}</td>
-              <td class="wrap">
-                {Object.entries(record.details)
-                  .map(([name, value]) => `${name}: ${value}`)
-                  .join(", ")}
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
-  );
+function detailsOf({ details }: Listing["records"][number]): string {
+  return Object.entries(details)
+    .map(([name, value]) => `${name}: ${value}`)
+    .join(", ");
 }

@@ -4,10 +4,11 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { layoutText } from "../../src/fs/erasure/shard-layout.ts";
 import type { FileInfo } from "../../src/fs/files/file-service.ts";
-import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
+import { Alert, ConfirmButton, ProgressBar, usePages } from "../components/basics.tsx";
 import { DownloadLink } from "../components/download-link.tsx";
 import { FileSessions } from "../components/file-sessions.tsx";
-import { Icon } from "../components/icon.tsx";
+import { Icon, type IconName } from "../components/icon.tsx";
+import { Table } from "../components/table.tsx";
 import { formatBytes, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
@@ -29,21 +30,19 @@ export function Files(): JSX.Element {
 
 function Buckets(): JSX.Element {
   const { value, error, refresh } = usePolling("POST files/buckets", {});
-  const { isBusy, error: failure, run } = useAction();
+  const { isBusy, error: failure, run } = useAction(refresh);
   const [name, setName] = useState("");
   const create = (event: Event): void => {
     event.preventDefault();
     run(async () => {
       await call("POST files/create-bucket", { bucket: name });
       setName("");
-      refresh();
     });
   };
-  const remove = (bucket: string): void =>
-    run(async () => {
-      await call("POST files/remove-bucket", { bucket });
-      refresh();
-    });
+  const deleteButton = ({ name: bucket }: { readonly name: string }): JSX.Element => {
+    const remove = (): void => run(() => call("POST files/remove-bucket", { bucket }));
+    return <ConfirmButton label="Delete" of={bucket} isDisabled={isBusy} onConfirm={remove} />;
+  };
   return (
     <section aria-label="Buckets">
       <header>
@@ -60,43 +59,47 @@ function Buckets(): JSX.Element {
           </button>
         </form>
       </header>
-      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value?.buckets.length === 0 && <p class="empty">No buckets yet. Create a bucket to upload files.</p>}
-      {value !== undefined && value.buckets.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Name</th>
-                <th>Created</th>
-                <th>Storage</th>
-                <th />
-              </tr>
-            </thead>
-            <tbody>
-              {value.buckets.map((bucket) => (
-                <tr key={bucket.name}>
-                  <th scope="row">
-                    <Icon name="data" />
-                    <a href={hrefOf("files", `${bucket.name}/`)}>{bucket.name}</a>
-                  </th>
-                  <td>{formatTime(bucket.createdMs)}</td>
-                  <td>{bucket.erasure === undefined ? "replicated" : `erasure-coded ${layoutText(bucket.erasure)}`}</td>
-                  <td class="number">
-                    <ConfirmButton
-                      label="Delete"
-                      of={bucket.name}
-                      isDisabled={isBusy}
-                      onConfirm={() => remove(bucket.name)}
-                    />
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+      <Alert>{failure ?? error}</Alert>
+      <Table
+        rows={value?.buckets}
+        keyOf={(bucket) => bucket.name}
+        empty="No buckets yet. Create a bucket to upload files."
+        columns={[
+          ["Name", (bucket) => <FolderLink icon="data" path={`${bucket.name}/`} name={bucket.name} />, "header"],
+          ["Created", ({ createdMs }) => formatTime(createdMs)],
+          ["Storage", ({ erasure }) => (erasure === undefined ? "replicated" : `erasure-coded ${layoutText(erasure)}`)],
+          ["", deleteButton, "number"],
+        ]}
+      />
     </section>
+  );
+}
+
+function FolderLink(props: { readonly icon: IconName; readonly path: string; readonly name: string }): JSX.Element {
+  return (
+    <>
+      <Icon name={props.icon} />
+      <a href={hrefOf("files", props.path)}>{props.name}</a>
+    </>
+  );
+}
+
+/** A folder has no `file`. */
+interface Entry {
+  readonly path: string;
+  readonly name: string;
+  readonly file?: FileInfo;
+}
+
+function entryLink({ path, name, file }: Entry): JSX.Element {
+  if (file === undefined) return <FolderLink icon="files" path={path} name={name} />;
+  return (
+    <>
+      <Icon name="file" />
+      <DownloadLink path={path} name={name.slice(name.lastIndexOf("/") + 1)}>
+        {name === "" ? "(empty)" : name}
+      </DownloadLink>
+    </>
   );
 }
 
@@ -104,13 +107,12 @@ const ROWS = 100;
 
 /** Lists one folder. `path` starts with the bucket name and ends in `/`. */
 function Folder({ path }: { readonly path: string }): JSX.Element {
-  const [starts, setStarts] = useState<readonly string[]>([""]);
+  const pages = usePages();
   const [isOver, setOver] = useState(false);
   const [open, setOpen] = useState<string>();
-  const from = starts.at(-1) ?? "";
-  const body = { path, delimiter: "/", limit: ROWS, ...(from === "" ? {} : { next: from }) };
+  const body = { path, delimiter: "/", limit: ROWS, next: pages.from };
   const { value, error, refresh } = usePolling("POST files/list", body, { intervalMs: 4_000 });
-  const { isBusy, error: failure, run } = useAction();
+  const { isBusy, error: failure, run } = useAction(refresh);
   const send = (files: readonly { readonly name: string; readonly file: File }[]): void => {
     for (const { name, file } of files) upload(`${path}${name}`, file, refresh);
   };
@@ -120,12 +122,22 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
     const { dataTransfer } = event;
     if (dataTransfer !== null) run(async () => send(await filesIn(dataTransfer)));
   };
-  const remove = (file: string): void =>
-    run(async () => {
-      await call("POST files/remove", { paths: [file] });
-      refresh();
-    });
-  const { files = [], folders = [], next } = value ?? {};
+  const actions = ({ path: file, name }: Entry): JSX.Element => {
+    const toggle = (): void => setOpen(open === file ? undefined : file);
+    const remove = (): void => run(() => call("POST files/remove", { paths: [file] }));
+    return (
+      <>
+        <button type="button" class="small" aria-expanded={open === file} onClick={toggle}>
+          Versions
+        </button>{" "}
+        <ConfirmButton label="Delete" of={name} isDisabled={isBusy} onConfirm={remove} />
+      </>
+    );
+  };
+  const entries: readonly Entry[] | undefined = value && [
+    ...value.folders.map((folder) => ({ path: folder, name: folder.slice(path.length) })),
+    ...value.files.map((file) => ({ path: file.path, name: file.path.slice(path.length), file })),
+  ];
   return (
     <section
       aria-label="Files"
@@ -152,51 +164,20 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
           />
         </label>
       </header>
-      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value !== undefined && files.length + folders.length === 0 && <p class="empty">Drop files or folders here.</p>}
-      {files.length + folders.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Name</th>
-                <th class="number">Size</th>
-                <th>Last modified</th>
-                <th />
-              </tr>
-            </thead>
-            <tbody>
-              {folders.map((folder) => (
-                <tr key={folder}>
-                  <th scope="row">
-                    <Icon name="files" />
-                    <a href={hrefOf("files", folder)}>{folder.slice(path.length)}</a>
-                  </th>
-                  <td />
-                  <td />
-                  <td />
-                </tr>
-              ))}
-              {files.map((file) => (
-                <FileRows
-                  key={file.path}
-                  file={file}
-                  name={file.path.slice(path.length)}
-                  isOpen={open === file.path}
-                  isBusy={isBusy}
-                  onOpen={() => setOpen(open === file.path ? undefined : file.path)}
-                  onRemove={() => remove(file.path)}
-                />
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-      <Pager
-        text={`Page ${starts.length}`}
-        onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
-        onNext={next === undefined ? undefined : () => setStarts([...starts, next])}
+      <Alert>{failure ?? error}</Alert>
+      <Table
+        rows={entries}
+        keyOf={(entry) => entry.path}
+        empty="Drop files or folders here."
+        detailsOf={(entry) => open === entry.path && <Versions path={entry.path} name={entry.name} />}
+        columns={[
+          ["Name", entryLink, "header"],
+          ["Size", ({ file }) => file && formatBytes(file.size), "number"],
+          ["Last modified", ({ file }) => file && formatTime(file.modifiedMs)],
+          ["", (entry) => entry.file && actions(entry), "number"],
+        ]}
       />
+      {pages.pager(value?.next)}
     </section>
   );
 }
@@ -223,39 +204,6 @@ function Path({ path }: { readonly path: string }): JSX.Element {
         </span>
       ))}
     </h1>
-  );
-}
-
-interface FileRowsProps {
-  readonly file: FileInfo;
-  readonly name: string;
-  readonly isOpen: boolean;
-  readonly isBusy: boolean;
-  readonly onOpen: () => void;
-  readonly onRemove: () => void;
-}
-
-function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProps): JSX.Element {
-  return (
-    <>
-      <tr>
-        <th scope="row">
-          <Icon name="file" />
-          <DownloadLink path={file.path} name={name.slice(name.lastIndexOf("/") + 1)}>
-            {name === "" ? "(empty)" : name}
-          </DownloadLink>
-        </th>
-        <td class="number">{formatBytes(file.size)}</td>
-        <td>{formatTime(file.modifiedMs)}</td>
-        <td class="number">
-          <button type="button" class="small" aria-expanded={isOpen} onClick={onOpen}>
-            Versions
-          </button>{" "}
-          <ConfirmButton label="Delete" of={name} isDisabled={isBusy} onConfirm={onRemove} />
-        </td>
-      </tr>
-      {isOpen && <Versions path={file.path} name={name} />}
-    </>
   );
 }
 

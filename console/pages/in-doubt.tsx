@@ -1,15 +1,15 @@
 /** The transactions of transaction managers that are in doubt, their managers, and the prepared transactions of SQL. */
 
-import type { ComponentChildren, JSX } from "preact";
+import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { InDoubtJson } from "../../src/api/two-phase-commit.ts";
 import { inDoubtAdvice, nextSafeAction, preparedAction } from "../../src/client/health/in-doubt-advice.ts";
 import type { TransactionReport } from "../../src/tm/log/operator-reports.ts";
-import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
-import { cluster } from "../data/cluster.ts";
+import { Alert, ConfirmButton, Pager, Problems, State } from "../components/basics.tsx";
+import { Table } from "../components/table.tsx";
+import { commandOf } from "../data/cluster.ts";
 import { formatDuration, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { useObservable } from "../data/observable.ts";
 import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
@@ -24,11 +24,6 @@ export function InDoubt({ rest }: { readonly rest: string }): JSX.Element {
   return id === "" ? <InDoubtList /> : <Explanation key={rest} namespace={namespace} id={id} />;
 }
 
-function useCommand(): (words: string) => string {
-  const { latest } = useObservable(cluster);
-  return (words) => `${latest?.invocation ?? "althing"} ${words}`;
-}
-
 /** Returns one sentence about the result. */
 async function scan(namespace: string, dryRun: boolean): Promise<string> {
   const options = { timeoutMs: SCAN_TIMEOUT_MS };
@@ -40,41 +35,14 @@ async function scan(namespace: string, dryRun: boolean): Promise<string> {
   return `${scanned}. Prepared branches: ${branches.length} found, ${finished} finished.`;
 }
 
-interface TableProps {
-  readonly label: string;
-  readonly titles: readonly string[];
-  /** The first cell of a row is its header. */
-  readonly rows: readonly (readonly ComponentChildren[])[];
-}
+type InDoubtTransaction = InDoubtJson["transactions"][number];
 
-function Table({ label, titles, rows }: TableProps): JSX.Element | null {
-  if (rows.length === 0) return null;
-  return (
-    <div class="scroll">
-      <table aria-label={label}>
-        <thead>
-          <tr>
-            {titles.map((title) => (
-              <th key={title}>{title}</th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map(([first, ...cells], row) => (
-            <tr key={row}>
-              <th scope="row">{first}</th>
-              {cells.map((cell, column) => (
-                <td key={column} class="wrap">
-                  {cell}
-                </td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
-  );
-}
+const transactionLink = ({ transaction, namespace }: InDoubtTransaction): JSX.Element => (
+  <a href={hrefOf("data", `in-doubt/${namespace}/${transaction}`)}>{transaction}</a>
+);
+
+const branchesOf = ({ branches, branchCount }: InDoubtTransaction): string =>
+  branches.map((one) => `${one.resource}: ${one.state}`).join(", ") + (branchCount > branches.length ? " …" : "");
 
 function InDoubtList(): JSX.Element {
   const [offset, setOffset] = useState(0);
@@ -84,43 +52,41 @@ function InDoubtList(): JSX.Element {
     { offset, limit: PAGE_ROWS },
     polling,
   );
-  const command = useCommand();
   const { logs = [], transactions = [], prepared = [], total = 0, preparedTotal = 0 } = value ?? {};
   return (
     <section aria-label="In doubt">
       <h2>Transactions in doubt</h2>
-      {error !== undefined && <Alert>{error}</Alert>}
-      <ul class="problems" aria-live="polite">
-        {(value === undefined ? [] : inDoubtAdvice(value, command)).map(({ problem, next }) => (
-          <li key={problem}>
-            <State tone="bad">{problem}</State>
-            <span class="next">Next: {next}</span>
-          </li>
-        ))}
-      </ul>
+      <Alert>{error}</Alert>
+      <Problems advice={value === undefined ? [] : inDoubtAdvice(value, commandOf)} />
       {value !== undefined && total + preparedTotal === 0 && (
         <p class="empty">No transaction is known to be in doubt.</p>
       )}
       <Table
         label="Transactions of managers"
-        titles={["Transaction", "Namespace", "State", "Age", "Branches"]}
-        rows={transactions.map(({ transaction, namespace, state, ageMs, branches, branchCount }) => [
-          <a key="id" href={hrefOf("data", `in-doubt/${namespace}/${transaction}`)}>
-            {transaction}
-          </a>,
-          namespace,
-          <State key="state" tone={state === "heuristic" || state === "orphaned" ? "bad" : "warn"}>
-            {state}
-          </State>,
-          formatDuration(ageMs),
-          branches.map((one) => `${one.resource}: ${one.state}`).join(", ") +
-            (branchCount > branches.length ? " …" : ""),
-        ])}
+        rows={transactions}
+        keyOf={({ namespace, transaction }) => `${namespace}/${transaction}`}
+        columns={[
+          ["Transaction", transactionLink, "header"],
+          ["Namespace", ({ namespace }) => namespace, "wrap"],
+          [
+            "State",
+            ({ state }) => <State tone={["heuristic", "orphaned"].includes(state) ? "bad" : "warn"}>{state}</State>,
+          ],
+          ["Age", ({ ageMs }) => formatDuration(ageMs)],
+          ["Branches", branchesOf, "wrap"],
+        ]}
       />
       <Table
         label="Prepared in SQL"
-        titles={["Prepared in SQL", "Database", "Owner", "Age", "Next"]}
-        rows={prepared.map((one) => [one.gid, one.database, one.owner, formatDuration(one.ageMs), preparedAction(one)])}
+        rows={prepared}
+        keyOf={({ transaction }) => transaction}
+        columns={[
+          ["Prepared in SQL", ({ gid }) => gid, "header"],
+          ["Database", ({ database }) => database, "wrap"],
+          ["Owner", ({ owner }) => owner, "wrap"],
+          ["Age", ({ ageMs }) => formatDuration(ageMs)],
+          ["Next", preparedAction, "wrap"],
+        ]}
       />
       <Pager
         text={`Page ${offset / PAGE_ROWS + 1}${value?.isTruncated === true ? " of the oldest" : ""}`}
@@ -137,6 +103,10 @@ function InDoubtList(): JSX.Element {
 interface ManagersProps {
   readonly log: InDoubtJson["logs"][number];
   readonly onScanned: () => void;
+}
+
+function managerState({ isLive, silentMs }: ManagersProps["log"]["managers"][number]): JSX.Element {
+  return <State tone={isLive ? "good" : "bad"}>{isLive ? "live" : `dead for ${formatDuration(silentMs)}`}</State>;
 }
 
 function Managers({ log, onScanned }: ManagersProps): JSX.Element {
@@ -157,23 +127,22 @@ function Managers({ log, onScanned }: ManagersProps): JSX.Element {
   return (
     <>
       <h2>Managers of {namespace}</h2>
-      {(error ?? log.error) !== null && <Alert>{error ?? log.error}</Alert>}
+      <Alert>{error ?? log.error}</Alert>
       {unreachable.map((one) => (
         <Alert key={one.resource}>
           {one.resource} has been unreachable for {formatDuration(one.ageMs)}: {one.error}
         </Alert>
       ))}
-      {managers.length === 0 && <p class="empty">No manager is running.</p>}
       <Table
         label={`Managers of ${namespace}`}
-        titles={["Manager", "State", "Resources"]}
-        rows={managers.map(({ name, isLive, silentMs, resources }) => [
-          name,
-          <State key="state" tone={isLive ? "good" : "bad"}>
-            {isLive ? "live" : `dead for ${formatDuration(silentMs)}`}
-          </State>,
-          resources.join(", "),
-        ])}
+        rows={managers}
+        keyOf={(_, i) => i}
+        empty="No manager is running."
+        columns={[
+          ["Manager", ({ name }) => name, "header"],
+          ["State", managerState],
+          ["Resources", ({ resources }) => resources.join(", "), "wrap"],
+        ]}
       />
       <div class="buttons">
         {button("Scan", false)}
@@ -192,7 +161,6 @@ function Explanation({ namespace, id }: { readonly namespace: string; readonly i
   const { isBusy, error: failure, run } = useAction();
   const [reason, setReason] = useState("");
   const [result, setResult] = useState<string | undefined>(undefined);
-  const command = useCommand();
   const resolve = (label: string, decision: "commit" | "abort"): JSX.Element => {
     const work = async (): Promise<void> => {
       await call("POST two-phase-commit/transactions/{txid}/resolve", { ...named, decision, reason });
@@ -214,8 +182,8 @@ function Explanation({ namespace, id }: { readonly namespace: string; readonly i
       <h2>
         <a href={hrefOf("data", "in-doubt")}>Transactions in doubt</a> / {id}
       </h2>
-      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value !== undefined && <Facts report={value} next={nextSafeAction(value, command)} />}
+      <Alert>{failure ?? error}</Alert>
+      {value !== undefined && <Facts report={value} next={nextSafeAction(value, commandOf)} />}
       <div class="buttons">
         {value?.state === "orphaned" && (
           <>
@@ -255,8 +223,14 @@ function Facts({ report, next }: { readonly report: TransactionReport; readonly 
       )}
       <Table
         label="Branches"
-        titles={["Resource", "State", "Xid", "Last error"]}
-        rows={branches.map(({ resource, state, xid, error }) => [resource, state, xid, error])}
+        rows={branches}
+        keyOf={(_, i) => i}
+        columns={[
+          ["Resource", ({ resource }) => resource, "header"],
+          ["State", ({ state }) => state],
+          ["Xid", ({ xid }) => xid, "wrap"],
+          ["Last error", ({ error }) => error, "wrap"],
+        ]}
       />
       <p>Next: {next}</p>
     </>

@@ -4,7 +4,8 @@ import type { JSX } from "preact";
 import type { JobRow } from "../../src/api/console-pages.ts";
 import type { TaskView } from "../../src/mapreduce/cluster/job-store.ts";
 import { Alert, Command, ConfirmButton, ProgressBar, State, type Tone } from "../components/basics.tsx";
-import { cluster } from "../data/cluster.ts";
+import { Table } from "../components/table.tsx";
+import { commandOf } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
@@ -26,55 +27,31 @@ export function Jobs(): JSX.Element {
 
 function JobList(): JSX.Element {
   const { value, error } = usePolling("GET console/jobs", {});
-  const { latest } = useObservable(cluster);
+
   return (
     <section aria-label="Jobs">
       <header>
         <h1>Jobs</h1>
       </header>
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       {value?.jobs.length === 0 && (
         <div class="empty">
           <p>No jobs yet. To run the word count example from a clone of the repository:</p>
-          <Command
-            text={`${latest?.invocation ?? "althing"} job run examples/word-count.ts --input BUCKET/ --output BUCKET/counts`}
-          />
+          <Command text={commandOf("job run examples/word-count.ts --input BUCKET/ --output BUCKET/counts")} />
         </div>
       )}
-      {value !== undefined && value.jobs.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Job</th>
-                <th>Status</th>
-                <th>Progress</th>
-                <th>Submitted</th>
-                <th class="number">Duration</th>
-                <th>Output</th>
-              </tr>
-            </thead>
-            <tbody>
-              {value.jobs.map((job) => (
-                <tr key={job.id}>
-                  <th scope="row">
-                    <a href={hrefOf("jobs", job.id)}>{job.name}</a>
-                  </th>
-                  <td>
-                    <State tone={tones[job.status]}>{job.status}</State>
-                  </td>
-                  <td>
-                    <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />
-                  </td>
-                  <td>{formatTime(job.createdMs)}</td>
-                  <td class="number">{formatDuration((job.endedMs ?? Date.now()) - job.createdMs)}</td>
-                  <td class="key">{job.output}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+      <Table
+        rows={value?.jobs}
+        keyOf={({ id }) => id}
+        columns={[
+          ["Job", ({ id, name }) => <a href={hrefOf("jobs", id)}>{name}</a>, "header"],
+          ["Status", ({ status }) => <State tone={tones[status]}>{status}</State>],
+          ["Progress", (job) => <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />],
+          ["Submitted", ({ createdMs }) => formatTime(createdMs)],
+          ["Duration", ({ createdMs, endedMs }) => formatDuration((endedMs ?? Date.now()) - createdMs), "number"],
+          ["Output", ({ output }) => output, "key"],
+        ]}
+      />
     </section>
   );
 }
@@ -89,16 +66,12 @@ function progressOf({ status, summary, stages }: JobRow): number {
 }
 
 function Job({ id }: { readonly id: string }): JSX.Element {
-  const { value, error, refresh } = usePolling("GET console/jobs/{shown}", { shown: id }, { intervalMs: 1_000 });
-  const { isBusy, error: failure, run } = useAction();
+  const { value, error, refresh } = usePolling("GET console/jobs/{job}", { job: id }, { intervalMs: 1_000 });
+  const { isBusy, error: failure, run } = useAction(refresh);
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { job, tasks, lines, isTruncated } = value;
   const { summary, stages, counters } = job;
-  const cancel = (): void =>
-    run(async () => {
-      await call("POST jobs/{job}/cancel", { job: id });
-      refresh();
-    });
+  const cancel = (): void => run(() => call("POST jobs/{job}/cancel", { job: id }));
   return (
     <>
       <section aria-label="Job">
@@ -110,7 +83,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
             <ConfirmButton label="Cancel" of={job.name} isDisabled={isBusy} onConfirm={cancel} />
           )}
         </header>
-        {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
+        <Alert>{failure ?? error}</Alert>
         <p>
           <State tone={tones[job.status]}>{job.status}</State>
           {job.reason !== null && `: ${job.reason}`} · submitted {formatTime(job.createdMs)} ·{" "}
@@ -118,26 +91,15 @@ function Job({ id }: { readonly id: string }): JSX.Element {
           {job.submitter !== null && ` · user ${job.submitter}`}
           {job.network && " · network access"}
         </p>
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Stage</th>
-                <th>Map</th>
-                <th>Reduce</th>
-              </tr>
-            </thead>
-            <tbody>
-              {stages.map((name, i) => (
-                <tr key={i}>
-                  <th scope="row">{name}</th>
-                  <td>{phaseOf(job, i, "map")}</td>
-                  <td>{phaseOf(job, i, "reduce")}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+        <Table
+          rows={stages}
+          keyOf={(_, i) => i}
+          columns={[
+            ["Stage", (name) => name, "header"],
+            ["Map", (_, i) => phaseOf(job, i, "map")],
+            ["Reduce", (_, i) => phaseOf(job, i, "reduce")],
+          ]}
+        />
         {summary !== null && job.status === "running" && (
           <p class="quiet">
             {formatBytes(summary.bytes)} of {formatBytes(summary.inputBytes)} read, {formatCount(summary.records)}{" "}
@@ -194,32 +156,17 @@ function Tasks({ tasks }: { readonly tasks: readonly TaskView[] }): JSX.Element 
   return (
     <section aria-label="Tasks">
       <h2>Running tasks</h2>
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th>Task</th>
-              <th>Progress</th>
-              <th class="number">Records</th>
-              <th>Executor</th>
-              <th />
-            </tr>
-          </thead>
-          <tbody>
-            {tasks.map((task) => (
-              <tr key={task.executor}>
-                <th scope="row">{task.task}</th>
-                <td>
-                  <ProgressBar value={task.fraction} label={task.task} />
-                </td>
-                <td class="number">{formatCount(task.records)}</td>
-                <td class="key">{task.executor}</td>
-                <td>{isStraggler(task, tasks) && <State tone="warn">straggler</State>}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <Table
+        rows={tasks}
+        keyOf={({ executor }) => executor}
+        columns={[
+          ["Task", ({ task }) => task, "header"],
+          ["Progress", ({ fraction, task }) => <ProgressBar value={fraction} label={task} />],
+          ["Records", ({ records }) => formatCount(records), "number"],
+          ["Executor", ({ executor }) => executor, "key"],
+          ["", (task) => isStraggler(task, tasks) && <State tone="warn">straggler</State>],
+        ]}
+      />
     </section>
   );
 }

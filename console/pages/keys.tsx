@@ -3,8 +3,9 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { KeyPage, KeyRow } from "../../src/api/console-pages.ts";
-import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
+import { Alert, ConfirmButton, usePages } from "../components/basics.tsx";
 import { Icon } from "../components/icon.tsx";
+import { Table } from "../components/table.tsx";
 import { formatBytes, formatCount } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatName, keyIn, nameOf } from "../data/names.ts";
@@ -15,14 +16,26 @@ const ROWS = 100;
 
 /** `prefix` is a byte string (one character per byte) that is empty or ends in `/`. */
 export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
-  /** The first key of each page visited, ending with the current page. */
-  const [starts, setStarts] = useState<readonly string[]>([""]);
+  const pages = usePages();
   const [selected, setSelected] = useState<string>();
-  const from = starts.at(-1) ?? "";
-  const query = { prefix, limit: ROWS, from: from === "" ? undefined : from };
+  const query = { prefix, limit: ROWS, from: pages.from };
   const { value: page, error, refresh } = usePolling("GET console/keys", query, { keepPrevious: true });
   const changed = useChanged(page);
-  const { next } = page ?? {};
+  const link = ({ name, isFolder }: KeyRow): JSX.Element => {
+    const shown = formatName(name.slice(prefix.length));
+    return (
+      <>
+        <Icon name={isFolder ? "files" : "file"} />
+        {isFolder ? (
+          <a href={hrefOf("data", `keys/${name}`)}>{shown}</a>
+        ) : (
+          <button type="button" class="plain" onClick={() => setSelected(name)}>
+            {shown === "" ? "(empty)" : shown}
+          </button>
+        )}
+      </>
+    );
+  };
   return (
     <section aria-label="Keys">
       <header>
@@ -34,49 +47,31 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
           type="search"
           aria-label="Jump to key"
           placeholder="Jump to key…"
-          onInput={({ currentTarget: { value } }) => setStarts([value === "" ? "" : prefix + nameOf(value)])}
+          onInput={({ currentTarget: { value } }) => pages.restart(value === "" ? undefined : prefix + nameOf(value))}
         />
         <button type="button" onClick={() => setSelected("")}>
           New key
         </button>
       </header>
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       <div class={selected === undefined ? "" : "with-panel"}>
         <div>
-          <div class="scroll" hidden={page?.rows.length === 0}>
-            <table>
-              <thead>
-                <tr>
-                  <th>Name</th>
-                  <th class="number">Revision</th>
-                  <th class="number">Version</th>
-                  <th class="number">Lease</th>
-                </tr>
-              </thead>
-              <tbody>
-                {page?.rows.map((row) => (
-                  <Row
-                    key={row.name}
-                    row={row}
-                    prefix={prefix}
-                    isNew={changed.has(row.name)}
-                    isSelected={row.name === selected && !row.isFolder}
-                    onSelect={() => setSelected(row.name)}
-                  />
-                ))}
-              </tbody>
-            </table>
-          </div>
-          {page?.rows.length === 0 && <p class="empty">No keys with this prefix.</p>}
-          <Pager
-            text={`Page ${starts.length}`}
-            onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
-            onNext={
-              next === null || next === undefined
-                ? undefined
-                : () => setStarts(next === from ? starts : [...starts, next])
-            }
+          <Table
+            rows={page?.rows}
+            keyOf={({ name }) => name}
+            empty="No keys with this prefix."
+            attributesOf={({ name, isFolder }) => ({
+              class: changed.has(name) ? "changed" : "",
+              "aria-selected": name === selected && !isFolder,
+            })}
+            columns={[
+              ["Name", link, "header"],
+              ["Revision", ({ revision }) => revision, "number"],
+              ["Version", ({ version }) => version, "number"],
+              ["Lease", ({ lease = "0" }) => (lease === "0" ? "" : BigInt(lease).toString(16)), "number"],
+            ]}
           />
+          {pages.pager(page?.next)}
         </div>
         {selected !== undefined && (
           <KeyPanel
@@ -107,36 +102,6 @@ function Path({ prefix }: { readonly prefix: string }): JSX.Element {
         </span>
       ))}
     </h2>
-  );
-}
-
-interface RowProps {
-  readonly row: KeyRow;
-  readonly prefix: string;
-  readonly isNew: boolean;
-  readonly isSelected: boolean;
-  readonly onSelect: () => void;
-}
-
-function Row({ row, prefix, isNew, isSelected, onSelect }: RowProps): JSX.Element {
-  const { name, isFolder, revision, version, lease } = row;
-  const shown = formatName(name.slice(prefix.length));
-  return (
-    <tr class={isNew ? "changed" : ""} aria-selected={isSelected}>
-      <th scope="row">
-        <Icon name={isFolder ? "files" : "file"} />
-        {isFolder ? (
-          <a href={hrefOf("data", `keys/${name}`)}>{shown}</a>
-        ) : (
-          <button type="button" class="plain" onClick={onSelect}>
-            {shown === "" ? "(empty)" : shown}
-          </button>
-        )}
-      </th>
-      <td class="number">{revision}</td>
-      <td class="number">{version}</td>
-      <td class="number">{lease === undefined || lease === "0" ? "" : BigInt(lease).toString(16)}</td>
-    </tr>
   );
 }
 
@@ -188,7 +153,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
   const [text, setText] = useState("");
   const [found, setFound] = useState<{ readonly bytes: number; readonly readOnlyReason: string | undefined }>();
   const { isBusy, error, run } = useAction();
-  const field = useRef<HTMLTextAreaElement>(null);
+
   /** The `mod_revision` of the value shown. That of a key that does not exist is 0. */
   const revision = useRef("0");
 
@@ -244,7 +209,6 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
       <label>
         Value {found !== undefined && <span class="quiet">{formatBytes(found.bytes)}</span>}
         <textarea
-          ref={field}
           rows={12}
           spellcheck={false}
           readOnly={!canEdit}
@@ -255,7 +219,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
       {found?.readOnlyReason !== undefined && (
         <p class="quiet">This value is read-only because {found.readOnlyReason}.</p>
       )}
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       <div class="buttons">
         <button type="button" class="main" disabled={isBusy || !canEdit || key === ""} onClick={save}>
           Save

@@ -26,7 +26,7 @@ export function Login(): JSX.Element {
   return (
     <section aria-label="Log in" class="login">
       <h1>Log in</h1>
-      {problem !== undefined && <Alert>{problem}</Alert>}
+      <Alert>{problem}</Alert>
       <form onSubmit={submit}>
         <label>
           User

@@ -2,10 +2,12 @@
 
 import type { JSX } from "preact";
 import type { DevAction } from "../../src/api/dev-actions.ts";
+import type { NodeJson } from "../../src/api/node.ts";
 import { Backups } from "../components/backups.tsx";
-import { State, Stats } from "../components/basics.tsx";
+import { Problems, State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
 import { RequestCharts } from "../components/request-charts.tsx";
+import { Table } from "../components/table.tsx";
 import { adviceFor } from "../data/advice.ts";
 import { type ClusterView, cluster, type NodeView, pollSoon } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatMs, formatPercent } from "../data/format.ts";
@@ -43,14 +45,7 @@ export function Overview(): JSX.Element {
           </span>
         )}
       </header>
-      <ul class="problems" aria-live="polite">
-        {problems.map(({ problem, next }) => (
-          <li key={problem}>
-            <State tone="bad">{problem}</State>
-            <span class="next">Next: {next}</span>
-          </li>
-        ))}
-      </ul>
+      <Problems advice={problems} />
       <Stats
         stats={[
           ["Live nodes", `${live.length} of ${nodes.length}`],
@@ -75,70 +70,40 @@ export function Overview(): JSX.Element {
 
 function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
   const committed = Math.max(0, ...view.nodes.map(({ report }) => report?.status.raftIndex ?? 0));
-  return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Node</th>
-            <th>Status</th>
-            <th>Role</th>
-            <th class="number">Requests/s</th>
-            <th class="number">CPU</th>
-            <th class="number">Memory</th>
-            <th class="number">Disk free</th>
-            <th class="number">Data size</th>
-            <th class="number">Log lag</th>
-            <th class="number">Uptime</th>
-            {hasControls(view) && <th>Fault injection</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {view.nodes.map((node) => (
-            <NodeRow key={node.id} node={node} view={view} committed={committed} />
-          ))}
-        </tbody>
-      </table>
-    </div>
+  const live =
+    (text: (report: NodeJson, node: NodeView) => string) =>
+    (node: NodeView): string =>
+      node.isUp && node.report !== undefined ? text(node.report, node) : "–";
+  const link = ({ id, member, origin, isUp }: NodeView): JSX.Element => {
+    const href = hrefOf("nodes", String(id));
+    // A reachable node serves its own page, because only same-origin pages may call its API.
+    return <a href={isUp && id !== view.here ? linkTo(origin, href) : href}>{member.name}</a>;
+  };
+  const status = (node: NodeView): JSX.Element => {
+    const [tone, word] = statusOf(node, view);
+    return <State tone={tone}>{word}</State>;
+  };
+  const controls = (node: NodeView): JSX.Element => (
+    <NodeButtons node={node} state={view.latest?.dev?.[node.id] ?? ""} />
   );
-}
-
-const hasControls = ({ latest }: ClusterView): boolean => latest?.dev !== null && mayAdminister("operate");
-
-interface NodeRowProps {
-  readonly node: NodeView;
-  readonly view: ClusterView;
-  readonly committed: number;
-}
-
-function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
-  const { id, member, origin, report, isUp, seconds } = node;
-  // A reachable node serves its own page, because only same-origin pages may call its API.
-  const hasOwnPage = isUp && id !== view.here;
-  const href = hrefOf("nodes", String(id));
-  const [tone, word] = statusOf(node, view);
-  const live = (text: (of: NonNullable<typeof report>) => string): string =>
-    isUp && report !== undefined ? text(report) : "–";
   return (
-    <tr>
-      <th scope="row">
-        <a href={hasOwnPage ? linkTo(origin, href) : href}>{member.name}</a>
-      </th>
-      <td>
-        <State tone={tone}>{word}</State>
-      </td>
-      <td>{roleOf(node, view)}</td>
-      <td class="number">{live(({ second }) => formatCount(summaryOf([seconds], second).requests))}</td>
-      <td class="number">{live(({ cpu }) => formatPercent(cpu))}</td>
-      <td class="number">{live(({ memoryBytes }) => formatBytes(memoryBytes))}</td>
-      <td class="number">
-        {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : formatBytes(diskFreeBytes)))}
-      </td>
-      <td class="number">{live(({ rowBytes, fileBytes }) => formatBytes(rowBytes + fileBytes))}</td>
-      <td class="number">{live(({ status }) => formatCount(Math.max(0, committed - status.raftAppliedIndex)))}</td>
-      <td class="number">{live(({ upMs }) => formatDuration(upMs))}</td>
-      {hasControls(view) && <NodeButtons id={id} name={member.name} state={view.latest?.dev?.[id] ?? ""} />}
-    </tr>
+    <Table
+      rows={view.nodes}
+      keyOf={({ id }) => id}
+      columns={[
+        ["Node", link, "header"],
+        ["Status", status],
+        ["Role", (node) => roleOf(node, view)],
+        ["Requests/s", live(({ second }, { seconds }) => formatCount(summaryOf([seconds], second).requests)), "number"],
+        ["CPU", live(({ cpu }) => formatPercent(cpu)), "number"],
+        ["Memory", live(({ memoryBytes }) => formatBytes(memoryBytes)), "number"],
+        ["Disk free", live(({ diskFreeBytes: free }) => (free === undefined ? "?" : formatBytes(free))), "number"],
+        ["Data size", live(({ rowBytes, fileBytes }) => formatBytes(rowBytes + fileBytes)), "number"],
+        ["Log lag", live((report) => formatCount(Math.max(0, committed - report.status.raftAppliedIndex))), "number"],
+        ["Uptime", live(({ upMs }) => formatDuration(upMs)), "number"],
+        view.latest?.dev !== null && mayAdminister("operate") && ["Fault injection", controls, "actions"],
+      ]}
+    />
   );
 }
 
@@ -161,36 +126,24 @@ const buttons: Readonly<Partial<Record<string, readonly (readonly [DevAction, la
 };
 
 /** Fault injection buttons, shown only for a cluster started by `althing dev`. */
-function NodeButtons({
-  id,
-  name,
-  state,
-}: {
-  readonly id: number;
-  readonly name: string;
-  readonly state: string;
-}): JSX.Element {
-  const { isBusy, error, run } = useAction();
-  const act = (action: DevAction): void =>
-    run(async () => {
-      await call("POST console/dev", { action, node: id });
-      pollSoon();
-    });
+function NodeButtons({ node, state }: { readonly node: NodeView; readonly state: string }): JSX.Element {
+  const { isBusy, error, run } = useAction(pollSoon);
+  const act = (action: DevAction): void => run(() => call("POST console/dev", { action, node: node.id }));
   return (
-    <td class="actions">
+    <>
       {(buttons[state] ?? []).map(([action, label]) => (
         <button
           key={action}
           type="button"
           class="small"
           disabled={isBusy}
-          aria-label={`${label} ${name}`}
+          aria-label={`${label} ${node.member.name}`}
           onClick={() => act(action)}
         >
           {label}
         </button>
       ))}
       {error !== undefined && <span class="bad"> {error}</span>}
-    </td>
+    </>
   );
 }

@@ -2,12 +2,13 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { SagaRun } from "../../src/api/console-pages.ts";
 import { shellWord } from "../../src/base/shell-word.ts";
+import type { RunJson } from "../../src/saga/run-json.ts";
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
-import { Alert, ConfirmButton, Pager, State, type Tone } from "../components/basics.tsx";
+import { Alert, ConfirmButton, Filter, State, type Tone, usePages } from "../components/basics.tsx";
 import { Subscriptions } from "../components/subscriptions.tsx";
+import { Table } from "../components/table.tsx";
 import { formatMs, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
@@ -25,7 +26,7 @@ const tones: Readonly<Record<RunStatus, Tone>> = {
   completed: "good",
   aborted: "warn",
 };
-const statuses = Object.keys(tones) as readonly RunStatus[]; // the keys of `tones`
+const statuses = Object.keys(tones);
 
 /** Longer than the default interval, because each poll wakes the journal's tablet for a second. */
 const LIST_POLL_MS = 4_000;
@@ -53,98 +54,55 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
   const [status, setStatus] = useState("");
   const [saga, setSaga] = useState("");
   const [attribute, setAttribute] = useState("");
-  const [starts, setStarts] = useState<readonly string[]>([""]);
-  const given = Object.entries({ from: starts.at(-1) ?? "", status, saga }).filter(([, text]) => text !== "");
+  const pages = usePages();
+  const given = Object.entries({ from: pages.from ?? "", status, saga }).filter(([, text]) => text !== "");
   const [, name, wanted = ""] = /^([^=]+)=?(.*)$/.exec(attribute) ?? [];
   if (name !== undefined) given.push([`attributes.${name}`, wanted]);
   const query = { ...scope, ...Object.fromEntries(given) };
+  const filterBy =
+    (set: (text: string) => void) =>
+    (text: string): void => {
+      set(text);
+      pages.restart();
+    };
   const textFilter = (label: string, text: string, set: (text: string) => void, placeholder: string): JSX.Element => (
     <label>
       {label}{" "}
-      <input
-        defaultValue={text}
-        placeholder={placeholder}
-        onChange={({ currentTarget }) => {
-          set(currentTarget.value);
-          setStarts([""]);
-        }}
-      />
+      <input defaultValue={text} placeholder={placeholder} onChange={({ currentTarget }) => set(currentTarget.value)} />
     </label>
   );
-  const { value, error } = usePolling("GET console/sagas", query, { intervalMs: LIST_POLL_MS });
-  const { runs = [], next = null } = value ?? {};
+  const { value, error } = usePolling("GET saga-runs", query, { intervalMs: LIST_POLL_MS });
+  const { next = null } = value ?? {};
   return (
     <section aria-label="Runs">
       <header>
         <h1>Saga runs</h1>
         <a href={hrefOf("sagas", "", { ...scope, view: "schedules" })}>Schedules</a>
-        <label>
-          Namespace{" "}
-          <input
-            defaultValue={scope["namespace"] ?? ""}
-            placeholder="default"
-            onChange={({ currentTarget }) => navigate("sagas", "", { namespace: currentTarget.value })}
-          />
-        </label>
-        {textFilter("Saga", saga, setSaga, "all")}
-        {textFilter("Attribute", attribute, setAttribute, "name=value")}
-        <label>
-          Status{" "}
-          <select
-            value={status}
-            onChange={({ currentTarget }) => {
-              setStatus(currentTarget.value);
-              setStarts([""]);
-            }}
-          >
-            <option value="">all</option>
-            {statuses.map((one) => (
-              <option key={one}>{one}</option>
-            ))}
-          </select>
-        </label>
+        {textFilter(
+          "Namespace",
+          scope["namespace"] ?? "",
+          (namespace) => navigate("sagas", "", { namespace }),
+          "default",
+        )}
+        {textFilter("Saga", saga, filterBy(setSaga), "all")}
+        {textFilter("Attribute", attribute, filterBy(setAttribute), "name=value")}
+        <Filter label="Status" choices={statuses} value={status} onChange={filterBy(setStatus)} />
       </header>
-      {error !== undefined && <Alert>{error}</Alert>}
-      {value !== undefined && runs.length === 0 && (
-        <p class="empty">{emptyText(status, saga !== "" || name !== undefined, next !== null)}</p>
-      )}
-      {runs.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Run</th>
-                <th>Saga</th>
-                <th>Status</th>
-                <th>Started</th>
-                <th>Attributes</th>
-                <th>Note</th>
-              </tr>
-            </thead>
-            <tbody>
-              {runs.map((run) => (
-                <tr key={run.id}>
-                  <th scope="row">
-                    <a href={hrefOf("sagas", run.id, scope)}>{run.id}</a>
-                  </th>
-                  <td>{run.saga}</td>
-                  <td>
-                    <State tone={tones[run.status]}>{run.status}</State>
-                  </td>
-                  <td>{formatTime(run.createdMs)}</td>
-                  <td class="key">{attributesOf(run)}</td>
-                  <td class="key">{run.note}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-      <Pager
-        text={`Page ${starts.length}`}
-        onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
-        onNext={next === null ? undefined : () => setStarts([...starts, next])}
+      <Alert>{error}</Alert>
+      <Table
+        rows={value?.runs}
+        keyOf={({ id }) => id}
+        empty={emptyText(status, saga !== "" || name !== undefined, next !== null)}
+        columns={[
+          ["Run", ({ id }) => <a href={hrefOf("sagas", id, scope)}>{id}</a>, "header"],
+          ["Saga", (run) => run.saga],
+          ["Status", (run) => <State tone={tones[run.status]}>{run.status}</State>],
+          ["Started", ({ createdMs }) => formatTime(createdMs)],
+          ["Attributes", attributesOf, "key"],
+          ["Note", ({ note }) => note, "key"],
+        ]}
       />
+      {pages.pager(next)}
     </section>
   );
 }
@@ -155,21 +113,22 @@ function emptyText(status: string, isFiltered: boolean, hasMore: boolean): strin
   return status === "" ? "No saga runs yet." : `No ${status} runs.`;
 }
 
-const attributesOf = ({ attributes = {} }: SagaRun["run"]): string =>
+const attributesOf = ({ attributes = {} }: Partial<Pick<RunJson, "attributes">>): string =>
   Object.entries(attributes)
     .map(([name, value]) => `${name}=${value}`)
     .join(", ");
 
 function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }): JSX.Element {
   // A browser would resolve `.` and `..`, even if they are escaped. The node removes the slash.
-  const named = { ...scope, shown: id === "." || id === ".." ? `/${id}` : id };
-  const { value, error, refresh } = usePolling("GET console/sagas/{shown}", named, { intervalMs: 1_000 });
-  const { isBusy, error: failure, run: runAction } = useAction();
+  const named = { ...scope, run: id === "." || id === ".." ? `/${id}` : id };
+  const { value, error, refresh } = usePolling("GET console/sagas/{run}", named, { intervalMs: 1_000 });
+  const { isBusy, error: failure, run: runAction } = useAction(refresh);
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { run, state, timeline, isTruncated, waiting, stack } = value;
-  const act = (verb: "retry" | "resume" | "pause" | "compensate"): void =>
-    change(call(`POST console/sagas/{shown}/${verb}`, named));
-  const change = (sent: Promise<void>): void => runAction(() => sent.then(refresh));
+  const act = (verb: "retry" | "resume" | "pause"): void =>
+    runAction(() => call(`POST console/sagas/{run}/${verb}`, named));
+  const compensate = (): void =>
+    runAction(() => call("POST saga-runs/{run}/cancel", { ...named, reason: "cancelled from the console" }));
   const isSuspended = run.status === "paused" || run.status === "parked";
   return (
     <>
@@ -186,11 +145,11 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
               <button type="button" disabled={isBusy} onClick={() => act(isSuspended ? "resume" : "pause")}>
                 {isSuspended ? "Resume" : "Pause"}
               </button>
-              <ConfirmButton label="Compensate" of={run.id} isDisabled={isBusy} onConfirm={() => act("compensate")} />
+              <ConfirmButton label="Compensate" of={run.id} isDisabled={isBusy} onConfirm={compensate} />
             </div>
           )}
         </header>
-        {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
+        <Alert>{failure ?? error}</Alert>
         <p>
           <State tone={tones[run.status]}>{run.status}</State>
           {run.note !== undefined && `: ${run.note}`} · {run.saga}
@@ -226,8 +185,10 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             rows={timeline}
             isOver={hasEnded(run.status)}
             isBusy={isBusy}
-            onSkip={(step) => change(call("POST console/sagas/{shown}/skip", { ...named, path: step }))}
-            onDecide={(step, ok) => change(call("POST console/sagas/{shown}/decide", { ...named, path: step, ok }))}
+            onSkip={(step) => runAction(() => call("POST console/sagas/{run}/skip", { ...named, path: step }))}
+            onDecide={(step, ok) =>
+              runAction(() => call("POST console/sagas/{run}/decide", { ...named, path: step, ok }))
+            }
           />
         )}
       </section>
@@ -254,73 +215,62 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
   const first = Math.min(...rows.map(({ startedMs }) => startedMs));
   const ends = rows.map(({ startedMs, endedMs }) => endedMs ?? (isOver ? startedMs : Date.now()));
   const span = Math.max(1, Math.max(...ends) - first);
+  const bar = (row: TimelineRow, i: number): JSX.Element => {
+    const ms = (ends[i] ?? first) - row.startedMs;
+    const style = { left: `${(100 * (row.startedMs - first)) / span}%`, width: `${(100 * Math.max(0, ms)) / span}%` };
+    return <i class={toneOf(row)} style={style} title={`${formatTime(row.startedMs)}, ${formatMs(ms)}`} />;
+  };
+  const actions = ({ path, type, state, reason, undo }: TimelineRow): JSX.Element => {
+    const decide = (label: string, ok: boolean): JSX.Element | false =>
+      type === "signal" &&
+      state === "open" &&
+      reason !== undefined && (
+        <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(path, ok)}>
+          {label}
+        </button>
+      );
+    return (
+      <>
+        {decide("Approve", true)}
+        {decide("Reject", false)}
+        {undo === "failing" && (
+          <ConfirmButton
+            label="Skip"
+            of={`the compensation of ${path}`}
+            isDisabled={isBusy}
+            onConfirm={() => onSkip(path)}
+          />
+        )}
+      </>
+    );
+  };
   return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Step</th>
-            <th>Status</th>
-            <th>Timeline</th>
-            <th class="number">Duration</th>
-            <th>Details</th>
-            <th />
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map((row, i) => {
-            const left = (100 * (row.startedMs - first)) / span;
-            const width = (100 * Math.max(0, (ends[i] ?? first) - row.startedMs)) / span;
-            return (
-              <tr key={row.path}>
-                <th scope="row">{row.path}</th>
-                <td>
-                  <State tone={toneOf(row)}>{statusText(row)}</State>
-                </td>
-                <td
-                  class="axis"
-                  title={`${formatTime(row.startedMs)}, ${formatMs((ends[i] ?? first) - row.startedMs)}`}
-                >
-                  <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
-                </td>
-                <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.startedMs)}</td>
-                <td class="wrap">
-                  {row.user === undefined ? row.reason : `sent by ${row.user}`}
-                  {row.stack !== undefined && (
-                    <details>
-                      <summary>Stack</summary>
-                      <pre tabIndex={0}>{row.stack}</pre>
-                    </details>
-                  )}
-                </td>
-                <td class="actions">
-                  {row.type === "signal" && row.state === "open" && row.reason !== undefined && (
-                    <>
-                      <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(row.path, true)}>
-                        Approve
-                      </button>
-                      <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(row.path, false)}>
-                        Reject
-                      </button>
-                    </>
-                  )}
-                  {row.undo === "failing" && (
-                    <ConfirmButton
-                      label="Skip"
-                      of={`the compensation of ${row.path}`}
-                      isDisabled={isBusy}
-                      onConfirm={() => onSkip(row.path)}
-                    />
-                  )}
-                </td>
-              </tr>
-            );
-          })}
-        </tbody>
-      </table>
-    </div>
+    <Table
+      rows={rows}
+      keyOf={({ path }) => path}
+      columns={[
+        ["Step", ({ path }) => path, "header"],
+        ["Status", (row) => <State tone={toneOf(row)}>{statusText(row)}</State>],
+        ["Timeline", bar, "axis"],
+        ["Duration", ({ startedMs, endedMs }) => endedMs !== undefined && formatMs(endedMs - startedMs), "number"],
+        ["Details", detailsOf, "wrap"],
+        ["", actions, "actions"],
+      ]}
+    />
   );
 }
+
+const detailsOf = ({ user, reason, stack }: TimelineRow): JSX.Element => (
+  <>
+    {user === undefined ? reason : `sent by ${user}`}
+    {stack !== undefined && (
+      <details>
+        <summary>Stack</summary>
+        <pre tabIndex={0}>{stack}</pre>
+      </details>
+    )}
+  </>
+);
 
 const undone: Readonly<Record<TimelineRow["undo"], string>> = {
   none: "",

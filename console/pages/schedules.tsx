@@ -1,11 +1,12 @@
 /** The schedules of sagas: their next times and missed starts, and a form that creates or changes one. */
 
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { parseJsonWith } from "../../src/formats/text/json-lines.ts";
 import { containsTagged } from "../../src/saga/payload.ts";
 import type { OverlapPolicy, ScheduleView } from "../../src/saga/schedules/schedule-rows.ts";
-import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
+import { Alert, ConfirmButton, State, usePages } from "../components/basics.tsx";
+import { Table } from "../components/table.tsx";
 import { formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call } from "../data/request.ts";
@@ -18,17 +19,13 @@ type Draft = Readonly<Record<"id" | "cron" | "timeZone" | "saga" | "input" | "ov
 const blank: Draft = { id: "", cron: "", timeZone: "UTC", saga: "", input: "", overlap: "allow" };
 
 export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string, string>> }): JSX.Element {
-  const [starts, setStarts] = useState<readonly string[]>([]);
+  const pages = usePages();
   const [edited, setEdited] = useState<ScheduleView | undefined>(undefined);
   const [draft, setDraft] = useState(blank);
 
-  const { value, error, refresh } = usePolling(
-    "GET console/schedules",
-    { ...scope, from: starts.at(-1) },
-    { intervalMs: POLL_MS },
-  );
-  const { isBusy, error: failure, run } = useAction();
-  const { schedules = [], next = null } = value ?? {};
+  const query = { ...scope, from: pages.from };
+  const { value, error, refresh } = usePolling("GET console/schedules", query, { intervalMs: POLL_MS });
+  const { isBusy, error: failure, run } = useAction(refresh);
 
   const edit = (schedule: ScheduleView | undefined): void => {
     const { id, cron, timeZone, saga, input = "", overlap } = schedule ?? blank;
@@ -50,7 +47,6 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
       const given = { ...scope, id: draft.id, ...changes, input };
       if (edited === undefined) await call("POST console/schedules/create", { ...given, cron: draft.cron });
       else await call("POST console/schedules/update", given);
-      refresh();
       edit(undefined);
     });
   };
@@ -63,6 +59,22 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
       onInput={({ currentTarget }) => setDraft({ ...draft, [name]: currentTarget.value })}
     />
   );
+  const actions = (schedule: ScheduleView): JSX.Element => {
+    const { id, paused, declared } = schedule;
+    const act = (verb: "pause" | "resume" | "delete") => (): void =>
+      run(() => call(`POST console/schedules/${verb}`, { ...scope, id }));
+    return (
+      <div class="buttons">
+        <button type="button" class="small" disabled={isBusy} onClick={act(paused ? "resume" : "pause")}>
+          {paused ? "Resume" : "Pause"}
+        </button>
+        <button type="button" class="small" disabled={declared} onClick={() => edit(schedule)}>
+          Edit
+        </button>
+        <ConfirmButton label="Delete" of={id} isDisabled={isBusy} onConfirm={act("delete")} />
+      </div>
+    );
+  };
   return (
     <section aria-label="Schedules">
       <header>
@@ -94,67 +106,47 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
           </button>
         )}
       </form>
-      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value !== undefined && schedules.length === 0 && <p class="empty">No schedules yet.</p>}
-      {schedules.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                {["Schedule", "Saga", "Times", "Overlap", "Next run", "Last run", "Missed", "Actions"].map((title) => (
-                  <th key={title}>{title}</th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {schedules.map((schedule) => {
-                const { id, paused, declared, nextMs, lastRun, missed, lastMissedMs } = schedule;
-                const act = (verb: "pause" | "resume" | "delete") => (): void =>
-                  run(() => call(`POST console/schedules/${verb}`, { ...scope, id }).then(refresh));
-                return (
-                  <tr key={id}>
-                    <th scope="row">
-                      {id} {declared && <span class="quiet">(declared)</span>}
-                    </th>
-                    <td>{schedule.saga}</td>
-                    <td>
-                      <code>{schedule.cron}</code> {schedule.timeZone}
-                    </td>
-                    <td>{schedule.overlap}</td>
-                    <td>{paused ? <State tone="warn">paused</State> : nextMs !== undefined && formatTime(nextMs)}</td>
-                    <td>{lastRun !== undefined && <a href={hrefOf("sagas", lastRun, scope)}>{lastRun}</a>}</td>
-                    <td>{lastMissedMs === undefined ? missed : `${missed}, last at ${formatTime(lastMissedMs)}`}</td>
-                    <td>
-                      <div class="buttons">
-                        <button
-                          type="button"
-                          class="small"
-                          disabled={isBusy}
-                          onClick={act(paused ? "resume" : "pause")}
-                        >
-                          {paused ? "Resume" : "Pause"}
-                        </button>
-                        <button type="button" class="small" disabled={declared} onClick={() => edit(schedule)}>
-                          Edit
-                        </button>
-                        <ConfirmButton label="Delete" of={id} isDisabled={isBusy} onConfirm={act("delete")} />
-                      </div>
-                    </td>
-                  </tr>
-                );
-              })}
-            </tbody>
-          </table>
-        </div>
-      )}
-      <Pager
-        text={`Page ${starts.length + 1}`}
-        onBack={starts.length === 0 ? undefined : () => setStarts(starts.slice(0, -1))}
-        onNext={next === null ? undefined : () => setStarts([...starts, next])}
+      <Alert>{failure ?? error}</Alert>
+      <Table
+        rows={value?.schedules}
+        keyOf={({ id }) => id}
+        empty="No schedules yet."
+        columns={[
+          ["Schedule", nameOf, "header"],
+          ["Saga", ({ saga }) => saga],
+          ["Times", timesOf],
+          ["Overlap", ({ overlap }) => overlap],
+          ["Next run", nextRunOf],
+          [
+            "Last run",
+            ({ lastRun }) => lastRun !== undefined && <a href={hrefOf("sagas", lastRun, scope)}>{lastRun}</a>,
+          ],
+          [
+            "Missed",
+            ({ missed, lastMissedMs: ms }) => (ms === undefined ? missed : `${missed}, last at ${formatTime(ms)}`),
+          ],
+          ["Actions", actions],
+        ]}
       />
+      {pages.pager(value?.next)}
     </section>
   );
 }
+
+const nameOf = ({ id, declared }: ScheduleView): JSX.Element => (
+  <>
+    {id} {declared && <span class="quiet">(declared)</span>}
+  </>
+);
+
+const timesOf = ({ cron, timeZone }: ScheduleView): JSX.Element => (
+  <>
+    <code>{cron}</code> {timeZone}
+  </>
+);
+
+const nextRunOf = ({ paused, nextMs }: ScheduleView): ComponentChildren =>
+  paused ? <State tone="warn">paused</State> : nextMs !== undefined && formatTime(nextMs);
 
 /** As on the command line: JSON, or else a plain string. */
 function jsonOrText(text: string): unknown {

@@ -73,7 +73,7 @@ export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JS
         </div>
       </section>
       {run.isBusy && <p class="empty">Running…</p>}
-      {run.error !== undefined && <Alert>{run.error}</Alert>}
+      <Alert>{run.error}</Alert>
       {!run.isBusy && run.outcome !== undefined && <Outcome outcome={run.outcome} location={location} />}
       {!run.isBusy && run.outcome === undefined && run.error === undefined && (
         <p class="empty">Results appear here. Select part of the text to run only that part.</p>

@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
 import { Alert, Pager, Tabs } from "../components/basics.tsx";
 import { ResultGrid, SqlAlert } from "../components/result-grid.tsx";
+import { Table } from "../components/table.tsx";
 import { formatCount, plural } from "../data/format.ts";
 import { hrefOf } from "../data/route.ts";
 import { useSqlRun } from "../data/sql-api.ts";
@@ -75,7 +76,7 @@ function Rows({ database, relation }: RelationProps): JSX.Element {
   const range = `Rows ${formatCount(offset + 1)}–${formatCount(offset + rows.length)}`;
   return (
     <div aria-busy={isBusy}>
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       {outcome !== undefined && outcome.failure !== null && <SqlAlert failure={outcome.failure} />}
       <ResultGrid columns={result?.columns ?? relation.columns} rows={rows} sort={sort} onSort={sortBy} />
       <div class="footer">
@@ -93,68 +94,40 @@ function Rows({ database, relation }: RelationProps): JSX.Element {
   );
 }
 
+const columnName = ({ name, isKey }: RelationOutline["columns"][number]): JSX.Element => (
+  <>
+    {name}
+    {isKey && <span class="badge">primary key</span>}
+  </>
+);
+
 function Columns({ relation }: RelationProps): JSX.Element {
   return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th>Type</th>
-            <th>Nullable</th>
-            <th>Default</th>
-          </tr>
-        </thead>
-        <tbody>
-          {relation.columns.map((column) => (
-            <tr key={column.name}>
-              <th scope="row">
-                {column.name}
-                {column.isKey && <span class="badge">primary key</span>}
-              </th>
-              <td>
-                <code>{column.type}</code>
-              </td>
-              <td>{column.isNotNull ? "no" : "yes"}</td>
-              <td>
-                <code>{column.default}</code>
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <Table
+      rows={relation.columns}
+      keyOf={({ name }) => name}
+      columns={[
+        ["Name", columnName, "header"],
+        ["Type", ({ type }) => <code>{type}</code>],
+        ["Nullable", ({ isNotNull }) => (isNotNull ? "no" : "yes")],
+        ["Default", (column) => <code>{column.default}</code>],
+      ]}
+    />
   );
 }
 
 function Indexes({ relation: { kind, indexes } }: RelationProps): JSX.Element {
-  if (indexes.length === 0) return <p class="empty">This {kind} has no indexes.</p>;
   return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th>Key</th>
-            <th>Type</th>
-            <th>Predicate</th>
-          </tr>
-        </thead>
-        <tbody>
-          {indexes.map(({ name, key, isPrimary, isUnique, where }) => (
-            <tr key={name}>
-              <th scope="row">{name}</th>
-              <td>
-                <code>{key.join(", ")}</code>
-              </td>
-              <td>{isPrimary ? "primary key" : isUnique ? "unique" : "non-unique"}</td>
-              <td>
-                <code>{where}</code>
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <Table
+      rows={indexes}
+      keyOf={({ name }) => name}
+      empty={`This ${kind} has no indexes.`}
+      columns={[
+        ["Name", ({ name }) => name, "header"],
+        ["Key", ({ key }) => <code>{key.join(", ")}</code>],
+        ["Type", ({ isPrimary, isUnique }) => (isPrimary ? "primary key" : isUnique ? "unique" : "non-unique")],
+        ["Predicate", ({ where }) => <code>{where}</code>],
+      ]}
+    />
   );
 }

@@ -40,7 +40,7 @@ export function Sql(): JSX.Element {
           </select>
         </label>
       </header>
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       <div class="sql">
         <aside class="tree" aria-label="Tables">
           <a href={hrefOf("sql", "", { database })} aria-current={view === "" ? "page" : undefined}>

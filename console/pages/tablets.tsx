@@ -4,7 +4,8 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { TabletJson } from "../../src/api/tablets.ts";
 import { Alert, Pager, State } from "../components/basics.tsx";
-import { cluster, type NodeView } from "../data/cluster.ts";
+import { Table } from "../components/table.tsx";
+import { cluster, nodeName, type NodeView } from "../data/cluster.ts";
 import { formatBytes, formatCount, plural } from "../data/format.ts";
 import { usePolling } from "../data/hooks.ts";
 import { formatKey } from "../data/names.ts";
@@ -17,8 +18,13 @@ export function Tablets(): JSX.Element {
   const { nodes } = useObservable(cluster);
   const { value, error } = usePolling("GET tablets", { offset, limit: ROWS }, { keepPrevious: true });
   const { tablets = [], total = 0 } = value ?? {};
-  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
+  const nameOf = (id: number): string => nodeName(nodes, id);
   const loadMax = Math.max(1, ...tablets.map(({ leader }) => leader?.requestsPerSecond ?? 0));
+  const load = ({ leader }: TabletJson): JSX.Element => (
+    <span class="progress load" aria-hidden="true">
+      <i style={{ width: `${(100 * (leader?.requestsPerSecond ?? 0)) / loadMax}%` }} />
+    </span>
+  );
   return (
     <section aria-label="Tablets">
       <header>
@@ -37,52 +43,28 @@ export function Tablets(): JSX.Element {
           </label>
         )}
       </header>
-      {error !== undefined && <Alert>{error}</Alert>}
+      <Alert>{error}</Alert>
       {value !== undefined && total === 0 && <p class="empty">No tablets yet. The first transaction creates one.</p>}
       {tablets.length > 0 && <Ranges tablets={tablets} nodes={nodes} />}
-      {tablets.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Tablet</th>
-                <th>Start key</th>
-                <th>End key</th>
-                <th class="number">Size</th>
-                <th class="number">Requests/s</th>
-                <th />
-                <th class="number">Locks</th>
-                <th>Leader</th>
-                <th>Replicas</th>
-                <th>State</th>
-              </tr>
-            </thead>
-            <tbody>
-              {tablets.map(({ tablet, from, to, replicas, pinned, change, leader }) => (
-                <tr key={tablet}>
-                  <th scope="row">{tablet}</th>
-                  <td class="key">{from === null ? <span class="quiet">min</span> : formatKey(from)}</td>
-                  <td class="key">{to === null ? <span class="quiet">max</span> : formatKey(to)}</td>
-                  <td class="number">{leader === null ? "–" : formatBytes(leader.sizeBytes)}</td>
-                  <td class="number">{leader === null ? "–" : formatCount(leader.requestsPerSecond)}</td>
-                  <td>
-                    <span class="progress load" aria-hidden="true">
-                      <i style={{ width: `${(100 * (leader?.requestsPerSecond ?? 0)) / loadMax}%` }} />
-                    </span>
-                  </td>
-                  <td class="number">
-                    {leader === null ? "–" : leader.locks}
-                    {leader !== null && leader.waiting > 0 && `, ${leader.waiting} waiting`}
-                  </td>
-                  <td>{leader === null ? <State tone="bad">unavailable</State> : nameOf(leader.node)}</td>
-                  <td>{replicas.map(nameOf).join(", ")}</td>
-                  <td>{change === null ? (pinned ? "pinned" : "–") : `${change.type} in progress`}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+      <Table
+        rows={tablets}
+        keyOf={({ tablet }) => tablet}
+        columns={[
+          ["Tablet", ({ tablet }) => tablet, "header"],
+          ["Start key", ({ from }) => (from === null ? <span class="quiet">min</span> : formatKey(from)), "key"],
+          ["End key", ({ to }) => (to === null ? <span class="quiet">max</span> : formatKey(to)), "key"],
+          ["Size", ({ leader }) => (leader === null ? "–" : formatBytes(leader.sizeBytes)), "number"],
+          ["Requests/s", ({ leader }) => (leader === null ? "–" : formatCount(leader.requestsPerSecond)), "number"],
+          ["", load],
+          ["Locks", locksOf, "number"],
+          ["Leader", ({ leader }) => (leader === null ? <State tone="bad">unavailable</State> : nameOf(leader.node))],
+          ["Replicas", ({ replicas }) => replicas.map(nameOf).join(", ")],
+          [
+            "State",
+            ({ change, pinned }) => (change === null ? (pinned ? "pinned" : "–") : `${change.type} in progress`),
+          ],
+        ]}
+      />
       <Pager
         text={`${offset + 1}–${offset + tablets.length} of ${formatCount(total)}`}
         onBack={offset === 0 ? undefined : () => setOffset(Math.max(0, offset - ROWS))}
@@ -91,6 +73,9 @@ export function Tablets(): JSX.Element {
     </section>
   );
 }
+
+const locksOf = ({ leader }: TabletJson): string =>
+  leader === null ? "–" : `${leader.locks}${leader.waiting > 0 ? `, ${leader.waiting} waiting` : ""}`;
 
 const rangeOf = ({ from, to }: Pick<TabletJson, "from" | "to">): string =>
   `from ${from === null ? "min" : formatKey(from)} to ${to === null ? "max" : formatKey(to)}`;

@@ -3,7 +3,9 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { RoleJson, UserJson } from "../../src/api/users.ts";
-import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
+import { Alert, ConfirmButton, usePages } from "../components/basics.tsx";
+import { Table } from "../components/table.tsx";
+import { plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call, type InputAt } from "../data/request.ts";
 
@@ -11,8 +13,8 @@ import { call, type InputAt } from "../data/request.ts";
 type Post = (send: () => Promise<unknown>, then?: () => void) => void;
 
 export function Users(): JSX.Element {
-  const [starts, setStarts] = useState<readonly string[]>([""]);
-  const users = usePolling("GET users", { after: starts.at(-1) });
+  const pages = usePages();
+  const users = usePolling("GET users", { after: pages.from });
   const roles = usePolling("GET roles", {});
   const { error: failure, run } = useAction();
   const post: Post = (send, then) =>
@@ -31,14 +33,10 @@ export function Users(): JSX.Element {
           <h1>Users</h1>
           {users.value !== undefined && <CreateForm kind="user" post={post} />}
         </header>
-        {error !== undefined && <Alert>{error}</Alert>}
-        {users.value?.users.length === 0 && <p class="empty">No users yet.</p>}
-        <HolderTable kind="user" rows={users.value?.users ?? []} post={post} />
-        <Pager
-          text={`Page ${starts.length}`}
-          onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
-          onNext={last === undefined ? undefined : () => setStarts([...starts, last])}
-        />
+        <Alert>{error}</Alert>
+
+        <HolderTable kind="user" rows={users.value?.users} post={post} />
+        {pages.pager(last)}
       </section>
       {roles.value !== undefined && (
         <section aria-label="Roles">
@@ -46,7 +44,7 @@ export function Users(): JSX.Element {
             <h2>Roles</h2>
             <CreateForm kind="role" post={post} />
           </header>
-          {roles.value.roles.length === 0 && <p class="empty">No roles yet.</p>}
+
           <HolderTable kind="role" rows={roles.value.roles} post={post} />
           <p class="quiet">
             Grant actions on a resource, such as <code>read,write etcd:/app/*</code> or <code>all database:shop</code>.
@@ -99,85 +97,75 @@ function CreateForm({ kind, post }: Props): JSX.Element {
   );
 }
 
-function HolderTable({
-  kind,
-  rows,
-  post,
-}: Props & { readonly rows: readonly (RoleJson | UserJson)[] }): JSX.Element | null {
-  if (rows.length === 0) return null;
+type Holder = RoleJson | UserJson;
+
+function HolderTable({ kind, rows, post }: Props & { readonly rows: readonly Holder[] | undefined }): JSX.Element {
+  const change = (verb: "grant" | "revoke", name: string, text: string, then?: () => void): void =>
+    post(() => call(`POST ${kind}s/{name}/${verb}`, { name, ...changeOf(text) }), then);
+  const permissions = (row: Holder): JSX.Element | readonly JSX.Element[] => {
+    const grants = [
+      ...("admin" in row && row.admin ? ["admin"] : []),
+      ...("roles" in row ? row.roles.map((role) => `role ${role}`) : []),
+      ...row.permissions.map(({ actions, resource }) => `${actions.join(",")} ${resource}`),
+    ];
+    if (grants.length === 0) return <span class="quiet">none</span>;
+    return grants.map((one) => (
+      <div key={one}>
+        <code>{one}</code>{" "}
+        <ConfirmButton
+          label="Revoke"
+          of={`${one} from ${row.name}`}
+          onConfirm={() => change("revoke", row.name, one)}
+        />
+      </div>
+    ));
+  };
+  const deleteButton = ({ name }: Holder): JSX.Element => (
+    <ConfirmButton
+      label="Delete"
+      of={name}
+      onConfirm={() => post(() => call(`POST ${kind}s/{name}/remove`, { name }))}
+    />
+  );
   return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th>Permissions</th>
-            {kind === "user" && <th>Credentials</th>}
-            <th>Add</th>
-            <th />
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map((row) => (
-            <HolderRow key={row.name} kind={kind} row={row} post={post} />
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <Table
+      rows={rows}
+      keyOf={({ name }) => name}
+      empty={`No ${kind}s yet.`}
+      columns={[
+        ["Name", ({ name }) => name, "header"],
+        ["Permissions", permissions, "wrap"],
+        kind === "user" && ["Credentials", (row) => "password" in row && credentialsOf(row)],
+        ["Add", ({ name }) => <GrantForm name={name} onGrant={(text, then) => change("grant", name, text, then)} />],
+        ["", deleteButton, "number"],
+      ]}
+    />
   );
 }
 
-function HolderRow({ kind, row, post }: Props & { readonly row: RoleJson | UserJson }): JSX.Element {
+interface GrantFormProps {
+  readonly name: string;
+  readonly onGrant: (text: string, then: () => void) => void;
+}
+
+function GrantForm({ name, onGrant }: GrantFormProps): JSX.Element {
   const [text, setText] = useState("");
-  const change = (verb: "grant" | "revoke", given: string) => () =>
-    call(`POST ${kind}s/{name}/${verb}`, { name: row.name, ...changeOf(given) });
-  const grants = [
-    ...("admin" in row && row.admin ? ["admin"] : []),
-    ...("roles" in row ? row.roles.map((role) => `role ${role}`) : []),
-    ...row.permissions.map(({ actions, resource }) => `${actions.join(",")} ${resource}`),
-  ];
   const grant = (event: Event): void => {
     event.preventDefault();
-    post(change("grant", text.trim()), () => setText(""));
+    onGrant(text.trim(), () => setText(""));
   };
   return (
-    <tr>
-      <th scope="row">{row.name}</th>
-      <td class="wrap">
-        {grants.length === 0 && <span class="quiet">none</span>}
-        {grants.map((one) => (
-          <div key={one}>
-            <code>{one}</code>{" "}
-            <ConfirmButton
-              label="Revoke"
-              of={`${one} from ${row.name}`}
-              onConfirm={() => post(change("revoke", one))}
-            />
-          </div>
-        ))}
-      </td>
-      {"password" in row && <td>{credentialsOf(row)}</td>}
-      <td>
-        <form class="grant" onSubmit={grant}>
-          <input
-            aria-label={`Grant to ${row.name}`}
-            placeholder="read etcd:/app/*"
-            value={text}
-            onInput={(event) => setText(event.currentTarget.value)}
-          />
-          <button type="submit" disabled={text.trim() === ""}>
-            Grant
-          </button>
-        </form>
-      </td>
-      <td class="number">
-        <ConfirmButton
-          label="Delete"
-          of={row.name}
-          onConfirm={() => post(() => call(`POST ${kind}s/{name}/remove`, { name: row.name }))}
-        />
-      </td>
-    </tr>
+    <form class="grant" onSubmit={grant}>
+      <input
+        aria-label={`Grant to ${name}`}
+        placeholder="read etcd:/app/*"
+        value={text}
+        onInput={(event) => setText(event.currentTarget.value)}
+      />
+      <button type="submit" disabled={text.trim() === ""}>
+        Grant
+      </button>
+    </form>
   );
 }
 
@@ -193,8 +181,7 @@ function changeOf(text: string): Omit<InputAt<"POST users/{name}/grant">, "name"
 }
 
 function credentialsOf({ password, accessKeys, tokens }: UserJson): string {
-  const counted = (count: number, noun: string): readonly string[] =>
-    count === 0 ? [] : [`${count} ${noun}${count === 1 ? "" : "s"}`];
+  const counted = (count: number, noun: string): readonly string[] => (count === 0 ? [] : [plural(count, noun)]);
   const all = [
     ...(password ? ["password"] : []),
     ...counted(accessKeys.length, "access key"),

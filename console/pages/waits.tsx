@@ -1,8 +1,9 @@
 /** Transactions that are blocked on a lock or unresolved. */
 
 import type { JSX } from "preact";
-import type { WaitJson } from "../../src/api/tablets.ts";
+import type { TransactionJson, WaitJson } from "../../src/api/tablets.ts";
 import { Alert, ConfirmButton } from "../components/basics.tsx";
+import { Table } from "../components/table.tsx";
 import { formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatKey, formatKeyName } from "../data/names.ts";
@@ -20,67 +21,40 @@ function formatWait({ transaction, session, key, name }: WaitJson): string {
   return `${holder} on ${name === undefined ? formatKey(key) : formatKeyName(name)}`;
 }
 
+const formatKeys = ({ keys }: TransactionJson): string =>
+  keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ") + (keys.length > KEYS_SHOWN ? " …" : "");
+
 export function Transactions(): JSX.Element {
   const { value, error, refresh } = usePolling("GET transactions", { limit: 100 }, { intervalMs: POLL_MS });
-  const { isBusy, error: failure, run } = useAction();
-  const resolve = (id: string): void =>
-    run(async () => {
-      await call("POST transactions/{transaction}/resolve", { transaction: id });
-      refresh();
-    });
+  const { isBusy, error: failure, run } = useAction(refresh);
+  const resolveButton = ({ transaction }: TransactionJson): JSX.Element => {
+    const resolve = (): void => run(() => call("POST transactions/{transaction}/resolve", { transaction }));
+    return <ConfirmButton label="Resolve" of={short(transaction)} isDisabled={isBusy} onConfirm={resolve} />;
+  };
   const { transactions = [], silentNodes = [] } = value ?? {};
   return (
     <section aria-label="Transactions">
       <h2>Blocked and unresolved transactions</h2>
-      {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
+      <Alert>{error ?? failure}</Alert>
       {silentNodes.map((node) => (
         <Alert key={node}>Node {node} did not respond, so transactions that wait there may be missing.</Alert>
       ))}
       {value !== undefined && transactions.length + silentNodes.length === 0 && (
         <p class="empty">No transactions are blocked or unresolved.</p>
       )}
-      {transactions.length > 0 && (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Transaction</th>
-                <th>State</th>
-                <th class="number">Age</th>
-                <th class="number">Gateway node</th>
-                <th>Blocked by</th>
-                <th>Written keys</th>
-                <th />
-              </tr>
-            </thead>
-            <tbody>
-              {transactions.map(({ transaction, state, began, gateway, waitsFor, keys }) => (
-                <tr key={transaction}>
-                  <th scope="row">{short(transaction)}</th>
-                  <td>{state}</td>
-                  <td class="number">{formatDuration(Math.max(0, Date.now() - began / 1_000))}</td>
-                  <td class="number">{gateway}</td>
-                  <td class="wrap">{waitsFor.map(formatWait).join(", ")}</td>
-                  <td class="key">
-                    {keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ")}
-                    {keys.length > KEYS_SHOWN && " …"}
-                  </td>
-                  <td class="number">
-                    {state !== "waiting" && state !== "open" && (
-                      <ConfirmButton
-                        label="Resolve"
-                        of={short(transaction)}
-                        isDisabled={isBusy}
-                        onConfirm={() => resolve(transaction)}
-                      />
-                    )}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+      <Table
+        rows={transactions}
+        keyOf={({ transaction }) => transaction}
+        columns={[
+          ["Transaction", ({ transaction }) => short(transaction), "header"],
+          ["State", ({ state }) => state],
+          ["Age", ({ began }) => formatDuration(Math.max(0, Date.now() - began / 1_000)), "number"],
+          ["Gateway node", ({ gateway }) => gateway, "number"],
+          ["Blocked by", ({ waitsFor }) => waitsFor.map(formatWait).join(", "), "wrap"],
+          ["Written keys", formatKeys, "key"],
+          ["", (one) => one.state !== "waiting" && one.state !== "open" && resolveButton(one), "number"],
+        ]}
+      />
     </section>
   );
 }

@@ -23,8 +23,6 @@ import {
   unchecked,
 } from "./fields.ts";
 import { route } from "./route.ts";
-import { runQuery } from "./saga-runs.ts";
-import { sagaRoutes } from "./sagas.ts";
 
 const namespace = optional(text);
 const limit = optional(integerText(1));
@@ -65,7 +63,7 @@ export const jobPageRoutes = {
     request: fields({ limit }),
     response: record({ jobs: list(typed<JobRow>()) }),
   }),
-  show: route("GET console/jobs/{shown}", "handler", "get the job", {
+  show: route("GET console/jobs/{job}", "handler", "get the job", {
     response: record({
       job: typed<JobRow>(),
       tasks: unchecked<Awaited<ReturnType<JobStore["tasks"]>>>(),
@@ -76,23 +74,20 @@ export const jobPageRoutes = {
 };
 
 const changeRun = <Verb extends string, E extends v.ObjectEntries>(verb: Verb, entries: E) =>
-  route(`POST console/sagas/{shown}/${verb}`, "handler", `${verb} the run`, {
+  route(`POST console/sagas/{run}/${verb}`, "handler", `${verb} the run`, {
     request: fields({ namespace, ...entries }),
   });
 
+/** The page lists and cancels runs with `saga-runs`. */
 export const sagaPageRoutes = {
-  list: route("GET console/sagas", "handler", "list the runs", {
-    request: runQuery,
-    response: sagaRoutes.list.response,
-  }),
-  show: route("GET console/sagas/{shown}", "handler", "get the run", {
+  show: route("GET console/sagas/{run}", "handler", "get the run", {
     request: fields({ namespace }),
     response: typed<SagaRun>(),
   }),
   retry: changeRun("retry", {}),
   resume: changeRun("resume", {}),
   pause: changeRun("pause", {}),
-  compensate: changeRun("compensate", {}),
+
   skip: changeRun("skip", { path: text }),
   decide: changeRun("decide", { path: text, ok: flag }),
 };

@@ -34,7 +34,7 @@ const filter = fields({
 });
 
 /** `?saga=order&status=stuck,parked&attributes.customer=17` */
-export const runQuery = v.pipe(
+const runQuery = v.pipe(
   unchecked<v.InferInput<typeof filter> & { readonly [_: `attributes.${string}`]: string }>(),
   v.metadata({ like: filter }),
   v.transform((query) => {

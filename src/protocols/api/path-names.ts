@@ -21,7 +21,7 @@ export const pathNames = {
   backup: (name: string): string => backupNameOf(name),
   schedule: (name: string): string => backupNameOf(name),
   job: (name: string): string => name.slice(0, 100),
-  shown: (name: string): string => shownIdOf(name),
+
   // Their handlers validate these.
   handle: (name: string): string => name,
   setting: (name: string): string => name,
@@ -50,10 +50,13 @@ function decoded(name: string): string {
   }
 }
 
-/** Decodes the id in the path. That of a child run contains `%2F`. Fails with NOT_FOUND. */
+/**
+ * Decodes the id in the path. That of a child run contains `%2F`. A browser would resolve the ids `.` and `..`, so they
+ * may have a slash before them; no id begins with one. Fails with NOT_FOUND.
+ */
 function runIdOf(name: string): string {
   try {
-    const id = decodeURIComponent(name);
+    const id = decodeURIComponent(name).replace(/^\/(?=\.\.?$)/, "");
     if (isId(id)) return id;
   } catch {
     // no run has a malformed id
@@ -64,13 +67,4 @@ function runIdOf(name: string): string {
 function backupNameOf(name: string): string {
   if (/^[\w-]{0,64}$/.test(name)) return name;
   throw new AlthingError("NOT_FOUND", `Cannot find ${name.slice(0, 64)}: it is not the name of a job or a schedule`);
-}
-
-/** The console sends the ids `.` and `..` with a slash before them. No id begins with one. */
-function shownIdOf(name: string): string {
-  try {
-    return decodeURIComponent(name).replace(/^\/(?=\.\.?$)/, "");
-  } catch {
-    return name; // malformed, so the lookup reports NOT_FOUND
-  }
 }

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { sagaPageRoutes } from "../../api/console.ts";
+import { runRoutes } from "../../api/saga-runs.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
@@ -19,8 +20,10 @@ import { saga } from "../../saga/saga.ts";
 import { SagaAccess } from "../../services/saga-access.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { bindRoutes } from "../api/route.ts";
+import { RunRoutes } from "../api/run-routes.ts";
 import { sagaPageHandlers } from "./run-routes.ts";
 
+const ofPage: readonly string[] = [runRoutes.list.line, runRoutes.cancel.line];
 const isLong = process.env["ALTHING_LONG"] === "1";
 /** The number of corrupt values tried per row. Long runs try all of them. */
 const CASES = 4;
@@ -68,11 +71,12 @@ test("garbage in a row of a saga fails at most the request that reads it", async
           for (const row of [...valid, garbage]) tx.put(row[0], row[1]);
         }),
       );
-      const routes = bindRoutes(
-        sagaPageRoutes,
-        sagaPageHandlers(new SagaAccess(damaged.db, access), { ...ports, clock: damaged.link.clock }),
-      );
-      for (const route of routes.filter(({ path }) => path.startsWith("console/sagas"))) {
+      const [sagas, timed] = [new SagaAccess(damaged.db, access), { ...ports, clock: damaged.link.clock }];
+      const routes = [
+        ...bindRoutes(sagaPageRoutes, sagaPageHandlers(sagas, timed)),
+        ...bindRoutes(runRoutes, new RunRoutes(sagas, timed).handlers()).filter(({ line }) => ofPage.includes(line)),
+      ];
+      for (const route of routes) {
         const answer = route.handle({
           ...call,
           principal: NODE,

@@ -29,7 +29,7 @@ export function jobPageHandlers(jobs: JobAccess): Handlers<typeof jobPageRoutes>
     list: async ({ principal, input: { limit = JOBS_MAX } }) => ({
       jobs: (await jobs.list(principal, Math.min(limit, JOBS_MAX))).map(jobOf),
     }),
-    show: async ({ principal, names: { shown: id } }) => {
+    show: async ({ principal, names: { job: id } }) => {
       const job = await jobs.view(principal, id);
       const [tasks, log] = await Promise.all([jobs.store.tasks(id), jobs.store.newestLines(id, READ_LIMITS)]);
       const isTruncated = log.isTruncated || log.lines.length > LINES_MAX;
@@ -45,11 +45,10 @@ export function sagaPageHandlers(
   const handleOf = runHandles(ports);
   type Call = CallOf<typeof sagaPageRoutes.show>;
   const runsOf = ({ principal, input }: Call): PermittedRuns => sagas.runsOf(principal, input.namespace);
-  const runOf = (call: Call): Run => handleOf(runsOf(call), call.names.shown);
+  const runOf = (call: Call): Run => handleOf(runsOf(call), call.names.run);
   return {
-    list: ({ principal, input }) => sagas.runsOf(principal, input.namespace).matching(input),
     show: async (call) => {
-      const [runs, id] = [runsOf(call), call.names.shown];
+      const [runs, id] = [runsOf(call), call.names.run];
       const [view, newest] = await Promise.all([handleOf(runs, id).status(), runs.newestEntries(id)]);
       const entries = newest.entries.flatMap(decodeEntries);
       const timeline = timelineOf(entries);
@@ -62,7 +61,7 @@ export function sagaPageHandlers(
     retry: (call) => runOf(call).retry(),
     resume: (call) => runOf(call).resume(),
     pause: (call) => runOf(call).pause("paused from the console"),
-    compensate: (call) => runOf(call).cancel("cancelled from the console"),
+
     skip: (call) => runOf(call).skip(call.input.path),
     decide: async (call) => {
       const [runs, run, { path, ok }] = [runsOf(call), runOf(call), call.input];

@@ -120,7 +120,7 @@ export const rows: Readonly<Record<string, Row>> = {
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
-    ...each("tenant", "jobs console/jobs console/sagas"),
+    ...each("tenant", "jobs console/jobs"),
     "two-phase-commit/transactions": "tenant",
     ...under("two-phase-commit/transactions/", each("reader", "{} {}/outcome")),
     "saga-runs": "tenant",
@@ -211,7 +211,7 @@ export const rows: Readonly<Record<string, Row>> = {
     "saga-runs/{}/cancel": ["writer", {}, "saga-runs/run/cancel"],
     ...under("console/sagas/{}/", {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
-      compensate: ["writer", {}, "console/sagas/run/compensate"],
+
       decide: ["writer", { path: "go", ok: true }, "console/sagas/run/decide"],
     }),
     ...under("console/schedules/", {
