@@ -10,6 +10,7 @@ import { type CertificateFiles, type CertificateReport, NodeCertificates } from 
 import type { NodeIdentity } from "../ports/network.ts";
 import type { Observer } from "../ports/observer.ts";
 import { isLoopback, parseAddress } from "../wire/address.ts";
+import { metric } from "./monitoring/metric.ts";
 
 /** The default of `certsDir`, in the data directory. A node that joins with a token stores its certificates there. */
 export const CERTS_DIRECTORY = "certs";
@@ -46,17 +47,15 @@ export function openCertificates(
 
 export function certificateMetrics({ certificates: inUse, reloadError }: CertificateReport): readonly SampledMetric[] {
   return [
-    {
-      name: "althing_certificate_expiry_timestamp_seconds",
-      type: "gauge",
-      help: "When a certificate that is in use expires, in seconds since 1970.",
-      samples: inUse.map(({ use, expiresAtMs }) => ({ labels: { use }, value: expiresAtMs / 1_000 })),
-    },
-    {
-      name: "althing_certificate_reload_failed",
-      type: "gauge",
-      help: "1 if the certificate files have changed and cannot be used.",
-      samples: [{ value: Number(reloadError !== undefined) }],
-    },
+    metric(
+      "althing_certificate_expiry_timestamp_seconds",
+      "When a certificate that is in use expires, in seconds since 1970.",
+      inUse.map(({ use, expiresAtMs }) => ({ labels: { use }, value: expiresAtMs / 1_000 })),
+    ),
+    metric(
+      "althing_certificate_reload_failed",
+      "1 if the certificate files have changed and cannot be used.",
+      Number(reloadError !== undefined),
+    ),
   ];
 }

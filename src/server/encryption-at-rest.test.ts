@@ -1,4 +1,4 @@
-/** Real nodes in this process: what their disks and backups contain, and the life of a master key on the command line. */
+/** Real nodes in this process: what their disks and backups contain, and the commands for a master key. */
 // @slow
 import { createHash, randomBytes } from "node:crypto";
 import { appendFile, chmod, copyFile, mkdtemp, readdir, readFile, rm } from "node:fs/promises";

@@ -18,6 +18,7 @@ import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
+import { by, byWords, metric, type Samples } from "./monitoring/metric.ts";
 
 /** The statistics of a node for which etcd has a metric. */
 export interface EtcdStats {
@@ -37,65 +38,48 @@ export interface EtcdStats {
   readonly version: string;
 }
 
-const one = (name: string, type: SampledMetric["type"], help: string, value: number): SampledMetric => ({
-  name,
-  type,
-  help,
-  samples: [{ value }],
+/** For the gauges to which etcd has given the suffix of counters. */
+const untyped = (name: string, help: string, value: number): SampledMetric => ({
+  ...metric(name, help, value),
+  type: "untyped",
 });
 
 export function etcdMetrics(stats: EtcdStats, calls: CallCounts): readonly SampledMetric[] {
   const { methods } = calls;
   return [
-    one("etcd_server_has_leader", "gauge", "1 if this node knows a leader.", Number(stats.hasLeader)),
-    one("etcd_server_is_leader", "gauge", "1 if this node leads.", Number(stats.isLeader)),
-    one(
-      "etcd_server_leader_changes_seen_total",
-      "counter",
-      "Leader changes that this node has seen.",
-      stats.leaderChanges,
-    ),
-    // Untyped, because etcd has given these gauges the suffix of counters.
-    one("etcd_server_proposals_committed_total", "untyped", "The commit index of the log.", stats.committed),
-    one("etcd_server_proposals_applied_total", "untyped", "The applied index of the log.", stats.applied),
-    one("etcd_server_proposals_pending", "gauge", "Writes of this node that wait for their result.", stats.pending),
-    one("etcd_mvcc_db_total_size_in_bytes", "gauge", "Size of the store's file.", stats.fileBytes),
-    one(
-      "etcd_mvcc_db_total_size_in_use_in_bytes",
-      "gauge",
-      "Bytes of the store's file that hold data.",
-      stats.usedBytes,
-    ),
-    one("etcd_debugging_mvcc_keys_total", "untyped", "Keys in the store.", stats.keys),
-    one(
+    metric("etcd_server_has_leader", "1 if this node knows a leader.", Number(stats.hasLeader)),
+    metric("etcd_server_is_leader", "1 if this node leads.", Number(stats.isLeader)),
+    metric("etcd_server_leader_changes_seen_total", "Leader changes that this node has seen.", stats.leaderChanges),
+
+    untyped("etcd_server_proposals_committed_total", "The commit index of the log.", stats.committed),
+    untyped("etcd_server_proposals_applied_total", "The applied index of the log.", stats.applied),
+    metric("etcd_server_proposals_pending", "Writes of this node that wait for their result.", stats.pending),
+    metric("etcd_mvcc_db_total_size_in_bytes", "Size of the store's file.", stats.fileBytes),
+    metric("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the store's file that hold data.", stats.usedBytes),
+    untyped("etcd_debugging_mvcc_keys_total", "Keys in the store.", stats.keys),
+    metric(
       "etcd_network_client_grpc_received_bytes_total",
-      "counter",
       "Bytes from clients, of all protocols.",
       stats.receivedBytes,
     ),
-    one("etcd_network_client_grpc_sent_bytes_total", "counter", "Bytes to clients, of all protocols.", stats.sentBytes),
-    {
-      name: "etcd_server_version",
-      type: "gauge",
-      help: "The etcd version that is reported to clients.",
-      samples: [{ labels: { server_version: stats.version }, value: 1 }],
-    },
-    {
-      name: "grpc_server_started_total",
-      type: "counter",
-      help: "gRPC calls started.",
-      samples: methods.map((method) => ({ labels: labelsOf(method), value: method.started })),
-    },
-    {
-      name: "grpc_server_handled_total",
-      type: "counter",
-      help: "gRPC calls that have ended, by their status.",
-      samples: methods.flatMap((method) =>
+    metric("etcd_network_client_grpc_sent_bytes_total", "Bytes to clients, of all protocols.", stats.sentBytes),
+    metric("etcd_server_version", "The etcd version that is reported to clients.", [
+      { labels: { server_version: stats.version }, value: 1 },
+    ]),
+    metric(
+      "grpc_server_started_total",
+      "gRPC calls started.",
+      methods.map((method) => ({ labels: labelsOf(method), value: method.started })),
+    ),
+    metric(
+      "grpc_server_handled_total",
+      "gRPC calls that have ended, by their status.",
+      methods.flatMap((method) =>
         method.ended.flatMap((value, code) =>
           value === 0 ? [] : [{ labels: { ...labelsOf(method), grpc_code: codeNames[code] ?? "Unknown" }, value }],
         ),
       ),
-    },
+    ),
   ];
 }
 
@@ -132,12 +116,11 @@ export function requestMetrics(traffic: Traffic): readonly SampledMetric[] {
         return histogramSamples({ service }, { bounds, counts, sum: seconds });
       }),
     },
-    {
-      name: "althing_request_errors_total",
-      type: "counter",
-      help: "Requests that this node could not serve. Client errors do not count.",
-      samples: services.map((service) => ({ labels: { service }, value: traffic.total(service).errors })),
-    },
+    metric(
+      "althing_request_errors_total",
+      "Requests that this node could not serve. Client errors do not count.",
+      services.map((service) => ({ labels: { service }, value: traffic.total(service).errors })),
+    ),
   ];
 }
 
@@ -146,13 +129,12 @@ export function transactionMetrics(
   open: number,
 ): readonly SampledMetric[] {
   return [
-    {
-      name: "althing_transactions_total",
-      type: "counter",
-      help: "Transactions that this node has ended: committed, to be retried after a conflict (retry), aborted, or unknown.",
-      samples: Object.entries(outcomes).map(([outcome, value]) => ({ labels: { outcome }, value })),
-    },
-    one("althing_transactions_open", "gauge", "Transactions of this node that have not ended.", open),
+    metric(
+      "althing_transactions_total",
+      "Transactions that this node has ended: committed, to be retried after a conflict (retry), aborted, or unknown.",
+      by("outcome", outcomes),
+    ),
+    metric("althing_transactions_open", "Transactions of this node that have not ended.", open),
   ];
 }
 
@@ -162,55 +144,45 @@ export function runMetrics({
   runs,
 }: Readonly<Record<"transactions" | "flushedBytes" | "runs", number>>): readonly SampledMetric[] {
   return [
-    one(
+    metric(
       "althing_transactions_large",
-      "gauge",
       "Open transactions of this node that have flushed rows to tablets.",
       transactions,
     ),
-    one(
+    metric(
       "althing_transaction_flushed_bytes_total",
-      "counter",
       "Bytes that large transactions of this node have flushed.",
       flushedBytes,
     ),
-    one(
-      "althing_provisional_runs",
-      "gauge",
-      "Uncommitted runs of large transactions in this node's tablet replicas.",
-      runs,
-    ),
+    metric("althing_provisional_runs", "Uncommitted runs of large transactions in this node's tablet replicas.", runs),
   ];
 }
 
 export function gcMetrics(gc: GcHorizon | undefined): readonly SampledMetric[] {
   const { horizon = 0, ageMs = 0 } = gc ?? {};
   return [
-    one("althing_gc_horizon_timestamp_seconds", "gauge", "The GC horizon, or 0 if there is none.", horizon / 1e6),
-    one("althing_gc_horizon_age_seconds", "gauge", "How long old row versions have been retained.", ageMs / 1_000),
+    metric("althing_gc_horizon_timestamp_seconds", "The GC horizon, or 0 if there is none.", horizon / 1e6),
+    metric("althing_gc_horizon_age_seconds", "How long old row versions have been retained.", ageMs / 1_000),
   ];
 }
 
 export function readMetrics({ fresh, proofs, follower }: ReadCounts): readonly SampledMetric[] {
   return [
-    {
-      name: "althing_fresh_reads_total",
-      type: "counter",
-      help: "Reads that this node sent with their timestamp request: served in that round trip, or declined.",
-      samples: Object.entries(fresh).map(([outcome, value]) => ({ labels: { outcome }, value })),
-    },
-    {
-      name: "althing_follower_reads_total",
-      type: "counter",
-      help: "Reads at a stale snapshot: served by a replica of this node (local), or sent to the leader (missed).",
-      samples: Object.entries(follower).map(([outcome, value]) => ({ labels: { outcome }, value })),
-    },
-    {
-      name: "althing_leadership_proofs_total",
-      type: "counter",
-      help: "Proofs of leadership for such reads, if the request was not its own proof: by lease, call or heartbeat round.",
-      samples: Object.entries(proofs).map(([kind, value]) => ({ labels: { kind }, value })),
-    },
+    metric(
+      "althing_fresh_reads_total",
+      "Reads that this node sent with their timestamp request: served in that round trip, or declined.",
+      by("outcome", fresh),
+    ),
+    metric(
+      "althing_follower_reads_total",
+      "Reads at a stale snapshot: served by a replica of this node (local), or sent to the leader (missed).",
+      by("outcome", follower),
+    ),
+    metric(
+      "althing_leadership_proofs_total",
+      "Proofs of leadership for such reads, if the request was not its own proof: by lease, call or heartbeat round.",
+      by("kind", proofs),
+    ),
   ];
 }
 
@@ -219,91 +191,67 @@ export function sqlMetrics(
   { fromTemplate, ...counts }: StatementCounts,
 ): readonly SampledMetric[] {
   return [
-    one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
-    one("althing_sql_memory_limit_bytes", "gauge", "Memory that they may hold together.", bytesMax),
-    one("althing_sql_session_memory_bytes", "gauge", "Memory of prepared statements and settings.", sessionBytes),
-    {
-      name: "althing_sql_statements_total",
-      type: "counter",
-      help: "Queries and DML statements, by whether they ran without waiting (synchronous) or not (suspended).",
-      samples: Object.entries(counts).map(([execution, value]) => ({ labels: { execution }, value })),
-    },
-    one("althing_sql_template_hits_total", "counter", "Statements with literals that reused a plan.", fromTemplate),
-    {
-      name: "althing_sql_budget_rejections_total",
-      type: "counter",
-      help: "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
-      samples: Object.entries(rejections).map(([limit, value]) => ({ labels: { limit }, value })),
-    },
+    metric("althing_sql_memory_bytes", "Memory that SQL statements and cursors hold on this node.", heldBytes),
+    metric("althing_sql_memory_limit_bytes", "Memory that they may hold together.", bytesMax),
+    metric("althing_sql_session_memory_bytes", "Memory of prepared statements and settings.", sessionBytes),
+    metric(
+      "althing_sql_statements_total",
+      "Queries and DML statements, by whether they ran without waiting (synchronous) or not (suspended).",
+      by("execution", counts),
+    ),
+    metric("althing_sql_template_hits_total", "Statements with literals that reused a plan.", fromTemplate),
+    metric(
+      "althing_sql_budget_rejections_total",
+      "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
+      by("limit", rejections),
+    ),
   ];
 }
 
 export function catalogLeaseMetrics(counts: CatalogLeaseCounts): readonly SampledMetric[] {
   return [
-    {
-      name: "althing_sql_catalog_leases_total",
-      type: "counter",
-      help: "Catalog leases that this node has acquired, returned or lost, and those of any node that its DDL has expired.",
-      samples: Object.entries(counts).map(([event, value]) => ({ labels: { event }, value })),
-    },
+    metric(
+      "althing_sql_catalog_leases_total",
+      "Catalog leases that this node has acquired, returned or lost, and those of any node that its DDL has expired.",
+      by("event", counts),
+    ),
   ];
 }
 
 export function taskMetrics(tasks: readonly TaskStatus[]): readonly SampledMetric[] {
-  const metric = (
-    name: string,
-    type: "counter" | "gauge",
-    help: string,
-    read: (task: TaskStatus) => number | null,
-  ): SampledMetric => ({
-    name,
-    type,
-    help,
-    samples: tasks.flatMap((task) => {
+  const byTask = (read: (task: TaskStatus) => number | null): Samples =>
+    tasks.flatMap((task) => {
       const value = read(task);
       return value === null ? [] : [{ labels: { task: task.name }, value }];
-    }),
-  });
+    });
+  const succeeded = byTask(({ lastSuccessAtMs }) => (lastSuccessAtMs === null ? null : lastSuccessAtMs / 1_000));
+  const errors = byTask((task) => task.errors);
+  const failures = byTask((task) => task.consecutiveFailures);
+  const backlog = byTask((task) => task.backlog);
   return [
     metric(
       "althing_task_last_success_timestamp_seconds",
-      "gauge",
       "Unix time of the last successful step of a background task.",
-      ({ lastSuccessAtMs }) => (lastSuccessAtMs === null ? null : lastSuccessAtMs / 1_000),
+      succeeded,
     ),
-    metric("althing_task_errors_total", "counter", "Errors of a background task.", ({ errors }) => errors),
-    metric(
-      "althing_task_consecutive_failures",
-      "gauge",
-      "Failed steps of a background task since its last success.",
-      ({ consecutiveFailures }) => consecutiveFailures,
-    ),
-    metric("althing_task_backlog", "gauge", "Items that wait for a background task.", ({ backlog }) => backlog),
+    metric("althing_task_errors_total", "Errors of a background task.", errors),
+    metric("althing_task_consecutive_failures", "Failed steps of a background task since its last success.", failures),
+    metric("althing_task_backlog", "Items that wait for a background task.", backlog),
   ];
 }
 
 export function accessMetrics(audit: AuditCounts, { checks, revocations }: AccessCounts): readonly SampledMetric[] {
   const { events, logins, denials, dropped } = audit;
   return [
-    counters("althing_logins_total", "Presented credentials.", ["protocol", "method", "outcome"], logins),
-    one("althing_access_checks_total", "counter", "Permission checks.", checks),
-    counters("althing_access_denials_total", "Requests denied for lack of a permission.", ["permission"], denials),
-    one("althing_access_revocations_total", "counter", "Sessions and streams ended by a revocation.", revocations),
-    counters("althing_audit_events_total", "Events reported to the audit log.", ["category", "outcome"], events),
-    one("althing_audit_dropped_total", "counter", "Audit events that could not be written to the disk.", dropped),
+    metric("althing_logins_total", "Presented credentials.", byWords(["protocol", "method", "outcome"], logins)),
+    metric("althing_access_checks_total", "Permission checks.", checks),
+    metric(
+      "althing_access_denials_total",
+      "Requests denied for lack of a permission.",
+      byWords(["permission"], denials),
+    ),
+    metric("althing_access_revocations_total", "Sessions and streams ended by a revocation.", revocations),
+    metric("althing_audit_events_total", "Events reported to the audit log.", byWords(["category", "outcome"], events)),
+    metric("althing_audit_dropped_total", "Audit events that could not be written to the disk.", dropped),
   ];
-}
-
-/** Each key of `counts` has the values of the labels, separated by spaces. */
-function counters(
-  name: string,
-  help: string,
-  labelNames: readonly string[],
-  counts: ReadonlyMap<string, number>,
-): SampledMetric {
-  const samples = [...counts].map(([key, value]) => {
-    const values = key.split(" ");
-    return { labels: Object.fromEntries(labelNames.map((label, i) => [label, values[i] ?? ""])), value };
-  });
-  return { name, type: "counter", help, samples };
 }

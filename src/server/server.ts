@@ -67,19 +67,24 @@ import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { clientUrlOf } from "../wire/address.ts";
 import { activityCalls } from "./activity-calls.ts";
-import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { openMasterKeyFile } from "./config/master-key-file.ts";
-import { diskMetrics } from "./disk-metrics.ts";
-import { encryptionMetrics } from "./encryption-metrics.ts";
-import { eventMetrics } from "./event-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { requireNoOtherUse } from "./foreign-directory.ts";
 import { entranceOf, guestAccessOf } from "./guests.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
-import { ledgerMetrics } from "./ledger-metrics.ts";
 import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
+import {
+  backupMetrics,
+  diskMetrics,
+  encryptionMetrics,
+  eventMetrics,
+  ledgerMetrics,
+  replicationMetrics,
+  scrubMetrics,
+  versionMetrics,
+} from "./monitoring/service-metrics.ts";
 import { workloadReader } from "./monitoring/workload.ts";
 import { workloadMetrics } from "./monitoring/workload-metrics.ts";
 import {
@@ -97,10 +102,7 @@ import {
 } from "./node-metrics.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
-import { replicationMetrics } from "./replication-metrics.ts";
-import { scrubMetrics } from "./scrub-metrics.ts";
 import { engineSizes, sqlBudget } from "./sql-budget.ts";
-import { versionMetrics } from "./version-metrics.ts";
 import { withoutListening } from "./without-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
 

@@ -16,13 +16,18 @@ import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import type { Setting } from "../../src/config/setting-types.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
-import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
-import { diskMetrics } from "../../src/server/disk-metrics.ts";
-import { encryptionMetrics } from "../../src/server/encryption-metrics.ts";
-import { eventMetrics } from "../../src/server/event-metrics.ts";
-import { ledgerMetrics } from "../../src/server/ledger-metrics.ts";
 import { changeLogMetrics } from "../../src/server/monitoring/change-log-upkeep.ts";
+import {
+  backupMetrics,
+  diskMetrics,
+  encryptionMetrics,
+  eventMetrics,
+  ledgerMetrics,
+  replicationMetrics,
+  scrubMetrics,
+  versionMetrics,
+} from "../../src/server/monitoring/service-metrics.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
@@ -35,9 +40,6 @@ import {
   taskMetrics,
   transactionMetrics,
 } from "../../src/server/node-metrics.ts";
-import { replicationMetrics } from "../../src/server/replication-metrics.ts";
-import { scrubMetrics } from "../../src/server/scrub-metrics.ts";
-import { versionMetrics } from "../../src/server/version-metrics.ts";
 import { ManualClock } from "../../src/sim/testing/manual-clock.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import { section, undocumentedCommands, undocumentedDefaults, undocumentedMetrics } from "./lib/documented.ts";

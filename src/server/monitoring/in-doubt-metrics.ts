@@ -10,6 +10,7 @@ import { logNamespaces } from "../../tm/log/decision-log.ts";
 import { surveyLogs } from "../../tm/log/log-inspector.ts";
 import type { LogReport } from "../../tm/log/operator-reports.ts";
 import type { Counted } from "./census.ts";
+import { by, metric, type Samples, seconds } from "./metric.ts";
 
 export interface InDoubtCounts {
   readonly logs: readonly LogReport[];
@@ -25,42 +26,29 @@ export async function* countInDoubt(
   return { logs, prepared: { count: prepared.length, oldestMs: prepared[0]?.ageMs ?? 0 } };
 }
 
-type Samples = SampledMetric["samples"];
-
 export function inDoubtMetrics(census: Counted<InDoubtCounts> | undefined): readonly SampledMetric[] {
   const { logs = [], prepared } = census ?? {};
-  const gauge = (name: string, help: string, samples: Samples): SampledMetric => ({
-    name,
-    type: "gauge",
-    help,
-    samples,
-  });
-  const single = (value: number | undefined): Samples => (value === undefined ? [] : [{ value }]);
+
   const byLog = (valueOf: (log: LogReport) => number): Samples =>
     logs.map((log) => ({ labels: { tm_namespace: log.namespace }, value: valueOf(log) }));
   const byState = (valuesOf: (log: LogReport) => Readonly<Record<string, number>>): Samples =>
-    logs.flatMap((log) =>
-      Object.entries(valuesOf(log)).map(([state, value]) => ({
-        labels: { tm_namespace: log.namespace, state },
-        value,
-      })),
-    );
+    logs.flatMap((log) => by("state", valuesOf(log), { tm_namespace: log.namespace }));
   const inDoubt = byState(({ counts: { heuristic: _, ...counts } }) => counts);
   const oldest = byLog(({ oldestMs }) => oldestMs / 1_000);
   const heuristic = byLog(({ counts }) => counts.heuristic);
   const managers = byState((log) => ({ live: log.liveManagers, dead: log.deadManagers }));
   const unreachable = byLog((log) => log.unreachable.length);
   const unreadable = byLog(({ error }) => Number(error !== null));
-  const preparedAge = single(prepared && prepared.oldestMs / 1_000);
+
   return [
-    gauge("althing_tm_in_doubt", "Transactions of transaction managers with an unfinished branch.", inDoubt),
-    gauge("althing_tm_oldest_in_doubt_seconds", "Age of the oldest of them.", oldest),
-    gauge("althing_tm_heuristic_outcomes", "Heuristic outcomes that have not been forgotten.", heuristic),
-    gauge("althing_tm_managers", "Transaction managers whose epochs are open.", managers),
-    gauge("althing_tm_unreachable_resources", "Resources whose last scan has failed.", unreachable),
-    gauge("althing_tm_log_unreadable", "1 if the decision log cannot be read.", unreadable),
-    gauge("althing_tm_census_timestamp_seconds", "When these were counted.", single(census && census.atMs / 1_000)),
-    gauge("althing_sql_prepared_transactions", "Rows of pg_prepared_xacts.", single(prepared?.count)),
-    gauge("althing_sql_oldest_prepared_seconds", "Age of the oldest of them.", preparedAge),
+    metric("althing_tm_in_doubt", "Transactions of transaction managers with an unfinished branch.", inDoubt),
+    metric("althing_tm_oldest_in_doubt_seconds", "Age of the oldest of them.", oldest),
+    metric("althing_tm_heuristic_outcomes", "Heuristic outcomes that have not been forgotten.", heuristic),
+    metric("althing_tm_managers", "Transaction managers whose epochs are open.", managers),
+    metric("althing_tm_unreachable_resources", "Resources whose last scan has failed.", unreachable),
+    metric("althing_tm_log_unreadable", "1 if the decision log cannot be read.", unreadable),
+    metric("althing_tm_census_timestamp_seconds", "When these were counted.", seconds(census?.atMs)),
+    metric("althing_sql_prepared_transactions", "Rows of pg_prepared_xacts.", prepared?.count),
+    metric("althing_sql_oldest_prepared_seconds", "Age of the oldest of them.", seconds(prepared?.oldestMs)),
   ];
 }

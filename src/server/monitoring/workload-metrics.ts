@@ -1,10 +1,11 @@
 /** The metrics of sizes, connections, SQL sessions, lock waits, sagas, jobs, transactions in doubt and the clock. */
 import type { DiskUsage } from "../../host/directory-usage.ts";
-import type { SampledMetric, SampleLabels } from "../../host/observers/sampled-metrics.ts";
+import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
 import type { WaitCounts } from "../../txn/deadlock.ts";
 import type { Counted } from "./census.ts";
 import { type InDoubtCounts, inDoubtMetrics } from "./in-doubt-metrics.ts";
+import { by, metric, type Samples, seconds } from "./metric.ts";
 import type { FlowCounts, QueueCounts, RunCounts } from "./run-counts.ts";
 
 /** An undefined field: the node does not know it now, or has no such part. */
@@ -22,17 +23,6 @@ export interface Workload {
   readonly clockOffsetMs?: number | undefined;
 }
 
-type Samples = SampledMetric["samples"];
-
-const single = (value: number | undefined): Samples => (value === undefined ? [] : [{ value }]);
-const seconds = (ms: number | undefined): Samples => (ms === undefined ? [] : single(ms / 1_000));
-const by = (label: string, values: Readonly<Record<string, number>> = {}, others: SampleLabels = {}): Samples =>
-  Object.entries(values).map(([name, value]) => ({ labels: { ...others, [label]: name }, value }));
-
-function metric(name: string, help: string, samples: Samples): SampledMetric {
-  return { name, type: name.endsWith("_total") ? "counter" : "gauge", help, samples };
-}
-
 export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
   const { disk, tablets, connections, sessions, waits, census, runWaiters, historyMs, clockOffsetMs } = workload;
   const sagaRuns = [...(census?.sagas ?? [])].flatMap(([namespace, runs]) =>
@@ -40,30 +30,30 @@ export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
   );
   return [
     metric("althing_disk_used_bytes", "Disk space of the data directory, by subdirectory.", by("part", disk?.parts)),
-    metric("althing_disk_capacity_bytes", "Size of its file system.", single(disk?.capacityBytes)),
-    metric("althing_tablet_replicas", "Tablet replicas on this node.", single(tablets?.replicas)),
-    metric("althing_tablet_leaders", "Tablets that this node leads.", single(tablets?.leaders)),
-    metric("althing_tablet_bytes", "Rows and index entries in its replicas.", single(tablets?.bytes)),
+    metric("althing_disk_capacity_bytes", "Size of its file system.", disk?.capacityBytes),
+    metric("althing_tablet_replicas", "Tablet replicas on this node.", tablets?.replicas),
+    metric("althing_tablet_leaders", "Tablets that this node leads.", tablets?.leaders),
+    metric("althing_tablet_bytes", "Rows and index entries in its replicas.", tablets?.bytes),
     metric("althing_gc_history_seconds", "The cluster setting gc.history.", seconds(historyMs)),
-    metric("althing_connections", "Open client connections of all protocols.", single(connections?.open)),
-    metric("althing_connections_limit", "The limit for them.", single(connections?.max)),
+    metric("althing_connections", "Open client connections of all protocols.", connections?.open),
+    metric("althing_connections_limit", "The limit for them.", connections?.max),
     metric("althing_sql_sessions", "SQL sessions of this node, by state.", by("state", sessions?.states)),
-    metric("althing_sql_sessions_opened_total", "SQL sessions that were opened.", single(sessions?.opened)),
+    metric("althing_sql_sessions_opened_total", "SQL sessions that were opened.", sessions?.opened),
     metric(
       "althing_sql_oldest_transaction_seconds",
       "Age of the oldest open SQL transaction of this node.",
       seconds(sessions?.oldestTransactionMs),
     ),
-    metric("althing_sql_slow_statements_total", "Statements in the slow-query log.", single(sessions?.slowStatements)),
-    metric("althing_lock_waiters", "Transactions of this node that wait for a lock.", single(waits?.waiting)),
+    metric("althing_sql_slow_statements_total", "Statements in the slow-query log.", sessions?.slowStatements),
+    metric("althing_lock_waiters", "Transactions of this node that wait for a lock.", waits?.waiting),
     metric("althing_lock_longest_wait_seconds", "The longest of their waits so far.", seconds(waits?.longestMs)),
-    metric("althing_lock_waits_total", "Lock waits of more than 50 ms.", single(waits?.waits)),
+    metric("althing_lock_waits_total", "Lock waits of more than 50 ms.", waits?.waits),
     metric("althing_lock_wait_seconds_total", "Time spent in these waits.", seconds(waits?.waitedMs)),
-    metric("althing_lock_deadlocks_total", "Transactions aborted to end a deadlock.", single(waits?.deadlocks)),
+    metric("althing_lock_deadlocks_total", "Transactions aborted to end a deadlock.", waits?.deadlocks),
     metric("althing_saga_runs", "Retained saga runs of the cluster, by namespace and status.", sagaRuns),
     ...flowMetrics([...(census?.flows ?? [])]),
-    metric("althing_saga_http_waiters", "HTTP requests that wait for a run, or follow it.", single(runWaiters?.used)),
-    metric("althing_saga_http_rejections_total", "Such requests above the limits.", single(runWaiters?.rejections)),
+    metric("althing_saga_http_waiters", "HTTP requests that wait for a run, or follow it.", runWaiters?.used),
+    metric("althing_saga_http_rejections_total", "Such requests above the limits.", runWaiters?.rejections),
     metric("althing_jobs", "The newest jobs of the cluster, by status.", by("status", census?.jobs)),
     metric("althing_job_last_failure_timestamp_seconds", "When a job last failed.", seconds(census?.jobFailedAtMs)),
     metric("althing_census_timestamp_seconds", "When sagas and jobs were last counted.", seconds(census?.atMs)),
