@@ -28,6 +28,12 @@ export class CliFailure extends Error {
     this.code = options.code;
   }
 
+  /** The same exit code and error code, with a message or a next step that knows more of the command. */
+  with(changes: { readonly message?: string; readonly next?: string }): CliFailure {
+    const { exit, message, next, code, cause } = this;
+    return new CliFailure(exit, changes.message ?? message, { next: changes.next ?? next, code, cause });
+  }
+
   get line(): string {
     const message = this.message.replaceAll("\n", " ").replace(/\.$/, "");
     return this.next === undefined ? message : `${message}. Next: ${this.next}`;

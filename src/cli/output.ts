@@ -77,7 +77,7 @@ export class Output {
   }
 
   /** Prints one JSON object on stdout, only with `--json`. A `bigint` becomes a decimal string. */
-  record(value: Readonly<Record<string, unknown>>): void {
+  record(value: object): void {
     if (!this.json) return;
     this.#stdout.write(`${inertJson(this.#stdout, value)}\n`);
   }
@@ -87,6 +87,11 @@ export class Output {
     if (this.#quiet) return;
     this.#endProgress();
     this.#stderr.write(`${inert(this.#stderr, text)}\n`);
+  }
+
+  /** A note that is marked as a problem. */
+  problem(text: string): void {
+    this.note(`${this.noteStyle.bad("!")} ${text}`);
   }
 
   /** Prints a line that the next progress line replaces. Only on a terminal that can do this; elsewhere nothing. */

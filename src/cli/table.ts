@@ -5,12 +5,21 @@
 import type { Style } from "./style.ts";
 import { printable, textWidth, truncateText } from "./text-width.ts";
 
-export interface Column {
+/** A plain title is a column that is aligned to the left, and never cut. */
+export type Column = string | ColumnFormat;
+
+interface ColumnFormat {
   readonly title: string;
   readonly align?: "left" | "right";
   /** May be cut on a narrow terminal. */
   readonly shrink?: boolean;
 }
+
+export const right = (title: string): Column => ({ title, align: "right" });
+
+export const shrink = (title: string): Column => ({ title, shrink: true });
+
+const formatOf = (column: Column): ColumnFormat => (typeof column === "string" ? { title: column } : column);
 
 export type Cell = string | { readonly text: string; readonly paint: (text: string) => string };
 
@@ -19,10 +28,11 @@ const SHRUNK_MIN = 6;
 
 /** The lines have no line break at their end. Every row must have as many cells as there are columns. */
 export function renderTable(
-  columns: readonly Column[],
+  given: readonly Column[],
   rows: readonly (readonly Cell[])[],
   style: Pick<Style, "width" | "strong">,
 ): readonly string[] {
+  const columns = given.map(formatOf);
   const natural = naturalWidths(columns, rows);
   const widths = style.width === undefined ? natural : fit(columns, natural, style.width);
   const header = columns.map((column): Cell => ({ text: column.title, paint: style.strong }));
@@ -30,18 +40,19 @@ export function renderTable(
 }
 
 /** Whether `renderTable` would show every column, and cut only those marked `shrink`. */
-export function fitsWidth(columns: readonly Column[], rows: readonly (readonly Cell[])[], lineWidth: number): boolean {
+export function fitsWidth(given: readonly Column[], rows: readonly (readonly Cell[])[], lineWidth: number): boolean {
+  const columns = given.map(formatOf);
   const widths = fit(columns, naturalWidths(columns, rows), lineWidth);
   return widths.reduce((sum, width) => sum + width + GAP, -GAP) <= lineWidth;
 }
 
-const naturalWidths = (columns: readonly Column[], rows: readonly (readonly Cell[])[]): readonly number[] =>
+const naturalWidths = (columns: readonly ColumnFormat[], rows: readonly (readonly Cell[])[]): readonly number[] =>
   columns.map((column, i) =>
     rows.reduce((widest, row) => Math.max(widest, textWidth(plain(row[i] ?? ""))), textWidth(column.title)),
   );
 
 function renderRow(
-  columns: readonly Column[],
+  columns: readonly ColumnFormat[],
   row: readonly Cell[],
   widths: readonly number[],
   lineWidth: number | undefined,
@@ -65,7 +76,7 @@ function renderRow(
 }
 
 /** Shortens the widest `shrink` column, cell by cell, until the line fits or nothing can be shortened. */
-function fit(columns: readonly Column[], natural: readonly number[], lineWidth: number): readonly number[] {
+function fit(columns: readonly ColumnFormat[], natural: readonly number[], lineWidth: number): readonly number[] {
   const widths = [...natural];
   let excess = widths.reduce((sum, width) => sum + width, 0) + GAP * (columns.length - 1) - lineWidth;
   while (excess > 0) {

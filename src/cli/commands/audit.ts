@@ -16,6 +16,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { showTime } from "../show.ts";
+import { right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 interface AuditOptions extends ClientOptions {
@@ -39,12 +40,12 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   const query = { sinceMs, untilMs, user, category, outcome, limit };
   const result: { readonly records: readonly OfNode<ChainRecord>[]; readonly unavailable: Unavailable } =
     dir === undefined
-      ? await (await apiClient(context, options, TIMEOUT_MS)).call(auditRoutes.list, query)
+      ? await apiClient(context, options, TIMEOUT_MS).call(auditRoutes.list, query)
       : { records: [...(await logIn(dir).list(query))], unavailable: [] };
-  for (const record of result.records) output.record({ ...record });
-  const titles = ["TIME (UTC)", "NODE", "USER", "ADDRESS", "ACTION", "TARGET", "OUTCOME"];
+  for (const record of result.records) output.record(record);
+
   output.table(
-    [...titles.map((title) => ({ title })), { title: "COUNT", align: "right" }, { title: "DETAILS", shrink: true }],
+    ["TIME (UTC)", "NODE", "USER", "ADDRESS", "ACTION", "TARGET", "OUTCOME", right("COUNT"), shrink("DETAILS")],
     result.records.map((record) => {
       const details = Object.entries(record.details).map(([name, value]) => `${name}=${value}`);
       const fields = [record.node, record.user, record.address, record.action, record.target, record.outcome];
@@ -63,7 +64,7 @@ export async function verify(
   const { expect, dir } = options;
   const result: { readonly chains: readonly OfNode<ChainReport>[]; readonly unavailable: Unavailable } =
     dir === undefined
-      ? await (await apiClient(context, options, TIMEOUT_MS)).call(auditRoutes.verify, { expect })
+      ? await apiClient(context, options, TIMEOUT_MS).call(auditRoutes.verify, { expect })
       : { chains: [...(await logIn(dir).verify(expect))], unavailable: [] };
   const { chains } = result;
   const problems = [
@@ -76,13 +77,7 @@ export async function verify(
     problems.push(`no record has the hash ${expect}: the log was rewritten or truncated, or has rotated since`);
   output.record({ intact: problems.length === 0, chains, problems });
   output.table(
-    [
-      { title: "NODE" },
-      { title: "CHAIN" },
-      { title: "RECORDS", align: "right" },
-      { title: "STATE" },
-      { title: "HEAD" },
-    ],
+    ["NODE", "CHAIN", right("RECORDS"), "STATE", "HEAD"],
     chains.map(({ node, chain, records, head, problem }) => [
       ...[String(node ?? "-"), chain, String(records), problem === null ? "intact" : "broken"],
       records === 0 ? "-" : head.hash,
@@ -106,6 +101,6 @@ const problemsOf = (nodes: Unavailable): readonly string[] =>
   nodes.map(({ node, reason }) => `the log of node ${node} is unavailable: ${reason}`);
 
 function conclude({ output }: CommandContext, problems: readonly string[]): ExitName {
-  for (const problem of problems) output.note(`${output.noteStyle.bad("!")} ${printable(problem)}`);
+  for (const problem of problems) output.problem(printable(problem));
   return problems.length === 0 ? "success" : "unhealthy";
 }

@@ -11,8 +11,8 @@ const guestTexts = {
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const identity = await (await apiClient(context, options)).call(loginRoutes.whoami);
-  output.record({ ...identity });
+  const identity = await apiClient(context, options).call(loginRoutes.whoami);
+  output.record(identity);
   output.line(`You are ${identity.user}${identity.admin ? ", an administrator" : ""}`);
   output.line(guestTexts[identity.guests]);
 }
@@ -23,7 +23,7 @@ export async function set(
   options: ClientOptions,
 ): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).call(loginRoutes[change]);
+  await apiClient(context, options).call(loginRoutes[change]);
   output.record({ enabled: change === "enable" });
   output.line(
     change === "enable" ? "every client needs credentials now" : "nodes that listen on loopback admit guests again",

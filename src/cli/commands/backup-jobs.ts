@@ -16,6 +16,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { clusterHint, hint } from "../invocation.ts";
 import { plural, showBytes, showDuration, showTime, showTimestamp } from "../show.ts";
+import { shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 interface CreateOptions extends ClientOptions, TargetOptions {
@@ -36,17 +37,16 @@ interface ScheduleOptions extends ClientOptions, TargetOptions {
 const TIMEOUT_MS = 30_000;
 const resultSchema = v.intersect([manifestSchema, v.object({ warning: v.nullable(v.string()) })]);
 
-const titles = (...names: readonly string[]) => names.map((title) => ({ title }));
 const typeOf = ({ parent }: Manifest): string => (parent === null ? "full" : "incremental");
 
 export async function create(context: CommandContext, location: string, options: CreateOptions): Promise<void> {
   const { output } = context;
   const { incremental, keepHistory: keepHistoryMs } = options;
   const target = await targetFrom(context, location, options);
-  const api = await apiClient(context, options, TIMEOUT_MS);
+  const api = apiClient(context, options, TIMEOUT_MS);
   const job = await api.call(backupRoutes.create, { target, incremental, keepHistoryMs });
   if (options.detach !== true) return report(context, await followJob(context, api, job), options);
-  output.record({ ...job });
+  output.record(job);
   output.line(job.id);
   output.note(`Follow it: ${clusterHint(`backup show ${job.id} --wait`)}`);
 }
@@ -56,20 +56,20 @@ export async function show(
   id: string,
   options: ClientOptions & { readonly wait?: boolean },
 ): Promise<void> {
-  const api = await apiClient(context, options, TIMEOUT_MS);
+  const api = apiClient(context, options, TIMEOUT_MS);
   const job = await api.call(backupRoutes.job, { backup: id });
   report(context, options.wait === true ? await followJob(context, api, job) : job);
 }
 
 export async function cancel(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
-  const api = await apiClient(context, options, TIMEOUT_MS);
+  const api = apiClient(context, options, TIMEOUT_MS);
   const job = await api.call(backupRoutes.cancel, { backup: id });
   report(context, await awaitJob(context, api, job));
 }
 
 function report({ output }: CommandContext, job: JobView, { encryptionKeyFile }: TargetOptions = {}): void {
   const { id, kind, state, target, createdAtMs, finishedAtMs, error } = job;
-  output.record({ ...job });
+  output.record(job);
   const took = finishedAtMs === null ? "" : ` after ${showDuration(finishedAtMs - createdAtMs)}`;
   output.line(`${kind} ${id} (${printable(target)}): ${state}${took}`);
   const detail = progressText(job);
@@ -98,11 +98,10 @@ export async function list(
     );
   }
   const { output } = context;
-  const api = await apiClient(context, options, TIMEOUT_MS);
-  const { jobs } = await api.call(backupRoutes.jobs);
-  for (const job of jobs) output.record({ ...job });
+  const { jobs } = await apiClient(context, options, TIMEOUT_MS).call(backupRoutes.jobs);
+  for (const job of jobs) output.record(job);
   output.table(
-    [...titles("ID", "KIND", "STATE", "SCHEDULE", "TARGET"), { title: "DETAILS", shrink: true }],
+    ["ID", "KIND", "STATE", "SCHEDULE", "TARGET", shrink("DETAILS")],
     jobs.map((job) => [job.id, job.kind, job.state, job.schedule ?? "-", job.target, progressText(job)].map(printable)),
   );
   return "success";
@@ -123,7 +122,7 @@ function listTarget(context: CommandContext, location: string, options: TargetOp
       const times = [showTimestamp(from), showTimestamp(to)];
       return [id, typeOf(manifest), ...times, showBytes(bytes), printable(schedule ?? "-")];
     });
-    output.table(titles("ID", "TYPE", "FROM (UTC)", "TO (UTC)", "SIZE", "SCHEDULE"), rows);
+    output.table(["ID", "TYPE", "FROM (UTC)", "TO (UTC)", "SIZE", "SCHEDULE"], rows);
     for (const problem of problems) output.note(problem);
     return problems.length === 0 ? "success" : "unhealthy";
   });
@@ -160,10 +159,10 @@ export async function createSchedule(
   const { output } = context;
   const { cron, fullEvery: fullEveryMs, retain: retainMs, keepHistory: keepHistoryMs, replace } = options;
   const target = await targetFrom(context, location, options, { isSchedule: true });
-  const api = await apiClient(context, options, TIMEOUT_MS);
+  const api = apiClient(context, options, TIMEOUT_MS);
   const request = { name, target, cron, fullEveryMs, retainMs, keepHistoryMs, replace };
   const schedule = await api.call(backupRoutes.createSchedule, request);
-  output.record({ ...schedule });
+  output.record(schedule);
   output.line(`schedule ${name} writes to ${printable(schedule.target)}; a backup starts now`);
   output.line(`backups that a restore of the last ${formatDuration(schedule.retainMs)} does not need are deleted`);
   output.note(`See its jobs: ${clusterHint("backup list")}`);
@@ -171,14 +170,10 @@ export async function createSchedule(
 
 export async function listSchedules(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const api = await apiClient(context, options, TIMEOUT_MS);
-  const { schedules } = await api.call(backupRoutes.schedules);
-  for (const schedule of schedules) output.record({ ...schedule });
+  const { schedules } = await apiClient(context, options, TIMEOUT_MS).call(backupRoutes.schedules);
+  for (const schedule of schedules) output.record(schedule);
   output.table(
-    [
-      ...titles("NAME", "CRON", "RETAIN", "TARGET", "LAST SUCCESS (UTC)", "NEXT (UTC)"),
-      { title: "ERROR", shrink: true },
-    ],
+    ["NAME", "CRON", "RETAIN", "TARGET", "LAST SUCCESS (UTC)", "NEXT (UTC)", shrink("ERROR")],
     schedules.map(({ name, cron, retainMs, target, lastSuccessAtMs, nextAtMs, error }) => {
       const times = [lastSuccessAtMs === null ? "-" : showTime(lastSuccessAtMs), showTime(nextAtMs)];
       return [name, cron, formatDuration(retainMs), target, ...times, error?.message ?? "-"].map(printable);
@@ -187,8 +182,7 @@ export async function listSchedules(context: CommandContext, options: ClientOpti
 }
 
 export async function deleteSchedule(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  const api = await apiClient(context, options, TIMEOUT_MS);
-  await api.call(backupRoutes.deleteSchedule, { schedule: name });
+  await apiClient(context, options, TIMEOUT_MS).call(backupRoutes.deleteSchedule, { schedule: name });
   context.output.record({ name, deleted: true });
   context.output.line(`deleted schedule ${name}; its backups remain`);
 }

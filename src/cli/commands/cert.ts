@@ -23,6 +23,7 @@ import { CLUSTER_DIRECTORY } from "../choices.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
+import { right, shrink } from "../table.ts";
 
 interface CertOptions extends GlobalOptions {
   readonly dir?: string;
@@ -170,14 +171,7 @@ function read(files: PairFiles): Issued {
   return { ...files, certificate, subject };
 }
 
-const columns = [
-  { title: "TYPE" },
-  { title: "NAME" },
-  { title: "EXPIRES" },
-  { title: "DAYS", align: "right" },
-  { title: "HOSTS", shrink: true },
-  { title: "FILE" },
-] as const;
+const columns = ["TYPE", "NAME", "EXPIRES", right("DAYS"), shrink("HOSTS"), "FILE"];
 
 function show({ output }: CommandContext, all: readonly Pick<Issued, "certificate" | "certFile">[]): void {
   const certificates = all.map(({ certificate, certFile: file }) => {

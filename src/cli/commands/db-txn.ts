@@ -39,7 +39,7 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
     output.note("Type one statement per line, for example put KEY VALUE. Ctrl-D runs them as one transaction");
   const lines = linesOf(await readStdinText(signal));
   const statements = lines.map((line) => parseStatement(line, options.as));
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const unlimited = statements.map((one) => (one.type === "scan" ? { ...one, limit: Number.MAX_SAFE_INTEGER } : one));
   const request = { isolation: options.isolation, statements: unlimited, timeoutMs: client.transactionMs };
   const reads = statements.every(({ type }) => type === "get" || type === "scan" || type === "check");
@@ -148,12 +148,8 @@ function withLine(error: unknown, lines: readonly string[]): unknown {
   const { statement } = error.details;
   const line = typeof statement === "number" ? lines[statement] : undefined;
   if (line === undefined) return error;
-  const { exit, message, next, code, cause } = toFailure(error);
-  return new CliFailure(exit, `${message} (${line.slice(0, QUOTED_LENGTH_MAX)}); nothing was changed`, {
-    next,
-    code,
-    cause,
-  });
+  const failure = toFailure(error);
+  return failure.with({ message: `${failure.message} (${line.slice(0, QUOTED_LENGTH_MAX)}); nothing was changed` });
 }
 
 const QUOTED_LENGTH_MAX = 200;

@@ -13,7 +13,7 @@ import { CliFailure, emptyPrefix, emptyStart } from "../failure.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readValue } from "../stdin.ts";
-import { type Column, renderTable } from "../table.ts";
+import { type Column, renderTable, shrink } from "../table.ts";
 
 interface ValueOptions extends ClientOptions {
   readonly as: ValueForm;
@@ -42,7 +42,7 @@ const PAGE_ROWS = 1_000;
 export async function get(context: CommandContext, arg: string, options: ValueOptions): Promise<void> {
   const { output } = context;
   const key = parseKey(arg);
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const [found] = await runAutocommit(client, [{ type: "get", key }], true);
   const value = found?.value ?? undefined;
   if (value === undefined) throw new CliFailure("notFound", `Cannot find the key ${arg}`, { code: "NOT_FOUND" });
@@ -64,7 +64,7 @@ export async function put(
   }
   const expected = options.if === undefined ? undefined : valueInput(utf8(options.if), options.as);
   const written = valueInput(await readValue(value, context.signal), options.as);
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const check = expected === undefined ? [] : [{ type: "check", key, value: expected } as const];
   const write = { type: options.create === true ? "insert" : "put", key, value: written } as const;
   await runAutocommit(client, [...check, write], false);
@@ -82,7 +82,7 @@ export async function remove(
   if (arg === "" && options.prefix === true) throw emptyPrefix(`'""' --prefix`);
   if (arg === "" && end !== undefined) throw emptyStart(`'""' END`);
   const range = rangeOf(arg, end, options);
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   let deleted = 1;
   if (range === undefined) {
     await runAutocommit(client, [{ type: "delete", key: parseKey(arg) }], false);
@@ -108,7 +108,7 @@ export async function scan(
 ): Promise<void> {
   const { output } = context;
   const range = arg === undefined ? fullRange(options) : (rangeOf(arg, end, options) ?? { from: parseKey(arg) });
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   let isFirst = true;
   await inTransaction(client, "repeatable-read", async (run) => {
     for await (const page of pages(run, range, options)) {
@@ -124,10 +124,7 @@ export async function scan(
   });
 }
 
-export const rowColumns: readonly Column[] = [
-  { title: "KEY", shrink: true },
-  { title: "VALUE", shrink: true },
-];
+export const rowColumns: readonly Column[] = [shrink("KEY"), shrink("VALUE")];
 
 async function runAutocommit(
   client: ApiClient,

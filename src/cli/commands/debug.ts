@@ -14,10 +14,11 @@ import type { Route } from "../../api/route.ts";
 import { sessionRoutes } from "../../api/sessions.ts";
 import { tabletRoutes } from "../../api/tablets.ts";
 import { twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import { messageOf } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
+import { requestError } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { redacted } from "../debug/redaction.ts";
 import { tarOf } from "../debug/tar.ts";
@@ -84,8 +85,8 @@ class Bundle {
     try {
       return await new ApiClient(urls, this.#limits).call(route);
     } catch (error) {
-      if (!(error instanceof AlthingError) || this.#limits.signal.aborted) throw error;
-      this.missing.push({ part: `${directory}/${pathOf(route)}`, reason: error.message });
+      const { message } = requestError(error, this.#limits.signal);
+      this.missing.push({ part: `${directory}/${pathOf(route)}`, reason: message });
       return undefined;
     }
   }
@@ -129,8 +130,7 @@ export async function bundle(
   });
   output.record({ file, bytes: archive.length, files: paths, missing });
   output.line(`Wrote ${printable(file)}: ${plural(paths.length, "file")}, ${showBytes(archive.length)}`);
-  for (const { part, reason } of missing)
-    output.note(`${output.noteStyle.bad("!")} ${part} is missing: ${printable(reason)}`);
+  for (const { part, reason } of missing) output.problem(`${part} is missing: ${printable(reason)}`);
   output.note(
     "It has no credentials or stored data, but it names users, tables and addresses. Review it before sharing",
   );

@@ -25,6 +25,7 @@ import { hint, mainFile } from "../invocation.ts";
 import type { Output } from "../output.ts";
 import type { ProfileNode } from "../profile.ts";
 import { plural, showBytes, showDuration } from "../show.ts";
+import { right, shrink } from "../table.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
 
 interface DemoOptions extends GlobalOptions {
@@ -190,7 +191,7 @@ function summarize(output: Output, results: readonly Result[], durationMs: numbe
   output.record({ event: "result", passed: failed.length === 0, failed, kills, durationMs: Math.round(durationMs) });
   output.note();
   output.table(
-    [{ title: "SYSTEM" }, { title: "RESULT" }, { title: "TIME", align: "right" }, { title: "CHECK", shrink: true }],
+    ["SYSTEM", "RESULT", right("TIME"), shrink("CHECK")],
     results.map(({ system, problems: [problem], verified, durationMs: ms }) => [
       scenarios[system][0],
       problem === undefined

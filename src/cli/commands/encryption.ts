@@ -19,7 +19,7 @@ import { CliFailure } from "../failure.ts";
 import { clusterHint, hint } from "../invocation.ts";
 import { ifMissing } from "../local-files.ts";
 
-const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
+const columns = ["NODE", "STATE", "KEYS IN ITS FILE"];
 
 export async function addKey({ output }: CommandContext, file: string, _: GlobalOptions): Promise<ExitName> {
   await using _lock = await lockFile(file);
@@ -41,14 +41,14 @@ export async function addKey({ output }: CommandContext, file: string, _: Global
 }
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
-  return show(context, await (await apiClient(context, options)).call(clusterRoutes.encryption));
+  return show(context, await apiClient(context, options).call(clusterRoutes.encryption));
 }
 
 export async function rotate(
   context: CommandContext,
   options: ClientOptions & { readonly force?: boolean },
 ): Promise<ExitName> {
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const before = await client.call(clusterRoutes.encryption);
   const after = await client.call(clusterRoutes.rotateMasterKey, { force: options.force });
   show(context, after);
@@ -62,7 +62,7 @@ export async function rotate(
 }
 
 export async function retireKeys(context: CommandContext, file: string, options: ClientOptions): Promise<ExitName> {
-  const { masterKey } = await (await apiClient(context, options)).call(clusterRoutes.encryption);
+  const { masterKey } = await apiClient(context, options).call(clusterRoutes.encryption);
   await using _lock = await lockFile(file);
   const lines = await readMasterKeyLines(file);
   const ids = idsOn(file, lines);
@@ -100,7 +100,7 @@ export async function retireKeys(context: CommandContext, file: string, options:
 
 function show({ output }: CommandContext, current: EncryptionStatus): ExitName {
   const { masterKey, rotatedMs, dataKeys, nodes } = current;
-  output.record({ ...current });
+  output.record(current);
   const since = `${new Date(rotatedMs ?? 0).toISOString().slice(0, 19)}Z`;
   output.line(
     masterKey === null

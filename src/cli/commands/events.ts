@@ -11,11 +11,11 @@ const arnOf = (name: string): string => `arn:althing:sqs::${name}:webhook`;
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const { subscriptions } = await (await apiClient(context, options)).call(eventRoutes.subscriptions);
+  const { subscriptions } = await apiClient(context, options).call(eventRoutes.subscriptions);
   output.record({ subscriptions });
   if (subscriptions.length === 0) return output.line("There are no subscriptions.");
   output.table(
-    ["NAME", "SOURCE", "TARGET", "STATE", "BACKLOG"].map((title) => ({ title })),
+    ["NAME", "SOURCE", "TARGET", "STATE", "BACKLOG"],
     subscriptions.map(({ name, source, target, state, backlogBytes }) => [
       name,
       source,
@@ -31,17 +31,17 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 }
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  await (await apiClient(context, options)).call(eventRoutes.unsubscribe, { name });
+  await apiClient(context, options).call(eventRoutes.unsubscribe, { name });
   context.output.record({ removed: name });
   context.output.line(`Removed the subscription ${name}.`);
 }
 
 export async function listWebhooks(context: CommandContext, options: ClientOptions): Promise<void> {
-  const found = await (await apiClient(context, options)).call(eventRoutes.webhooks);
+  const found = await apiClient(context, options).call(eventRoutes.webhooks);
   const webhooks = found.webhooks.map((webhook) => ({ ...webhook, arn: arnOf(webhook.name) }));
   context.output.record({ webhooks });
   context.output.table(
-    ["NAME", "ARN", "URL"].map((title) => ({ title })),
+    ["NAME", "ARN", "URL"],
     webhooks.map(({ name, arn, url }) => [name, arn, url]),
   );
 }
@@ -53,8 +53,7 @@ export async function setWebhook(
   options: ClientOptions & { readonly bearerFile?: string },
 ): Promise<void> {
   const token = options.bearerFile === undefined ? undefined : await readToken(options.bearerFile);
-  const client = await apiClient(context, options);
-  await client.call(eventRoutes.setWebhook, { name, url, token }); // subscription/no-retry
+  await apiClient(context, options).call(eventRoutes.setWebhook, { name, url, token }); // subscription/no-retry
   context.output.record({ name, arn: arnOf(name) });
   context.output.line(arnOf(name));
   if (token === undefined)
@@ -62,7 +61,7 @@ export async function setWebhook(
 }
 
 export async function removeWebhook(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  await (await apiClient(context, options)).call(eventRoutes.removeWebhook, { name });
+  await apiClient(context, options).call(eventRoutes.removeWebhook, { name });
   context.output.record({ removed: name });
   context.output.line(`Removed the webhook ${name}.`);
 }

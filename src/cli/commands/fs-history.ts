@@ -7,6 +7,7 @@ import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
 import { folderPath } from "../files/destination.ts";
 import { plural, showBytes, showTime } from "../show.ts";
+import { right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 import type { MoveOptions, RecursiveOptions } from "./fs.ts";
 
@@ -26,9 +27,9 @@ export async function snapshot(
     if (name === undefined) {
       if (remove) throw new CliFailure("usage", "Cannot delete a snapshot: specify its name after the path");
       const snapshots = await files.snapshots(path, { signal });
-      for (const one of snapshots) output.record({ ...one });
+      for (const one of snapshots) output.record(one);
       output.table(
-        [{ title: "CREATED (UTC)" }, { title: "FILES", shrink: true }],
+        ["CREATED (UTC)", shrink("FILES")],
         snapshots.map((one) => [showTime(one.createdMs), one.files]),
       );
       return;
@@ -65,13 +66,10 @@ export async function listTrash(context: CommandContext, path: string, options: 
   await withFiles(context, options, async ({ files }) => {
     const rows: string[][] = [];
     for await (const file of files.trash(path, { signal })) {
-      output.record({ ...file });
+      output.record(file);
       if (!output.json) rows.push([showBytes(file.size), showTime(file.untilMs), file.path]);
     }
-    output.table(
-      [{ title: "SIZE", align: "right" }, { title: "EXPIRES (UTC)" }, { title: "PATH", shrink: true }],
-      rows,
-    );
+    output.table([right("SIZE"), "EXPIRES (UTC)", shrink("PATH")], rows);
   });
 }
 

@@ -11,7 +11,7 @@ import { withFiles } from "../files/connection.ts";
 import { destinationPath, folderPath, nameOf, requireFileName } from "../files/destination.ts";
 import { plural, showBytes, showTime } from "../show.ts";
 import { readValue } from "../stdin.ts";
-import { type Column, renderTable } from "../table.ts";
+import { renderTable, right, shrink } from "../table.ts";
 import { describeLayout } from "./fs-erasure.ts";
 
 export interface RecursiveOptions extends ClientOptions {
@@ -30,11 +30,7 @@ interface QuotaOptions extends ClientOptions {
 const PAGE_ROWS = 1_000;
 const CONCURRENT_COPIES = 16;
 
-const entryColumns: readonly Column[] = [
-  { title: "SIZE", align: "right" },
-  { title: "MODIFIED (UTC)" },
-  { title: "NAME", shrink: true },
-];
+const entryColumns = [right("SIZE"), "MODIFIED (UTC)", shrink("NAME")];
 
 export async function ls(
   context: CommandContext,
@@ -45,9 +41,9 @@ export async function ls(
   await withFiles(context, options, async ({ files }) => {
     if (arg === undefined) {
       const buckets = await files.buckets({ signal });
-      for (const bucket of buckets) output.record({ ...bucket });
+      for (const bucket of buckets) output.record(bucket);
       output.table(
-        [{ title: "BUCKET" }, { title: "CREATED (UTC)" }],
+        ["BUCKET", "CREATED (UTC)"],
         buckets.map(({ name, createdMs }) => [name, showTime(createdMs)]),
       );
       return;
@@ -68,7 +64,7 @@ export async function ls(
       rows = [];
     };
     for await (const entry of files.list(path, { signal, ...(recursive ? {} : { delimiter: "/" }) })) {
-      output.record({ ...entry });
+      output.record(entry);
       if (!output.json) rows.push(entry);
       if (rows.length === PAGE_ROWS) print();
     }
@@ -143,8 +139,8 @@ async function removeContents(files: Files, folder: string, signal: AbortSignal)
 
 /** The error of one file, which may say that nothing was changed, with what the whole command has done. */
 function incomplete(cause: unknown, done: string): CliFailure {
-  const { exit, message, code, next } = toFailure(cause);
-  return new CliFailure(exit, `${message.replace("; nothing was changed", "")}; ${done}`, { code, next, cause });
+  const failure = toFailure(cause);
+  return failure.with({ message: `${failure.message.replace("; nothing was changed", "")}; ${done}` });
 }
 
 /** Removes the file and the folder with this path. Returns the number of files. */
@@ -290,7 +286,7 @@ export async function du(context: CommandContext, arg: readonly string[], option
       const pending = used.pendingBytes === undefined ? "" : ` (and ${showBytes(used.pendingBytes)} being freed)`;
       rows.push([showBytes(used.bytes), String(used.files), path + pending]);
     }
-    output.table([{ title: "SIZE", align: "right" }, { title: "FILES", align: "right" }, { title: "PATH" }], rows);
+    output.table([right("SIZE"), right("FILES"), "PATH"], rows);
   });
 }
 
@@ -299,7 +295,7 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
   const { output, signal } = context;
   return await withFiles(context, options, async ({ files }) => {
     const report = await files.health({ signal });
-    output.record({ ...report });
+    output.record(report);
     const titles = ["NODE", "SIZE", "TO FREE", "MISSING", "DAMAGED", "LOST"];
     const hasShards = report.erasure.length > 0 || report.nodes.some(({ state }) => (state?.shards ?? 0) > 0);
     if (hasShards) titles.push("SHARDS", "CONVERTING");
@@ -314,10 +310,7 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
             ...(hasShards ? [state.shards, state.converting].map(String) : []),
           ],
     );
-    output.table(
-      titles.map((title) => ({ title, align: "right" })),
-      rows,
-    );
+    output.table(titles.map(right), rows);
     for (const policy of report.erasure) output.line(describeLayout(policy.bucket, policy));
     for (const problem of report.problems) output.line(problem);
     const healthy = hasShards ? "Every file has all its copies or shards" : "Every file is fully replicated";
@@ -390,11 +383,7 @@ export async function quota(
     }
     if (folders.length === 0) return;
     output.table(
-      [
-        { title: "SIZE", align: "right" },
-        { title: "FILES", align: "right" },
-        { title: "QUOTA OF", shrink: true },
-      ],
+      [right("SIZE"), right("FILES"), shrink("QUOTA OF")],
       folders.map((one) => [one.bytes === null ? "" : showBytes(one.bytes), String(one.files ?? ""), one.path]),
     );
   });

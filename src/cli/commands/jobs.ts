@@ -4,21 +4,13 @@ import { type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-row
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { showBytes, showTime } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 
 interface JobListOptions extends ClientOptions {
   readonly limit: number;
 }
 
-const columns: readonly Column[] = [
-  { title: "JOB" },
-  { title: "NAME" },
-  { title: "STATUS" },
-  { title: "PROGRESS" },
-  { title: "SUBMITTED (UTC)" },
-  { title: "TOOK", align: "right" },
-  { title: "OUTPUT", shrink: true },
-];
+const columns = ["JOB", "NAME", "STATUS", "PROGRESS", "SUBMITTED (UTC)", right("TOOK"), shrink("OUTPUT")];
 
 export async function list(context: CommandContext, options: JobListOptions): Promise<void> {
   const { output } = context;

@@ -2,7 +2,6 @@
 import { userRoutes } from "../../api/users.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { allUsers } from "./user.ts";
@@ -11,7 +10,7 @@ interface KeyCreateOptions extends ClientOptions {
   readonly id?: string;
 }
 
-const columns: readonly Column[] = [{ title: "KEY" }, { title: "USER" }, { title: "STATE" }];
+const columns = ["KEY", "USER", "STATE"];
 
 /** Prints the key as shell variables. The secret cannot be retrieved later. */
 export async function create(context: CommandContext, user: string, options: KeyCreateOptions): Promise<void> {
@@ -19,7 +18,7 @@ export async function create(context: CommandContext, user: string, options: Key
   const { id } = options;
   const given = id === undefined ? {} : { id, secret: await readSecret(context, `secret of ${id}`) };
   const key = await changeCredentials(context, options, userRoutes.createKey, { name: user, ...given });
-  output.record({ ...key });
+  output.record(key);
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
   output.line(`AWS_SECRET_ACCESS_KEY=${key.secret}`);
   output.note("Save the secret now: it is not shown again");
@@ -27,7 +26,7 @@ export async function create(context: CommandContext, user: string, options: Key
 
 export async function list(context: CommandContext, user: string | undefined, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const users = user === undefined ? await allUsers(client) : [await client.call(userRoutes.show, { name: user })];
   const keys = users.flatMap(({ name, accessKeys }) =>
     accessKeys.map(({ id, usable }) => ({ id, user: name, usable })),
@@ -46,8 +45,7 @@ export async function list(context: CommandContext, user: string | undefined, op
 
 export async function remove(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const client = await apiClient(context, options);
-  await client.call(userRoutes.removeKey, { id });
+  await apiClient(context, options).call(userRoutes.removeKey, { id });
   output.record({ id, deleted: true });
   output.line(`deleted ${id}`);
 }

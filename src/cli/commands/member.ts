@@ -83,9 +83,8 @@ export async function add(context: CommandContext, name: string, options: Member
   const created =
     directory &&
     (await tokenFor(context, directory, { id, peer }, options).catch((error: unknown) => {
-      const { exit, message, code } = toFailure(error);
       const next = `the member was added; ${clusterHint(`member token ${formatMemberId(id)}`)} creates its join token`;
-      throw new CliFailure(exit, message, { code, next, cause: error });
+      throw toFailure(error).with({ next });
     }));
   output.record({ member: response.member === undefined ? undefined : memberJson(response.member), ...created });
   const named = options.cluster ?? directory?.cluster ?? context.env["ALTHING_CLUSTER"];
@@ -132,7 +131,7 @@ const NO_SETTINGS: SharedSettings = { zones: [], hasMasterKey: false };
 
 /** Undefined: they are unknown, for example because the user lacks the permission `monitor`. */
 async function sharedSettings(context: CommandContext, options: ClientOptions): Promise<SharedSettings | undefined> {
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   try {
     const { nodes } = await client.call(tabletRoutes.nodes);
     const encryption = await client.call(clusterRoutes.encryption);
@@ -195,7 +194,7 @@ async function tokenFor(
   member: TokenMember,
   options: TokenOptions,
 ): ReturnType<typeof createJoinToken> {
-  return await createJoinToken(await apiClient(context, options), directory, newToken(member, options));
+  return await createJoinToken(apiClient(context, options), directory, newToken(member, options));
 }
 
 /** The command that starts a member after `member add`. As everywhere, its public port is its peer port - 1. */
@@ -309,8 +308,7 @@ function explained(action: string): (error: unknown) => never {
   return (error) => {
     const reason = error instanceof GrpcError ? reasons.get(error.message) : undefined;
     if (reason === undefined) throw error;
-    const { exit, code, next } = callFailure(error, []);
-    throw new CliFailure(exit, `Cannot ${action}: ${reason}; nothing was changed`, { code, next, cause: error });
+    throw callFailure(error, []).with({ message: `Cannot ${action}: ${reason}; nothing was changed` });
   };
 }
 

@@ -18,52 +18,23 @@ import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { CliFailure, toFailure } from "../failure.ts";
+import { type CliFailure, toFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { scheduleHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
 
+/** The others are keys of the configuration file, which `parseNodeConfig` validates. */
 interface NodeFlags extends GlobalOptions {
   readonly config?: string;
-  readonly id?: number;
-  readonly name?: string;
-  readonly cluster?: string;
-  readonly dir?: string;
-  readonly blobDirs?: readonly string[];
-  readonly listen?: string;
-  readonly peerListen?: string;
-  readonly advertise?: string;
-  readonly peerAdvertise?: string;
   readonly initialCluster?: string;
-  readonly join?: boolean;
-  readonly consensus?: string;
-  readonly quorums?: string;
-  readonly acceptor?: boolean;
-  readonly zone?: string;
-  readonly logLevel?: string;
-  readonly certsDir?: string;
-  readonly publicCertFile?: string;
-  readonly publicKeyFile?: string;
-  readonly clientCaFile?: string;
   readonly localTls?: boolean;
-  readonly insecure?: boolean;
-  readonly domains?: readonly string[];
-  readonly trustedProxies?: readonly string[];
-  readonly guestAccess?: string;
-  readonly adminTokenFile?: string;
-  readonly adminPasswordFile?: string;
-  readonly masterKeyFile?: string;
-  readonly jobSlots?: number;
-  readonly jobConfinement?: string;
-  readonly shutdownDelayMs?: number;
-  readonly shutdownGraceMs?: number;
   readonly exitWithParent?: boolean;
 }
 
 export async function node(context: CommandContext, flags: NodeFlags): Promise<ExitName> {
   const { output } = context;
-  const emit = (event: NodeEvent): void => output.record({ ...event });
+  const emit = (event: NodeEvent): void => output.record(event);
   try {
     const settings = await settingsOf(flags, context.env, (text) => output.note(text));
     if (settings.joinToken !== undefined) await (await import("../certs/join.ts")).fetchCertificates(context, settings);
@@ -86,12 +57,11 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
  */
 export function nodeFailure(error: unknown): CliFailure {
   const failure = toFailure(error);
-  const { exit, message, code, cause } = failure;
-  if (code !== "DATA_CORRUPT" || failure.next !== undefined) return failure;
+  if (failure.code !== "DATA_CORRUPT" || failure.next !== undefined) return failure;
   const next =
     `if ${hint("status")} shows a leader and no unavailable data, start this node with an empty data directory and ` +
     "the same id; otherwise keep the directory, which may have the only copy, and restore a backup";
-  return new CliFailure(exit, message, { code, next, cause });
+  return failure.with({ next });
 }
 
 /** The defaults of a node that `althing dev` runs: a user is waiting for it to stop. */

@@ -23,7 +23,7 @@ export async function okToStop(
   options: OkToStopOptions,
 ): Promise<ExitName> {
   const { output, signal } = context;
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const untilMs = performance.now() + (options.retryFor ?? 0);
   const check = async (): Promise<readonly string[]> => {
     try {

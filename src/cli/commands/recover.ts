@@ -35,7 +35,7 @@ import { hint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { ifMissing } from "../local-files.ts";
 import { plural, showBytes } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 
 interface RecoverOptions extends GlobalOptions {
   readonly dir?: string;
@@ -43,14 +43,7 @@ interface RecoverOptions extends GlobalOptions {
   readonly force?: boolean;
 }
 
-const columns: readonly Column[] = [
-  { title: "GROUP", align: "right" },
-  { title: "FROM", shrink: true },
-  { title: "TO", shrink: true },
-  { title: "COMMITTED", align: "right" },
-  { title: "LAST", align: "right" },
-  { title: "STATE" },
-];
+const columns = [right("GROUP"), shrink("FROM"), shrink("TO"), right("COMMITTED"), right("LAST"), "STATE"];
 
 export async function recover(context: CommandContext, name: string, options: RecoverOptions): Promise<void> {
   const { output } = context;
@@ -112,9 +105,7 @@ async function openSurvivor(
     return await openSurvivingNode(ports, lmdbOpener(directory, { verifyBytesMax: Number.MAX_SAFE_INTEGER }));
   } catch (error) {
     if (!hasCode(error, "DATA_LOCKED")) throw error;
-    const { message, code, exit } = toFailure(error);
-    const next = "stop the node and retry; nothing was changed";
-    throw new CliFailure(exit, message, { code, next, cause: error });
+    throw toFailure(error).with({ next: "stop the node and retry; nothing was changed" });
   }
 }
 

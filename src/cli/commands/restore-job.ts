@@ -56,11 +56,11 @@ async function run(
 ): Promise<void> {
   const { output } = context;
   const target = await targetFrom(context, location, options);
-  const api = await apiClient(context, options, TIMEOUT_MS);
+  const api = apiClient(context, options, TIMEOUT_MS);
   const request = { target, atMs: options.at, backup: options.backup, newName: options.newName, ...object };
   const started = await api.call(backupRoutes.restore, request);
   const job = options.detach === true ? started : await followJob(context, api, started);
-  output.record({ ...job });
+  output.record(job);
   if (options.detach === true) {
     output.line(job.id);
     output.note(`Follow it: ${clusterHint(`backup show ${job.id} --wait`)}`);

@@ -8,7 +8,7 @@ import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ChangeFlags, parseChanges, parseNodes } from "../ring/node-list.ts";
 import { type NodeChangeRow, type PlacementChange, planChange } from "../ring/placement-change.ts";
 import type { Style } from "../style.ts";
-import type { Cell } from "../table.ts";
+import { type Cell, right, shrink } from "../table.ts";
 
 export interface RingPlanOptions extends GlobalOptions, ChangeFlags {
   readonly current: string;
@@ -43,14 +43,14 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
 
   output.table(
     [
-      { title: "NODE", shrink: true },
-      { title: "ZONE", shrink: true },
-      { title: "WEIGHT", align: "right" },
-      { title: "BEFORE", align: "right" },
-      { title: "AFTER", align: "right" },
-      { title: "IN", align: "right" },
-      { title: "OUT", align: "right" },
-      { title: "REPLICAS" },
+      shrink("NODE"),
+      shrink("ZONE"),
+      right("WEIGHT"),
+      right("BEFORE"),
+      right("AFTER"),
+      right("IN"),
+      right("OUT"),
+      "REPLICAS",
     ],
     plan.nodes.map((row) => cellsOf(row, plan, output.style)),
   );

@@ -6,7 +6,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 
 interface DrainOptions extends ClientOptions {
   readonly undo?: boolean;
@@ -18,18 +18,10 @@ interface PlaceOptions extends ClientOptions {
   readonly weight?: number;
 }
 
-const columns: readonly Column[] = [
-  { title: "NODE" },
-  { title: "NAME", shrink: true },
-  { title: "ZONE", shrink: true },
-  { title: "WEIGHT", align: "right" },
-  { title: "TABLETS", align: "right" },
-  { title: "STATE" },
-];
+const columns = ["NODE", shrink("NAME"), shrink("ZONE"), right("WEIGHT"), right("TABLETS"), "STATE"];
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options);
-  const { nodes } = await client.call(tabletRoutes.nodes);
+  const { nodes } = await apiClient(context, options).call(tabletRoutes.nodes);
   context.output.record({ nodes });
   const { style } = context.output;
   context.output.table(
@@ -50,8 +42,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 export async function drain(context: CommandContext, id: bigint, options: DrainOptions): Promise<void> {
   const { output } = context;
   const drained = options.undo !== true;
-  const client = await apiClient(context, options);
-  await client.call(tabletRoutes.drain, { node: id, drained, force: options.force });
+  await apiClient(context, options).call(tabletRoutes.drain, { node: id, drained, force: options.force });
   output.record({ id: formatMemberId(id), drained });
   output.line(drained ? `draining ${formatMemberId(id)}` : `${formatMemberId(id)} can hold tablets again`);
   if (drained)
@@ -66,8 +57,7 @@ export async function place(context: CommandContext, id: bigint, options: PlaceO
     throw new CliFailure("usage", "Cannot place the node: specify --zone or --weight");
   }
   const change = { ...(zone === undefined ? {} : { zone }), ...(weight === undefined ? {} : { weight }) };
-  const client = await apiClient(context, options);
-  await client.call(tabletRoutes.place, { node: id, ...change });
+  await apiClient(context, options).call(tabletRoutes.place, { node: id, ...change });
   context.output.record({ id: formatMemberId(id), ...change });
   context.output.line(`placed ${formatMemberId(id)}`);
 }

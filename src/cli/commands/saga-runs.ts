@@ -132,7 +132,7 @@ export async function exportRuns(
       const { saga, version, input, seed, createdMs } = await engine.run(run).status();
       const entries = await engine.run(run).entries();
       const exported: ExportedRun = { run, saga, version, input, seed, createdMs, entries };
-      if (context.output.json) context.output.record({ ...exported });
+      if (context.output.json) context.output.record(exported);
       else context.output.line(JSON.stringify(exported));
     }
   });

@@ -7,7 +7,7 @@ import { CliFailure } from "../failure.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText } from "../sagas/select-runs.ts";
 import { showTime } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 
 interface ScheduleOptions extends ClientOptions {
   readonly cron?: string;
@@ -22,15 +22,7 @@ interface ScheduleOptions extends ClientOptions {
 }
 
 const PAGE = 100;
-const columns: readonly Column[] = [
-  { title: "SCHEDULE" },
-  { title: "SAGA" },
-  { title: "CRON" },
-  { title: "OVERLAP" },
-  { title: "NEXT (UTC)" },
-  { title: "MISSED", align: "right" },
-  { title: "LAST RUN", shrink: true },
-];
+const columns = ["SCHEDULE", "SAGA", "CRON", "OVERLAP", "NEXT (UTC)", right("MISSED"), shrink("LAST RUN")];
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   await withSagas(context, options, async ({ schedules }) => {
@@ -39,7 +31,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
       all.push(...page);
       page = await schedules.list({ limit: PAGE, from: all.at(-1)?.id });
     }
-    for (const schedule of all) context.output.record({ ...schedule });
+    for (const schedule of all) context.output.record(schedule);
     context.output.table(columns, all.map(cellsOf));
   });
 }
@@ -99,7 +91,7 @@ async function change(
   await withSagas(context, options, async ({ schedules }) => {
     const schedule = await work(schedules);
     const next = schedule.nextMs === undefined ? "" : `; its next run starts at ${showTime(schedule.nextMs)} UTC`;
-    context.output.record({ ...schedule });
+    context.output.record(schedule);
     context.output.line(`${done} the schedule ${schedule.id}${next}`);
   });
 }

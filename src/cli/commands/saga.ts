@@ -13,7 +13,7 @@ import { CliFailure, toFailure } from "../failure.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText, matchingRuns, type RunFilter, selectRuns } from "../sagas/select-runs.ts";
 import { plural, showTime } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 
 interface SagaListOptions extends ClientOptions, RunFilter {
   readonly limit: number;
@@ -22,22 +22,9 @@ interface SagaListOptions extends ClientOptions, RunFilter {
 /** The number of journals that are read concurrently. */
 const CONCURRENT_READS = 10;
 
-const runColumns: readonly Column[] = [
-  { title: "RUN" },
-  { title: "SAGA" },
-  { title: "STATUS" },
-  { title: "STARTED (UTC)" },
-  { title: "NOTE", shrink: true },
-];
+const runColumns = ["RUN", "SAGA", "STATUS", "STARTED (UTC)", shrink("NOTE")];
 
-const stepColumns: readonly Column[] = [
-  { title: "STEP" },
-  { title: "BEGAN (UTC)" },
-  { title: "TOOK", align: "right" },
-  { title: "STATE" },
-  { title: "COMPENSATION" },
-  { title: "NOTE", shrink: true },
-];
+const stepColumns = ["STEP", "BEGAN (UTC)", right("TOOK"), "STATE", "COMPENSATION", shrink("NOTE")];
 
 export async function list(context: CommandContext, options: SagaListOptions): Promise<void> {
   const { output } = context;

@@ -10,11 +10,10 @@ import { clusterHint } from "../invocation.ts";
 import { plural } from "../show.ts";
 
 const POLL_MS = 500;
-const columns = ["PASS", "TIME", "TABLETS", "INCOMPLETE", "REBUILT", "INCONSISTENT"].map((title) => ({ title }));
+const columns = ["PASS", "TIME", "TABLETS", "INCOMPLETE", "REBUILT", "INCONSISTENT"];
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
-  const client = await apiClient(context, options);
-  return show(context, await client.call(clusterRoutes.scrub));
+  return show(context, await apiClient(context, options).call(clusterRoutes.scrub));
 }
 
 export async function run(
@@ -22,10 +21,10 @@ export async function run(
   options: ClientOptions & { readonly wait?: boolean },
 ): Promise<ExitName> {
   const { output, signal } = context;
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   let current = await client.call(clusterRoutes.startScrub);
   if (options.wait !== true) {
-    output.record({ ...current });
+    output.record(current);
     output.line(`started; ${clusterHint("scrub status")} shows the progress`);
     return "success";
   }

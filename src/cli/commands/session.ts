@@ -7,27 +7,26 @@ import type { ExitName } from "../exit-codes.ts";
 import { clusterHint } from "../invocation.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import { plural, showDuration } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 type ListOptions = ClientOptions & { readonly limit: number };
 
-const sessionColumns: readonly Column[] = [
-  { title: "PID" },
-  { title: "NODE" },
-  { title: "USER", shrink: true },
-  { title: "DATABASE", shrink: true },
-  { title: "CLIENT", shrink: true },
-  { title: "STATE" },
-  { title: "FOR", align: "right" },
-  { title: "BLOCKED BY" },
-  { title: "STATEMENT", shrink: true },
+const sessionColumns = [
+  "PID",
+  "NODE",
+  shrink("USER"),
+  shrink("DATABASE"),
+  shrink("CLIENT"),
+  "STATE",
+  right("FOR"),
+  "BLOCKED BY",
+  shrink("STATEMENT"),
 ];
 
 export async function list(context: CommandContext, options: ListOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await apiClient(context, options);
-  const result = await client.call(sessionRoutes.list, { limit: options.limit });
+  const result = await apiClient(context, options).call(sessionRoutes.list, { limit: options.limit });
   const { sessions, total } = result;
   output.record(result);
   if (total === 0) output.note("There are no SQL sessions");
@@ -69,24 +68,20 @@ async function signal(
   action: "cancel" | "terminate",
   options: ClientOptions,
 ): Promise<SessionJson> {
-  const session = await (await apiClient(context, options)).call(sessionRoutes[action], { pid });
-  context.output.record({ ...session });
+  const session = await apiClient(context, options).call(sessionRoutes[action], { pid });
+  context.output.record(session);
   return session;
 }
 
 export async function top(context: CommandContext, options: ListOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await apiClient(context, options);
-  const result = await client.call(sessionRoutes.statements, { limit: options.limit });
+  const result = await apiClient(context, options).call(sessionRoutes.statements, { limit: options.limit });
   output.record(result);
   if (result.statements.length === 0)
     output.note("No statements have been counted. Run CREATE EXTENSION pg_stat_statements in each database");
   else
     output.table(
-      [
-        ...["TOTAL", "CALLS", "MEAN", "MAX", "ROWS"].map((title): Column => ({ title, align: "right" })),
-        ...["DATABASE", "USER", "STATEMENT"].map((title) => ({ title, shrink: true })),
-      ],
+      [...["TOTAL", "CALLS", "MEAN", "MAX", "ROWS"].map(right), ...["DATABASE", "USER", "STATEMENT"].map(shrink)],
       result.statements.map(({ totalMs, calls, maxMs, rows, database, user, statement }) => [
         ...[showDuration(totalMs), String(calls), showDuration(totalMs / calls), showDuration(maxMs)],
         ...[String(rows), database, user, statement].map(printable),

@@ -4,18 +4,12 @@ import { clusterRoutes } from "../../api/cluster.ts";
 import type { SettingInfo } from "../../coordination/replicated-settings.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import type { Column } from "../table.ts";
+import { shrink } from "../table.ts";
 
-const columns: readonly Column[] = [
-  { title: "NAME" },
-  { title: "VALUE" },
-  { title: "DEFAULT" },
-  { title: "DESCRIPTION", shrink: true },
-];
+const columns = ["NAME", "VALUE", "DEFAULT", shrink("DESCRIPTION")];
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options);
-  const { settings } = await client.call(clusterRoutes.settings);
+  const { settings } = await apiClient(context, options).call(clusterRoutes.settings);
   context.output.record({ settings });
   context.output.table(
     columns,
@@ -24,21 +18,20 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 }
 
 export async function get(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options);
-  const setting = await client.call(clusterRoutes.setting, { setting: name });
-  context.output.record({ ...setting });
+  const setting = await apiClient(context, options).call(clusterRoutes.setting, { setting: name });
+  context.output.record(setting);
   context.output.line(setting.value);
 }
 
 export async function set(context: CommandContext, name: string, value: string, options: ClientOptions): Promise<void> {
-  show(context, await (await apiClient(context, options)).call(clusterRoutes.setSetting, { setting: name, value }));
+  show(context, await apiClient(context, options).call(clusterRoutes.setSetting, { setting: name, value }));
 }
 
 export async function reset(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
-  show(context, await (await apiClient(context, options)).call(clusterRoutes.resetSetting, { setting: name }));
+  show(context, await apiClient(context, options).call(clusterRoutes.resetSetting, { setting: name }));
 }
 
 function show({ output }: CommandContext, setting: SettingInfo): void {
-  output.record({ ...setting });
+  output.record(setting);
   output.line(`${setting.name} = ${setting.value}`);
 }

@@ -18,7 +18,7 @@ import { jsonRows } from "../sql/json-rows.ts";
 import { LineReader } from "../sql/line-reader.ts";
 import { lineOfError, oneLine, splitStatements } from "../sql/statements.ts";
 import { readStdinText } from "../stdin.ts";
-import { type Column, fitsWidth } from "../table.ts";
+import { fitsWidth } from "../table.ts";
 import { printable, textWidth } from "../text-width.ts";
 
 interface SqlOptions extends SqlConnectOptions {
@@ -171,9 +171,9 @@ class SqlShell {
   /** Never truncates numbers or omits columns. Rows that still do not fit are shown expanded. */
   #table({ columns, rows }: Pick<SqlResponse, "columns" | "rows">): void {
     const output = this.#output;
-    const headers = columns.map(({ name, oid }): Column => {
+    const headers = columns.map(({ name, oid }) => {
       const isNumber = [20, 21, 23, 26, 700, 701, 1700].includes(oid);
-      return { title: printable(name), shrink: !isNumber, align: isNumber ? "right" : "left" };
+      return { title: printable(name), shrink: !isNumber, align: isNumber ? "right" : "left" } as const;
     });
     const cells = rows.map((row) => row.map((value) => printable((value ?? "").replaceAll("\n", "⏎"))));
     const { width } = output.style;

@@ -3,29 +3,21 @@
  * The exit code is 3 if a member does not respond, or a task has failed several times in a row.
  */
 import { taskRoutes } from "../../api/node.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { FAILURES_TO_WARN, type TaskStatus } from "../../ports/task-registry.ts";
+import { requestError } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { showDuration } from "../show.ts";
 import { type QueryOptions, queryMembers } from "../status/query-members.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 const PER_MEMBER_MS = 2_000;
 
-const columns: readonly Column[] = [
-  { title: "NODE" },
-  { title: "TASK" },
-  { title: "STATE" },
-  { title: "LAST SUCCESS" },
-  { title: "BACKLOG", align: "right" },
-  { title: "ERRORS", align: "right" },
-  { title: "LAST ERROR", shrink: true },
-];
+const columns = ["NODE", "TASK", "STATE", "LAST SUCCESS", right("BACKLOG"), right("ERRORS"), shrink("LAST ERROR")];
 
 interface MemberTasks {
   readonly id: string;
@@ -47,7 +39,7 @@ export async function statusTasks(context: CommandContext, options: ClientOption
   const problems = members.flatMap(problemsOf);
   output.record({ healthy: problems.length === 0, members, problems });
   output.table(columns, members.flatMap(rowsOf));
-  for (const problem of problems) output.note(`${output.noteStyle.bad("!")} ${printable(problem)}`);
+  for (const problem of problems) output.problem(printable(problem));
   return problems.length === 0 ? "success" : "unhealthy";
 }
 
@@ -57,8 +49,7 @@ async function tasksOf({ member, status }: MemberReport, limits: QueryOptions): 
   try {
     return { ...unknown, ...(await new ApiClient(member.clientUrls, limits).call(taskRoutes.list)), error: null };
   } catch (error) {
-    if (!(error instanceof AlthingError) || limits.signal.aborted) throw error;
-    return { ...unknown, error: error.message };
+    return { ...unknown, error: requestError(error, limits.signal).message };
   }
 }
 

@@ -68,6 +68,6 @@ export async function status(context: CommandContext, options: ClientOptions & {
   const expiries = details.flatMap((one) => one?.tls?.certificates ?? []).map(({ expiresAtMs }) => expiresAtMs);
   if (expiries.length > 0) output.note(`The nodes' certificates are valid until ${showDay(Math.min(...expiries))}`);
   for (const { problem, next } of warnings) output.note(`Warning: ${problem}. Next: ${next}`);
-  for (const { problem, next } of advice) output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${next}`);
+  for (const { problem, next } of advice) output.problem(`${problem}. Next: ${next}`);
   return advice.length === 0 ? "success" : "unhealthy";
 }

@@ -9,28 +9,27 @@ import { CliFailure } from "../failure.ts";
 import { parseBoundary, showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../show.ts";
 import type { Style } from "../style.ts";
-import type { Cell, Column } from "../table.ts";
+import { type Cell, right, shrink } from "../table.ts";
 
 /** The timeout of commands that wait until the tablet has applied the change. */
 const CHANGE_MS = 30_000;
 const BAR_WIDTH = 8;
 
-const columns: readonly Column[] = [
-  { title: "TABLET", align: "right" },
-  { title: "FROM", shrink: true },
-  { title: "TO", shrink: true },
-  { title: "NODES" },
-  { title: "SIZE", align: "right" },
-  { title: "" },
-  { title: "REQ/S", align: "right" },
-  { title: "LOCKS", align: "right" },
-  { title: "STATE" },
+const columns = [
+  right("TABLET"),
+  shrink("FROM"),
+  shrink("TO"),
+  "NODES",
+  right("SIZE"),
+  "",
+  right("REQ/S"),
+  right("LOCKS"),
+  "STATE",
 ];
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await apiClient(context, options);
-  const { tablets } = await client.call(tabletRoutes.list);
+  const { tablets } = await apiClient(context, options).call(tabletRoutes.list);
   output.record({ tablets });
   if (tablets.length === 0) {
     output.note("No tablets yet: the first transaction creates the keyspace");
@@ -98,15 +97,16 @@ export async function split(
   options: ClientOptions,
 ): Promise<void> {
   const at = arg === undefined ? {} : { at: parseBoundary(arg) };
-  const client = await apiClient(context, options, CHANGE_MS);
-  const { left, right } = await client.call(tabletRoutes.split, { tablet, ...at });
-  context.output.record({ left, right });
-  context.output.line(`split ${left}: its upper part is now tablet ${right}`);
+  const { left, right: upper } = await apiClient(context, options, CHANGE_MS).call(tabletRoutes.split, {
+    tablet,
+    ...at,
+  });
+  context.output.record({ left, right: upper });
+  context.output.line(`split ${left}: its upper part is now tablet ${upper}`);
 }
 
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options, CHANGE_MS);
-  await client.call(tabletRoutes.merge, { tablet });
+  await apiClient(context, options, CHANGE_MS).call(tabletRoutes.merge, { tablet });
   context.output.record({ tablet, merged: true });
   context.output.line(`merged ${tablet} with the next tablet`);
 }
@@ -120,15 +120,13 @@ export async function move(
 ): Promise<void> {
   const to = nodes.map(Number);
   if (new Set(to).size < to.length) throw new CliFailure("usage", "Cannot move the tablet: a node is given twice");
-  const client = await apiClient(context, options);
-  await client.call(tabletRoutes.move, { tablet, to, force: options.force });
+  await apiClient(context, options).call(tabletRoutes.move, { tablet, to, force: options.force });
   context.output.record({ tablet, to });
   context.output.line(`tablet ${tablet} moves to ${nodes.map(formatMemberId).join(", ")} and is pinned there`);
 }
 
 export async function unpin(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, options);
-  await client.call(tabletRoutes.unpin, { tablet });
+  await apiClient(context, options).call(tabletRoutes.unpin, { tablet });
   context.output.record({ tablet, pinned: false });
   context.output.line(`tablet ${tablet} is no longer pinned`);
 }

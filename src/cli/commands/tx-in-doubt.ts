@@ -1,21 +1,20 @@
 /** `althing tx` for the transactions of `althing/two-phase-commit`, and for the prepared transactions of SQL. */
 
 import { type InDoubtJson, twoPhaseCommitRoutes } from "../../api/two-phase-commit.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
 import { inDoubtAdvice, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE } from "../../tm/namespace.ts";
 import { parseTxId, txIdOfListed } from "../../tm/xid.ts";
-import { apiClient } from "../api-client.ts";
+import { apiClient, requestError } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import type { Output } from "../output.ts";
 import { plural, showDuration, showTime } from "../show.ts";
-import type { Column } from "../table.ts";
+import { type Column, right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 
 export interface TxOptions extends ClientOptions {
@@ -40,7 +39,7 @@ export function managedId(arg: string): string | undefined {
 }
 
 const columnsOf = (...titles: readonly string[]): readonly Column[] =>
-  titles.map((title, i) => (title === "AGE" ? { title, align: "right" } : { title, shrink: i === titles.length - 1 }));
+  titles.map((title, i) => (title === "AGE" ? right(title) : i === titles.length - 1 ? shrink(title) : title));
 
 function table(output: Output, titles: readonly string[], rows: readonly (readonly string[])[]): void {
   if (rows.length === 0) return;
@@ -55,7 +54,7 @@ export function readInDoubt(client: ApiClient, { namespace, limit }: TxOptions):
 
 export async function list(context: CommandContext, options: TxOptions): Promise<ExitName> {
   const { output } = context;
-  const report = await readInDoubt(await apiClient(context, options, READ_TIMEOUT_MS), options);
+  const report = await readInDoubt(apiClient(context, options, READ_TIMEOUT_MS), options);
   const problems = inDoubtAdvice(report, clusterHint);
   output.record({ ...report, problems });
   table(
@@ -99,7 +98,7 @@ export function printInDoubt(output: Output, report: InDoubtJson): void {
     }
   }
   for (const { problem, next } of inDoubtAdvice(report, clusterHint))
-    output.note(`${output.noteStyle.bad("!")} ${printable(problem)}. Next: ${next}`);
+    output.problem(`${printable(problem)}. Next: ${next}`);
 }
 
 function explain(client: ApiClient, id: string, { namespace }: TxOptions): Promise<TransactionReport> {
@@ -107,7 +106,7 @@ function explain(client: ApiClient, id: string, { namespace }: TxOptions): Promi
 }
 
 export async function why(context: CommandContext, id: string, options: TxOptions): Promise<void> {
-  const report = await explain(await apiClient(context, options, READ_TIMEOUT_MS), id, options);
+  const report = await explain(apiClient(context, options, READ_TIMEOUT_MS), id, options);
   const next = nextSafeAction(report, clusterHint);
   context.output.record({ ...report, next });
   printExplanation(context.output, report, next);
@@ -153,15 +152,14 @@ export async function resolve(
       next: clusterHint(inNamespace(`tx why ${id}`, namespace ?? DEFAULT_NAMESPACE)),
     });
   }
-  const client = await apiClient(context, options, SCAN_TIMEOUT_MS);
+  const client = apiClient(context, options, SCAN_TIMEOUT_MS);
   const { isNew } = await client.call(twoPhaseCommitRoutes.resolve, { txid: id, namespace, decision, reason, by });
   output.note(isNew ? `The decision ${decision} is stored` : `The log already had the decision ${decision}`);
   const scanned = await requestScan(client, options).catch((error: unknown) => {
-    if (!(error instanceof AlthingError) || context.signal.aborted) throw error;
-    output.note(`${output.noteStyle.bad("!")} ${printable(error.message)}`);
+    output.problem(printable(requestError(error, context.signal).message));
     return undefined;
   });
-  if (scanned?.managers === 0) output.note(`${output.noteStyle.bad("!")} No manager is live to apply it`);
+  if (scanned?.managers === 0) output.problem("No manager is live to apply it");
   const isScanned = scanned !== undefined && scanned.managers > 0 && scanned.resources.every((it) => it.error === null);
   const report = await explain(client, id, options);
   const isApplied = isScanned && report.state === null;
@@ -180,7 +178,7 @@ export async function forget(context: CommandContext, arg: string, options: TxOp
     });
   }
   const { namespace, force } = options;
-  await (await apiClient(context, options)).call(twoPhaseCommitRoutes.forget, { txid: id, namespace, force });
+  await apiClient(context, options).call(twoPhaseCommitRoutes.forget, { txid: id, namespace, force });
   context.output.record({ forgotten: id });
   context.output.line(`Forgot ${id}.`);
 }
@@ -199,7 +197,7 @@ const verdictTexts = {
 export async function scan(context: CommandContext, options: TxOptions): Promise<ExitName> {
   const { output } = context;
   const { dryRun = false, namespace = DEFAULT_NAMESPACE } = options;
-  const result = await requestScan(await apiClient(context, options, SCAN_TIMEOUT_MS), options);
+  const result = await requestScan(apiClient(context, options, SCAN_TIMEOUT_MS), options);
   const { managers, resources, branches } = result;
   if (managers === 0) {
     const reason = `the namespace ${namespace} has no live manager, and nodes cannot reach its resources`;

@@ -3,14 +3,14 @@
 import type { SessionJson } from "../../api/sessions.ts";
 import { type TransactionJson, tabletRoutes, type WaitJson } from "../../api/tablets.ts";
 import type { InDoubtJson, PreparedJson } from "../../api/two-phase-commit.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { hasCode } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { preparedAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
 import { parseTransactionId, processOf } from "../../txn/transaction-id.ts";
-import { apiClient } from "../api-client.ts";
+import { apiClient, requestError } from "../api-client.ts";
 import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
@@ -20,31 +20,24 @@ import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import type { Output } from "../output.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import { showDuration } from "../show.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 import { printable } from "../text-width.ts";
 import type { TxOptions } from "./tx-in-doubt.ts";
 import * as managed from "./tx-in-doubt.ts";
 
-const columns: readonly Column[] = [
-  { title: "TRANSACTION" },
-  { title: "AGE", align: "right" },
-  { title: "STATE" },
-  { title: "NODE" },
-  { title: "KEYS", shrink: true },
-  { title: "WAITS FOR", shrink: true },
-];
+const columns = ["TRANSACTION", right("AGE"), "STATE", "NODE", shrink("KEYS"), shrink("WAITS FOR")];
 
 const PRINTED_KEYS_MAX = 3;
 
 export async function list(context: CommandContext, options: TxOptions): Promise<ExitName> {
   if (options.inDoubt === true) return await managed.list(context, options);
   const { output } = context;
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const { transactions, silentNodes } = await client.call(tabletRoutes.transactions);
   const unavailable = await unavailableTablets(client);
   if (unavailable !== undefined) {
     const more = "transactions that wait there are not shown";
-    output.note(`${output.noteStyle.bad("!")} ${unavailable.problem}, and ${more}. Next: ${unavailable.next}`);
+    output.problem(`${unavailable.problem}, and ${more}. Next: ${unavailable.next}`);
   }
   const isPartial = noteSilentNodes(output, silentNodes, "transactions that wait there") || unavailable !== undefined;
   // The logs are rows, so reading them would wait for the same tablets.
@@ -66,7 +59,7 @@ async function tryInDoubt(
   try {
     return await managed.readInDoubt(client, options);
   } catch (error) {
-    if (!(error instanceof AlthingError) || hasCode(error, "REQUEST_INVALID") || signal.aborted) throw error;
+    if (requestError(error, signal).code === "REQUEST_INVALID") throw error;
     return undefined;
   }
 }
@@ -171,7 +164,7 @@ export async function why(context: CommandContext, arg: string, options: TxOptio
   if (managedId !== undefined) return await managed.why(context, managedId, options);
   const { output } = context;
   const id = idOf(arg, options);
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const lookUp = (transaction: string): Promise<TransactionJson> =>
     client.call(tabletRoutes.transaction, { transaction });
   const lookUpHolder: LookUp = async (transaction) => {
@@ -255,7 +248,7 @@ export async function resolve(
   const managedId = managed.managedId(arg);
   if (managedId !== undefined) return await managed.resolve(context, managedId, decision, options);
   const id = idOf(arg, options);
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   const inSql = (await preparedInSql(context, client)).get(id);
   if (inSql !== undefined) {
     const reason = "it is prepared in SQL, so the cluster does not know its decision; nothing was changed";

@@ -6,23 +6,16 @@ import { showVersions } from "../../config/cluster-version.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { clusterHint } from "../invocation.ts";
-import type { Column } from "../table.ts";
+import { shrink } from "../table.ts";
 
 /** Longer than the node waits for the members, so that its error names them. */
 const TIMEOUT_MS = 30_000;
 
-const columns: readonly Column[] = [
-  { title: "ID" },
-  { title: "NAME", shrink: true },
-  { title: "VERSION" },
-  { title: "COMMIT" },
-  { title: "CLUSTER VERSIONS" },
-];
+const columns = ["ID", shrink("NAME"), "VERSION", "COMMIT", "CLUSTER VERSIONS"];
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const client = await apiClient(context, { ...options, timeout: options.timeout ?? TIMEOUT_MS });
-  const response = await client.call(clusterRoutes.upgrade);
+  const response = await apiClient(context, options, TIMEOUT_MS).call(clusterRoutes.upgrade);
   output.record(response);
   output.table(
     columns,
@@ -47,8 +40,7 @@ function stateOf({ active, pending, target, blockers }: ResponseOf<typeof cluste
 }
 
 export async function finalize(context: CommandContext, options: ClientOptions): Promise<void> {
-  const client = await apiClient(context, { ...options, timeout: options.timeout ?? TIMEOUT_MS });
-  const { from, to } = await client.call(clusterRoutes.finalize);
+  const { from, to } = await apiClient(context, options, TIMEOUT_MS).call(clusterRoutes.finalize);
   context.output.record({ from, to });
   context.output.line(from === to ? `cluster version ${to} is already active` : `cluster version ${to} is active`);
 }

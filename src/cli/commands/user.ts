@@ -7,7 +7,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint, hint } from "../invocation.ts";
-import type { Column } from "../table.ts";
+import { right, shrink } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { permissionOf, showPermission } from "../users/permission-text.ts";
@@ -17,19 +17,13 @@ interface UserCreateOptions extends ClientOptions {
   readonly password?: boolean;
 }
 
-const columns: readonly Column[] = [
-  { title: "NAME" },
-  { title: "PERMISSIONS", shrink: true },
-  { title: "KEYS", align: "right" },
-  { title: "PASSWORD" },
-];
+const columns = ["NAME", shrink("PERMISSIONS"), right("KEYS"), "PASSWORD"];
 
 export async function create(context: CommandContext, name: string, options: UserCreateOptions): Promise<void> {
   const { output } = context;
   const admin = options.admin === true;
   const password = options.password === true ? { password: await readSecret(context, `password of ${name}`) } : {};
-  const client = await apiClient(context, options);
-  await client.call(userRoutes.create, { name, admin, ...password });
+  await apiClient(context, options).call(userRoutes.create, { name, admin, ...password });
   output.record({ name, admin });
   output.line(`created ${name}`);
   if (!admin) output.note(`Grant ${name} permissions: ${clusterHint(`user grant ${name} all database:althing`)}`);
@@ -40,7 +34,7 @@ export async function create(context: CommandContext, name: string, options: Use
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const users = await allUsers(await apiClient(context, options));
+  const users = await allUsers(apiClient(context, options));
   output.record({ users });
   if (users.length === 0) {
     output.note(`No users yet: ${clusterHint("user create NAME")}`);
@@ -69,8 +63,8 @@ export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> 
 
 export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const user = await (await apiClient(context, options)).call(userRoutes.show, { name });
-  output.record({ ...user });
+  const user = await apiClient(context, options).call(userRoutes.show, { name });
+  output.record(user);
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
   for (const role of user.roles) output.line(`  role  ${role}`);
   for (const permission of user.permissions) output.line(`  allow ${showPermission(permission)}`);
@@ -81,7 +75,7 @@ export async function show(context: CommandContext, name: string, options: Clien
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await (await apiClient(context, options)).call(userRoutes.remove, { name });
+  await apiClient(context, options).call(userRoutes.remove, { name });
   output.record({ name, deleted: true });
   output.line(`deleted ${name}, with all access keys and tokens`);
 }
@@ -116,8 +110,8 @@ export async function changePermissions(
       : actions === "role"
         ? { roles: [resource] }
         : { permissions: [permissionOf(actions, resource)] };
-  const user = await (await apiClient(context, options)).call(userRoutes[change], { name, ...request });
-  output.record({ ...user });
+  const user = await apiClient(context, options).call(userRoutes[change], { name, ...request });
+  output.record(user);
   const permissions = user.admin ? ["everything"] : grantsOf(user);
   output.line(`${name} has ${permissions.length === 0 ? "no permissions" : `permissions: ${permissions.join("; ")}`}`);
 }

@@ -2,15 +2,15 @@
 
 import { formatId } from "../../client/etcd/format-id.ts";
 import type { KeyValue } from "../../coordination/messages.ts";
-import type { Cell, Column } from "../table.ts";
+import { type Cell, type Column, right, shrink } from "../table.ts";
 import { jsonBytes, showBytesOf } from "./text.ts";
 
 export const keyValueColumns: readonly Column[] = [
-  { title: "KEY", shrink: true },
-  { title: "VALUE", shrink: true },
-  { title: "REVISION", align: "right" },
-  { title: "VERSION", align: "right" },
-  { title: "LEASE" },
+  shrink("KEY"),
+  shrink("VALUE"),
+  right("REVISION"),
+  right("VERSION"),
+  "LEASE",
 ];
 
 export function keyValueRow(found: KeyValue): readonly Cell[] {

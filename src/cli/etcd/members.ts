@@ -4,15 +4,9 @@ import { splitAddress } from "../../base/split-address.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { Member } from "../../coordination/messages.ts";
 import { CliFailure } from "../failure.ts";
-import type { Cell, Column } from "../table.ts";
+import { type Cell, type Column, shrink } from "../table.ts";
 
-export const memberColumns: readonly Column[] = [
-  { title: "ID" },
-  { title: "NAME" },
-  { title: "KIND" },
-  { title: "CLIENTS", shrink: true },
-  { title: "PEERS", shrink: true },
-];
+export const memberColumns: readonly Column[] = ["ID", "NAME", "KIND", shrink("CLIENTS"), shrink("PEERS")];
 
 const withoutScheme = (url: string): string => url.replace(/^https?:\/\//, "");
 

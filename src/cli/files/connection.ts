@@ -9,7 +9,7 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
-import { CliFailure, toFailure } from "../failure.ts";
+import { toFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 
 export interface FilesConnection {
@@ -40,18 +40,11 @@ export async function withFiles<T>(
       files: new Files(service, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() }),
     });
   } catch (error) {
-    throw withHint(error);
+    const next = error instanceof AlthingError ? nextStep(error) : undefined;
+    throw next === undefined ? error : toFailure(error).with({ next });
   } finally {
     service.close();
   }
-}
-
-function withHint(error: unknown): unknown {
-  if (!(error instanceof AlthingError)) return error;
-  const next = nextStep(error);
-  if (next === undefined) return error;
-  const { exit, message } = toFailure(error);
-  return new CliFailure(exit, message, { code: error.code, next, cause: error });
 }
 
 function nextStep({ details }: AlthingError): string | undefined {

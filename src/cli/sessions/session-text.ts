@@ -20,7 +20,7 @@ export function showSession({ pid, user, database, client, application, state, s
 export function noteSilentNodes(output: Output, nodes: readonly number[], missing: string): boolean {
   for (const node of nodes) {
     const problem = `node ${formatMemberId(node)} did not respond, so ${missing} may be missing`;
-    output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${clusterHint("status")}`);
+    output.problem(`${problem}. Next: ${clusterHint("status")}`);
   }
   return nodes.length > 0;
 }

@@ -7,7 +7,7 @@ import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { showBytes } from "../show.ts";
-import type { Column } from "../table.ts";
+import { type Column, right, shrink } from "../table.ts";
 import type { QueryOptions } from "./query-members.ts";
 
 /** The node waits up to two seconds for the others. */
@@ -34,12 +34,12 @@ export async function queryReplication(
 }
 
 export const diskColumns: readonly Column[] = [
-  { title: "NODE" },
-  { title: "DISK", shrink: true },
-  { title: "STATE" },
-  { title: "BLOBS", align: "right" },
-  { title: "SIZE", align: "right" },
-  { title: "FREE", align: "right" },
+  "NODE",
+  shrink("DISK"),
+  "STATE",
+  right("BLOBS"),
+  right("SIZE"),
+  right("FREE"),
 ];
 
 /** The disks of the nodes that have several. */

@@ -152,11 +152,10 @@ describe("a node that is no member", () => {
   const error = "the member has been removed from the cluster";
   const removed = { ...up(3n, { leader: 0n, removedAsOf: 42, raftIndex: 40, errors: [error] }), isNonMember: true };
   const plain = { ok: String, bad: String, accent: String };
+  const titles = statusColumns.map((column) => (typeof column === "string" ? column : column.title));
   const cells = (report: MemberReport): Readonly<Record<string, string>> => {
     const row = reportRow(report, appliedBy([report, up(1n)]), plain);
-    return Object.fromEntries(
-      row.map((cell, i) => [statusColumns[i]?.title ?? "", typeof cell === "string" ? cell : cell.text]),
-    );
+    return Object.fromEntries(row.map((cell, i) => [titles[i] ?? "", typeof cell === "string" ? cell : cell.text]));
   };
 
   test("a removed node is shown as removed in the table and in JSON, without a lag", () => {

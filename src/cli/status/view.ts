@@ -5,22 +5,22 @@ import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
 import { showBytes, showTerm } from "../show.ts";
 import type { Style } from "../style.ts";
-import type { Cell, Column } from "../table.ts";
+import { type Cell, type Column, right, shrink } from "../table.ts";
 
 export const statusColumns: readonly Column[] = [
-  { title: "ID" },
-  { title: "NAME" },
-  { title: "ROLE" },
-  { title: "ADDRESS", shrink: true },
-  { title: "VERSION" },
-  { title: "ENGINE" },
-  { title: "DATA SIZE", align: "right" },
-  { title: "ON DISK", align: "right" },
-  { title: "REVISION", align: "right" },
-  { title: "TERM", align: "right" },
-  { title: "APPLIED", align: "right" },
-  { title: "LAG", align: "right" },
-  { title: "HEALTH", shrink: true },
+  "ID",
+  "NAME",
+  "ROLE",
+  shrink("ADDRESS"),
+  "VERSION",
+  "ENGINE",
+  right("DATA SIZE"),
+  right("ON DISK"),
+  right("REVISION"),
+  right("TERM"),
+  right("APPLIED"),
+  right("LAG"),
+  shrink("HEALTH"),
 ];
 
 /** The highest commit index; the lag of each member is counted from it. */

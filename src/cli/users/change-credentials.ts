@@ -16,7 +16,7 @@ export async function changeCredentials<R extends (typeof userRoutes)["setPasswo
   route: R,
   input: InputOf<R>,
 ): Promise<ResponseOf<R>> {
-  const client = await apiClient(context, options);
+  const client = apiClient(context, options);
   try {
     return await client.call(route, input);
   } catch (error) {
