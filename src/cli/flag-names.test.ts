@@ -39,12 +39,7 @@ describe("flags", () => {
     ["status --endpoint=h", "--endpoint", "--endpoints"],
     ["recover a --to b", "--to", "--dir"],
     ["kv watch a --count 1", "--count", "--limit"],
-    ["kv elect a --listen", "--listen", "--observe"],
-    ["ring plan --nodes a,b", "--nodes", "--current"],
-    ["ring plan --current a,b --weight a=2", "--weight", "--reweight"],
-    ["fs snapshot a b --remove", "--remove", "--delete"],
-    ["demo --seconds 60", "--seconds", "--timeout"],
-  ])("%s fails and names the new flag", async (line, old, current) => {
+  ])("%s fails and names the common flag", async (line, old, current) => {
     const program = createProgram();
     const argv = line.split(" ");
     const error: unknown = await program.parseAsync(argv, { from: "user" }).catch((caught: unknown) => caught);

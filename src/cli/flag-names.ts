@@ -1,4 +1,4 @@
-/** Each concept has one flag in all commands. These tables let a usage error name that flag. */
+/** Each concept has one flag in all commands. This table lets a usage error name that flag. */
 
 /** Other spellings of a concept, by the flag that all commands use. No command may define one of them. */
 export const synonyms: Readonly<Record<string, readonly string[]>> = {
@@ -13,15 +13,7 @@ export const synonyms: Readonly<Record<string, readonly string[]>> = {
   "--force": ["--overwrite", "--yes"],
 };
 
-/** Flags that were renamed in one command, because they have another meaning in other commands. */
-const renamed: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  demo: { "--seconds": "--timeout" },
-  "kv elect": { "--listen": "--observe" },
-  "ring plan": { "--nodes": "--current", "--weight": "--reweight" },
-  "fs snapshot": { "--remove": "--delete" },
-};
-
-/** The flag that replaces `flag` in the command at `path`, for example `ring plan`. The command may not have it. */
-export function replacementOf(path: string, flag: string): string | undefined {
-  return renamed[path]?.[flag] ?? Object.keys(synonyms).find((name) => synonyms[name]?.includes(flag) === true);
+/** The flag that means the same as `flag`. A command may not have it. */
+export function replacementOf(flag: string): string | undefined {
+  return Object.keys(synonyms).find((name) => synonyms[name]?.includes(flag) === true);
 }

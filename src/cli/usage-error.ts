@@ -24,7 +24,7 @@ export function usageFailure(program: Command, argv: readonly string[], error: C
     .replace(/^error: /, "")
     .replaceAll("\n", " ")
     .replace(/\.$/, "");
-  const reason = renamedFlag(command, names.join(" "), argv) ?? message;
+  const reason = misspelledFlag(command, argv) ?? message;
   return new CliFailure("usage", `Cannot run ${["althing", ...names].join(" ")}: ${reason}`, {
     next: hint([...names, "--help"].join(" ")),
     code: "USAGE",
@@ -32,11 +32,11 @@ export function usageFailure(program: Command, argv: readonly string[], error: C
 }
 
 /** Searches the arguments, because commander reports a missing required flag before an unknown one. */
-function renamedFlag(command: Command, path: string, argv: readonly string[]): string | undefined {
+function misspelledFlag(command: Command, argv: readonly string[]): string | undefined {
   for (const word of argv) {
     if (word === "--") break;
     const flag = word.replace(/=.*/s, "");
-    const replacement = replacementOf(path, flag);
+    const replacement = replacementOf(flag);
     if (replacement !== undefined && command.options.some(({ long }) => long === replacement)) {
       return `unknown option '${flag}' (Did you mean ${replacement}?)`;
     }

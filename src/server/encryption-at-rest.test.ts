@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { masterKeyAdvice } from "../cli/status/master-keys.ts";
+import { masterKeyAdvice } from "../cli/status/advice.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { nodeDefaults } from "../config/node-config.ts";
 import { digestOf } from "../fs/files/upload.ts";

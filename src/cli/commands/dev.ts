@@ -19,12 +19,11 @@ import { CA_KEY_FILE } from "../certs/cluster-directory.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { Administrator, type S3Access } from "../dev/administrator.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
-import { consoleLink, writeRedirect } from "../dev/console-link.ts";
+import { consoleLink, openPage, writeRedirect } from "../dev/console-link.ts";
 import { lockDirectory } from "../dev/directory-lock.ts";
 import { hasOtherCredentials } from "../dev/first-user.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
-import { openPage } from "../dev/open-page.ts";
 import { actOnNode } from "../dev/page-actions.ts";
 import {
   type ClusterPlan,

@@ -107,6 +107,12 @@ const relations: Readonly<Record<string, number>> = {
 /** The maximum length of the input that an error message quotes. */
 const QUOTED_LENGTH_MAX = 200;
 
+const mod = { target: CompareTarget.MOD, type: "modRevision" } as const;
+const create = { target: CompareTarget.CREATE, type: "createRevision" } as const;
+const version = { target: CompareTarget.VERSION, type: "version" } as const;
+/** By their names and abbreviations in etcdctl. */
+const integerTargets = new Map(Object.entries({ mod, m: mod, create, c: create, version, ver: version }));
+
 function parseCompare(line: string): CompareInput {
   const match = /^(\w+)\(("(?:[^"\\]|\\.)*")\)\s*(=|!=|<|>)\s*("(?:[^"\\]|\\.)*"|\S+)$/.exec(line);
   const [, what, quotedKey, relation, operand] = match ?? [];
@@ -116,28 +122,10 @@ function parseCompare(line: string): CompareInput {
   const key = utf8(unquote(quotedKey));
   const value = textOf(operand);
   const common = { key, result: relations[relation] ?? CompareResult.EQUAL };
+  const integer = integerTargets.get(what);
+  if (integer !== undefined)
+    return { ...common, target: integer.target, targetUnion: { type: integer.type, value: parseInteger(value, line) } };
   switch (what) {
-    case "mod":
-    case "m":
-      return {
-        ...common,
-        target: CompareTarget.MOD,
-        targetUnion: { type: "modRevision", value: parseInteger(value, line) },
-      };
-    case "create":
-    case "c":
-      return {
-        ...common,
-        target: CompareTarget.CREATE,
-        targetUnion: { type: "createRevision", value: parseInteger(value, line) },
-      };
-    case "version":
-    case "ver":
-      return {
-        ...common,
-        target: CompareTarget.VERSION,
-        targetUnion: { type: "version", value: parseInteger(value, line) },
-      };
     case "value":
     case "val":
       return { ...common, target: CompareTarget.VALUE, targetUnion: { type: "value", value: utf8(value) } };

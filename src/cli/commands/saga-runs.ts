@@ -3,10 +3,13 @@
 import { Console } from "node:console";
 import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { pathToFileURL } from "node:url";
+import path from "node:path";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
+import { moduleTypeAdvice } from "../../host/module-type.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
 import type { RunView } from "../../saga/journal.ts";
@@ -21,7 +24,6 @@ import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import { parseJson } from "../json.ts";
 import { withSagas } from "../sagas/connection.ts";
-import { sagasIn } from "../sagas/saga-file.ts";
 import { jsonOrText, type RunFilter, selectRuns } from "../sagas/select-runs.ts";
 
 interface SagaStartOptions extends ClientOptions {
@@ -161,12 +163,6 @@ export async function replay(context: CommandContext, file: string, journals: st
   return incompatible === 0 ? "success" : "failure";
 }
 
-/** With `--json`, stdout contains only records, so what the sagas log goes to stderr until the process ends. */
-function loadSagas({ output }: CommandContext, file: string): Promise<readonly AnySaga[]> {
-  if (output.json) globalThis.console = new Console(process.stderr);
-  return sagasIn(file);
-}
-
 function parsed(line: string, where: string): ExportedRun {
   const run = parseJson(line) as ExportedRun | undefined; // only the fields that are likely to be wrong are checked
   if (typeof run?.run === "string" && Array.isArray(run.entries)) return run;
@@ -198,3 +194,25 @@ const startOptions = ({
   ...(id === undefined ? {} : { id }),
   ...{ queue, key, priority, delayMs: delay, startAt },
 });
+
+/** The sagas that a TypeScript or JavaScript file exports. */
+async function loadSagas({ output }: CommandContext, file: string): Promise<readonly AnySaga[]> {
+  // With `--json`, stdout contains only records, so what the sagas log goes to stderr until the process ends.
+  if (output.json) globalThis.console = new Console(process.stderr);
+  let module: object;
+  try {
+    module = (await import(pathToFileURL(path.resolve(file)).href)) as object; // a module is an object of its exports
+  } catch (cause) {
+    throw new CliFailure("usage", `Cannot load ${file}: ${messageOf(cause)}${moduleTypeAdvice(cause)}`, { cause });
+  }
+  const sagas = Object.values(module).flat().filter(isSaga);
+  if (sagas.length > 0) return sagas;
+  throw new CliFailure("usage", `Cannot find a saga in ${file}: export what saga() returns`);
+}
+
+const isSaga = (value: unknown): value is AnySaga =>
+  typeof value === "object" &&
+  value !== null &&
+  typeof Reflect.get(value, "name") === "string" &&
+  typeof Reflect.get(value, "version") === "number" &&
+  typeof Reflect.get(value, "run") === "function";

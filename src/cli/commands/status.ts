@@ -5,14 +5,17 @@ import { showDay, tlsAdvice } from "../../client/health/tls-advice.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { clusterHint, hint } from "../invocation.ts";
-import { confinementAdvice, diagnose } from "../status/advice.ts";
-import { inDoubtWarnings } from "../status/in-doubt.ts";
-import { masterKeyAdvice } from "../status/master-keys.ts";
-import { nodeDetails } from "../status/node-details.ts";
+import {
+  confinementAdvice,
+  diagnose,
+  inDoubtWarnings,
+  masterKeyAdvice,
+  nodeDetails,
+  restoreHoldWarnings,
+  upgradeAdvice,
+} from "../status/advice.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { diskColumns, diskRows, queryReplication, replicationSummary } from "../status/replication.ts";
-import { restoreHoldWarnings } from "../status/restore-hold.ts";
-import { upgradeAdvice } from "../status/upgrade-advice.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 import { statusTasks } from "./status-tasks.ts";
 
@@ -40,9 +43,9 @@ export async function status(context: CommandContext, options: ClientOptions & {
   warnings.push(...upgradeAdvice(details));
   if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0) {
     const [inDoubt, ofKeys, ofHold] = await Promise.all([
-      inDoubtWarnings(reports, limits, clusterHint),
+      inDoubtWarnings(reports, limits),
       masterKeyAdvice(client.endpoint, limits),
-      restoreHoldWarnings(client.endpoint, limits, clusterHint),
+      restoreHoldWarnings(client.endpoint, limits),
     ]);
     warnings.push(...inDoubt, ...ofHold);
     advice.push(...ofKeys);

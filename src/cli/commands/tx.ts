@@ -1,10 +1,11 @@
 /** `althing tx list | why | resolve`: transactions that block others. Those in doubt go to `tx-in-doubt.ts`. */
 
 import type { SessionJson } from "../../api/sessions.ts";
-import { type TransactionJson, tabletRoutes, type WaitJson } from "../../api/tablets.ts";
+import { tabletRoutes, type TransactionJson, type WaitJson } from "../../api/tablets.ts";
 import type { InDoubtJson, PreparedJson } from "../../api/two-phase-commit.ts";
 import { hasCode } from "../../base/errors.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
+import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import { preparedAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
@@ -16,7 +17,6 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
-import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import type { Output } from "../output.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import { showDuration } from "../show.ts";
@@ -278,4 +278,19 @@ function idOf(arg: string, { namespace }: TxOptions): string {
   throw new CliFailure("usage", `Cannot find the transaction ${printable(arg.slice(0, 64))}: ${reason}`, {
     next: clusterHint("tx list"),
   });
+}
+
+const LISTED_MAX = 5;
+
+/** Requests for the keys of a tablet without a leader block, and listings are incomplete. Undefined: there is none. */
+async function unavailableTablets(client: ApiClient): Promise<Advice | undefined> {
+  const { tablets } = await client.call(tabletRoutes.list);
+  const unavailable = tablets.filter(({ leader }) => leader === null).map(({ tablet }) => tablet);
+  if (unavailable.length === 0) return undefined;
+  const named = unavailable.slice(0, LISTED_MAX).join(", ") + (unavailable.length > LISTED_MAX ? ", …" : "");
+  const subject =
+    unavailable.length === 1
+      ? `tablet ${named} has`
+      : `${unavailable.length} of ${tablets.length} tablets (${named}) have`;
+  return { problem: `${subject} no leader`, next: `${clusterHint("tablet list")} shows their nodes` };
 }

@@ -10,27 +10,22 @@ export type DevAction =
 
 export const KEYS_HELP = "c open the console · k kill the leader · 1-9 kill that node · r restart · s status · q quit";
 
-/** The action of a key press on a terminal in raw mode, in which Ctrl-C arrives as a character. */
+/** On a terminal in raw mode, Ctrl-C and Ctrl-D arrive as characters. */
+const keys: Readonly<Record<string, DevAction>> = {
+  c: { type: "console" },
+  k: { type: "kill-leader" },
+  r: { type: "restart", id: undefined },
+  s: { type: "status" },
+  h: { type: "help" },
+  "?": { type: "help" },
+  q: { type: "quit" },
+  "\u0003": { type: "quit" },
+  "\u0004": { type: "quit" },
+};
+
+/** `key` is one character. */
 export function actionOfKey(key: string): DevAction | undefined {
-  switch (key) {
-    case "c":
-      return { type: "console" };
-    case "k":
-      return { type: "kill-leader" };
-    case "r":
-      return { type: "restart", id: undefined };
-    case "s":
-      return { type: "status" };
-    case "h":
-    case "?":
-      return { type: "help" };
-    case "q":
-    case "\u0003":
-    case "\u0004":
-      return { type: "quit" };
-    default:
-      return /^[1-9]$/.test(key) ? { type: "kill", id: Number(key) } : undefined;
-  }
+  return /^[1-9]$/.test(key) ? { type: "kill", id: Number(key) } : keys[key];
 }
 
 /** The action of one line on stdin with `--json`: `kill [ID]`, `restart [ID]`, `status`, `quit`. */

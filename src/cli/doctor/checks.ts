@@ -17,8 +17,7 @@ import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
 import { showBytes, showDuration } from "../show.ts";
-import { type Finding, findingsOf } from "./finding.ts";
-import { nearestExisting } from "./nearest-existing.ts";
+import { type Finding, findingsOf, nearestExisting } from "./finding.ts";
 
 /** The supported versions are those of `engines` in package.json; `main.ts` has already rejected older ones. */
 export function checkNode(): Finding {

@@ -14,8 +14,7 @@ import { checkDataFormat, checkDataVersion } from "../../node/data-directory.ts"
 import { CliFailure, toFailure } from "../failure.ts";
 import { readJsonFile } from "../local-files.ts";
 import { type Profile, readProfile } from "../profile.ts";
-import { type Finding, findingsOf } from "./finding.ts";
-import { nearestExisting } from "./nearest-existing.ts";
+import { type Finding, findingsOf, nearestExisting } from "./finding.ts";
 
 const { ok, fail } = findingsOf("data directory");
 

@@ -1,11 +1,11 @@
 /** Reads the replication report for `althing status`. */
 
 import { clusterRoutes } from "../../api/cluster.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
+import { requestError } from "../api-client.ts";
 import { showBytes } from "../show.ts";
 import { type Column, right, shrink } from "../table.ts";
 import type { QueryOptions } from "./query-members.ts";
@@ -27,9 +27,9 @@ export async function queryReplication(
     const client = new ApiClient(leader.member.clientUrls, { ...options, timeoutMs: TIMEOUT_MS });
     return { report: await client.call(clusterRoutes.replication) };
   } catch (error) {
-    if (options.signal.aborted || !(error instanceof AlthingError)) throw error;
-    if (hasCode(error, "NOT_FOUND")) return {};
-    return { failure: { problem: `the state of replication is unknown: ${error.message}`, next: "try again" } };
+    const { code, message } = requestError(error, options.signal);
+    if (code === "NOT_FOUND") return {};
+    return { failure: { problem: `the state of replication is unknown: ${message}`, next: "try again" } };
   }
 }
 
