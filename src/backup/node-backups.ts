@@ -1,11 +1,9 @@
 /** Backups on one node: wires the job runner, the worker that writes data files, and the operations of the API. */
 import { AssertionError } from "../base/assert.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
 import { SNAPSHOT_HOLDS } from "../database/held-snapshot.ts";
 import { BLOB_HOLDS, type BlobExport } from "../fs/upkeep/holds.ts";
-import { CallService } from "../group/peers/node-calls.ts";
 import { encodeTuple } from "../keyspace/tuple.ts";
 import type { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
@@ -14,6 +12,7 @@ import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import type { BackupEnvironment, BackupLimits } from "./backup-environment.ts";
 import type { WorkRequest } from "./create/backup-worker.ts";
 import { Pacer } from "./create/pacer.ts";
+import { workCall, type WorkResponse } from "./create/work-call.ts";
 import type { JobCode } from "./job-code.ts";
 import { BackupJobs } from "./jobs/backup-jobs.ts";
 import { ClusterTime } from "./jobs/cluster-time.ts";
@@ -100,7 +99,7 @@ export class NodeBackups {
       calendar: async () => (await load()).calendar,
       isSameDirectory: async (a, b) => await (await load()).isSameDirectory(a, b),
       wakeRunner: () => {
-        if (meta.leader !== undefined) calls.notify(meta.leader, CallService.backups, EMPTY_BYTES);
+        if (meta.leader !== undefined) workCall.notify(calls, meta.leader, undefined);
       },
     });
     const kindOf = async (name: string): Promise<JobKind | undefined> => {
@@ -109,7 +108,7 @@ export class NodeBackups {
     };
     const { retryMs } = env.limits;
     this.runner = new JobRunner({ ports, time, meta, rows, jobs: this.jobs, holds, hasKeyspace, kindOf, retryMs });
-    calls.handle(CallService.backups, (request) => this.#serve(request));
+    workCall.handle(calls, (request) => this.#serve(request));
   }
 
   /**
@@ -138,19 +137,16 @@ export class NodeBackups {
     this.runner.close();
   }
 
-  /** An empty request wakes the runner. Errors are part of the response, so that they keep their advice. */
-  async #serve(request: Uint8Array): Promise<Uint8Array> {
-    if (request.length === 0) {
+  async #serve(request: WorkRequest | undefined): Promise<WorkResponse | undefined> {
+    if (request === undefined) {
       this.runner.wake();
-      return EMPTY_BYTES;
+      return undefined;
     }
     try {
-      const { doWork } = await this.#load();
-      const work = JSON.parse(fromUtf8(request)) as WorkRequest; // a member wrote it
-      return utf8(JSON.stringify(await doWork(this.env, work)));
+      return await (await this.#load()).doWork(this.env, request);
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      return utf8(JSON.stringify({ error: jobErrorOf(error) }));
+      return { error: jobErrorOf(error) };
     }
   }
 }

@@ -1,13 +1,13 @@
 /** Distributes the work of one backup over the nodes, with about one request per node at a time. */
 
 import type { JobError } from "../../api/backups.ts";
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { assert } from "../../base/assert.ts";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { CallService } from "../../group/peers/node-calls.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
 import { isTransient, type RunningJob } from "../jobs/job-run.ts";
 import type { WorkRequest, WorkResult } from "./backup-worker.ts";
+import { workCall } from "./work-call.ts";
 
 /** Enough for a file over a link of 2 Mbit/s. A node that has crashed fails its calls immediately. */
 const CALL_MS = 180_000;
@@ -44,15 +44,15 @@ export class WorkerPool {
   /** Sends the work to the least busy of `nodes`, and after a transient error to the others. */
   async call(nodes: readonly NodeId[], work: WorkRequest["work"]): Promise<WorkResult> {
     const { id: backup, target, secrets, signal } = this.#job;
-    const request = utf8(JSON.stringify({ backup, target, secrets, work } satisfies WorkRequest));
+    const request = { backup, target, secrets, work };
     const loadOf = (node: NodeId): number => this.#load.get(node) ?? 0;
     let failure = new AlthingError("UNREACHABLE", "Cannot continue the backup: no node has the data");
     for (const node of nodes.toSorted((a, b) => loadOf(a) - loadOf(b))) {
       if (signal.aborted || this.#isFailed) throw new AlthingError("ABORTED", "Cannot continue the backup: it stops");
       this.#load.set(node, loadOf(node) + 1);
       try {
-        const bytes = await this.#env.keyspace.calls.call(node, CallService.backups, request, { timeoutMs: CALL_MS });
-        const response = JSON.parse(fromUtf8(bytes)) as WorkResult | { error: JobError }; // a member wrote it
+        const response = await workCall.call(this.#env.keyspace.calls, node, request, { timeoutMs: CALL_MS });
+        assert(response !== undefined, "work has a response", { node });
         if ("error" in response) throw errorOf(response.error, node);
         this.#load.set(node, loadOf(node) - 1);
         return response;
