@@ -21,6 +21,12 @@ import { type Timestamp, timestamp as toTimestamp } from "./timestamp.ts";
 let scratch: ByteWriter | undefined;
 const SCRATCH_BYTES_MAX = 2 * 1024 * 1024;
 
+/** A `Codec`, a protobuf message, or anything else that converts whole messages. */
+export interface MessageCodec<T> {
+  encode(value: T): Uint8Array;
+  decode(bytes: Uint8Array): T;
+}
+
 /** Writes an `In`, and reads an `Out`. */
 export class Codec<In, Out = In> {
   readonly write: (out: ByteWriter, value: In) => unknown;

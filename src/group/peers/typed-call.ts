@@ -3,7 +3,7 @@
  * Leaves  delivery, deadlines and errors to `node-calls.ts`, which carries bytes.
  * Source  the stubs of Birrell & Nelson 1984, section 1.5.
  */
-import type { Codec } from "../../base/codec.ts";
+import type { MessageCodec, Variant } from "../../base/codec.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { CallOptions } from "../handle.ts";
@@ -33,8 +33,8 @@ export interface TypedCall<Request, Response> {
 
 export function defineCall<Request, Response>(
   service: CallService,
-  requests: Pick<Codec<Request>, "encode" | "decode">,
-  responses: Pick<Codec<Response>, "encode" | "decode">,
+  requests: MessageCodec<Request>,
+  responses: MessageCodec<Response>,
 ): TypedCall<Request, Response> {
   const call: TypedCall<Request, Response>["call"] = (calls, to, request, options) =>
     calls.call(to, service, requests.encode(request), options).then((bytes) => responses.decode(bytes));
@@ -54,5 +54,40 @@ export function defineCall<Request, Response>(
         }),
       ),
     notify: (calls, to, request) => calls.notify(to, service, requests.encode(request)),
+  };
+}
+
+/** A service with several types of request. `Responses` has the response to each type. */
+export interface CallFamily<Request extends { readonly type: keyof Responses }, Responses> {
+  handle(calls: Pick<NodeCalls, "handle">, handlers: FamilyHandlers<Request, Responses>): void;
+  /** Fails as `TypedCall.call` does. */
+  call<One extends Request>(
+    calls: Pick<NodeCalls, "call">,
+    to: NodeId,
+    request: One,
+    options?: CallOptions,
+  ): Promise<Responses[One["type"]]>;
+}
+
+export type FamilyHandlers<Request, Responses> = {
+  readonly [Type in keyof Responses]: (request: Variant<Request, Type>) => Responses[Type] | Promise<Responses[Type]>;
+};
+
+export function defineCalls<Request extends { readonly type: keyof Responses }, Responses>(
+  service: CallService,
+  requests: MessageCodec<Request>,
+  responses: NoInfer<{ readonly [Type in keyof Responses]: MessageCodec<Responses[Type]> }>,
+): CallFamily<Request, Responses> {
+  return {
+    handle: (calls, handlers) =>
+      calls.handle(service, async (bytes) => {
+        const request = requests.decode(bytes);
+        const type: Request["type"] = request.type;
+        return responses[type].encode(await handlers[type](request as never)); // the handler of its own type
+      }),
+    call: <One extends Request>(calls: Pick<NodeCalls, "call">, to: NodeId, request: One, options?: CallOptions) => {
+      const type: One["type"] = request.type;
+      return calls.call(to, service, requests.encode(request), options).then((bytes) => responses[type].decode(bytes));
+    },
   };
 }

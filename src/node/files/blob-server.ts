@@ -7,27 +7,17 @@
  *     the page cache (design/files.md#large-transfers).
  */
 import { AssertionError } from "../../base/assert.ts";
-import { BytesError, EMPTY_BYTES } from "../../base/bytes.ts";
+import { BytesError } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { BlobNodes } from "../../fs/contents/blob-nodes.ts";
 import { PagedBody } from "../../fs/contents/body-buffers.ts";
 import type { ShardNodes } from "../../fs/erasure/shard-nodes.ts";
 import type { UpkeepNodes } from "../../fs/upkeep/upkeep-nodes.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
-import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
+import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import type { StreamReader } from "../../group/streams/stream-reader.ts";
-import {
-  type BlobHeader,
-  type BlobRequest,
-  blobRequest,
-  indexes,
-  nodePieces,
-  ReadStatus,
-  sessionProgress,
-  streamHeader,
-  upkeepState,
-} from "./blob-wire.ts";
+import { type BlobHeader, blobCalls, ReadStatus, streamHeader } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 import { rejectionText } from "./peer-blobs.ts";
 
@@ -40,21 +30,14 @@ export interface BlobServerOptions {
 }
 
 export function serveBlobs(options: BlobServerOptions): void {
-  options.calls.handle(CallService.blobs, (bytes) => respond(options, blobRequest.decode(bytes)));
-  options.calls.onStream(StreamKind.blobs, (_, reader) => receive(options, reader));
-}
-
-async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest): Promise<Uint8Array> {
-  const { self } = nodes;
-  switch (request.type) {
-    case "put": {
-      const { id, slot, replaces, bodyBytes } = request.header;
-      await local.memory.run(() => local.put({ id, slot, replaces, parts: request.body }), bodyBytes);
-      return EMPTY_BYTES;
-    }
-    case "read":
+  const { calls, nodes, local } = options;
+  blobCalls.handle(calls, {
+    put: async ({ header: { id, slot, replaces, bodyBytes }, body }) => {
+      await local.memory.run(() => local.put({ id, slot, replaces, parts: body }), bodyBytes);
+    },
+    read: async ({ id, from, to }) => {
       try {
-        const bytes = await local.read(request.id, request.from, request.to);
+        const bytes = await local.read(id, from, to);
         const reply = new Uint8Array(1 + bytes.length);
         reply[0] = ReadStatus.bytes;
         reply.set(bytes, 1);
@@ -64,30 +47,19 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
         if (!hasCode(error, "DATA_CORRUPT")) throw error;
         return Uint8Array.of(ReadStatus.damaged);
       }
-    case "delete":
-      await nodes.delete(self, request.runs);
-      return EMPTY_BYTES;
-    case "being-read":
-      return indexes.encode(await nodes.beingRead(self, request.ids));
-    case "keeps":
-      return indexes.encode(await nodes.keeps(self, request.ids, request.version));
-    case "verify":
-      return indexes.encode(await nodes.verify(self, request.ids));
-    case "state":
-      return upkeepState.encode(await nodes.state(self));
-    case "progress":
-      return sessionProgress.encode(await nodes.progress(self));
-    case "pieces":
-      return nodePieces.encode(await nodes.pieces(self, request.ids));
-    case "shard-tags":
-      return indexes.encode(await nodes.shardTags(self));
-    case "recheck":
-      await nodes.recheck(self);
-      return EMPTY_BYTES;
-    case "fetch":
-      await nodes.fetch(self, request.ids);
-      return EMPTY_BYTES;
-  }
+    },
+    delete: ({ runs }) => nodes.delete(nodes.self, runs),
+    "being-read": ({ ids }) => nodes.beingRead(nodes.self, ids),
+    fetch: ({ ids }) => nodes.fetch(nodes.self, ids),
+    keeps: ({ ids, version }) => nodes.keeps(nodes.self, ids, version),
+    state: () => nodes.state(nodes.self),
+    progress: () => nodes.progress(nodes.self),
+    pieces: ({ ids }) => nodes.pieces(nodes.self, ids),
+    recheck: () => nodes.recheck(nodes.self),
+    "shard-tags": () => nodes.shardTags(nodes.self),
+    verify: ({ ids }) => nodes.verify(nodes.self, ids),
+  });
+  calls.onStream(StreamKind.blobs, (_, reader) => receive(options, reader));
 }
 
 /** peer-blobs/synced-put: the last byte counts as consumed when the blob is synced. */

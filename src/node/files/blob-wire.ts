@@ -8,6 +8,8 @@ import * as c from "../../base/codec.ts";
 import { BLOBS_PER_REQUEST, type BlobRun, READ_BYTES_MAX, type SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import type { NodePieces, Piece } from "../../fs/erasure/shard-nodes.ts";
 import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
+import { CallService } from "../../group/peers/node-calls.ts";
+import { type CallFamily, defineCalls } from "../../group/peers/typed-call.ts";
 import { BODY_BYTES_MAX, blockCount } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 
@@ -90,12 +92,37 @@ export const streamHeader: c.Codec<BlobHeader> = c
 /** The first byte of a response to `read`. A node's other errors have codes that calls pass on. */
 export const ReadStatus = { bytes: 0, damaged: 1 } as const;
 
-export const upkeepState: c.Codec<UpkeepState> = c.json<UpkeepState>();
-export const sessionProgress: c.Codec<readonly SessionProgress[]> = c.json<readonly SessionProgress[]>();
-export const indexes: c.Codec<readonly number[]> = c.list(c.varint, checkCount);
+export interface BlobResponses
+  extends Record<"put" | "delete" | "fetch" | "recheck", void>,
+    Record<"being-read" | "keeps" | "verify" | "shard-tags", readonly number[]> {
+  /** A `ReadStatus`, and then the bytes. They are not copied again. */
+  readonly read: Uint8Array;
+  readonly state: UpkeepState;
+  readonly progress: readonly SessionProgress[];
+  readonly pieces: NodePieces;
+}
 
+const indexes = c.list(c.varint, checkCount);
 const piece = c.struct<Piece>({ tag: c.varint, bytes: c.varint, state: c.oneOf(["kept", "leaving", "damaged"]) });
-export const nodePieces: c.Codec<NodePieces> = c.struct({
-  version: c.varint,
-  pieces: c.list(c.list(piece, checkCount), checkCount),
-});
+
+export const blobCalls: CallFamily<BlobRequest, BlobResponses> = defineCalls<BlobRequest, BlobResponses>(
+  CallService.blobs,
+  {
+    encode: (request) => blobRequest.encodeSized(request, request.type === "put" ? request.header.bodyBytes + 64 : 64),
+    decode: (bytes) => blobRequest.decode(bytes),
+  },
+  {
+    put: c.nothing,
+    read: { encode: (bytes) => bytes, decode: (bytes) => bytes },
+    delete: c.nothing,
+    "being-read": indexes,
+    fetch: c.nothing,
+    keeps: indexes,
+    state: c.json<UpkeepState>(),
+    progress: c.json<readonly SessionProgress[]>(),
+    pieces: c.struct<NodePieces>({ version: c.varint, pieces: c.list(c.list(piece, checkCount), checkCount) }),
+    recheck: c.nothing,
+    "shard-tags": indexes,
+    verify: indexes,
+  },
+);

@@ -19,23 +19,19 @@ import type { NodePieces, ShardNodes } from "../../fs/erasure/shard-nodes.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import { readableAmong } from "../../fs/upkeep/verified-pieces.ts";
-import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
+import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import type { StreamEnd, StreamWriter } from "../../group/streams/stream-writer.ts";
 import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
-
 import {
   type BlobHeader,
   type BlobRequest,
-  blobRequest,
-  indexes,
-  nodePieces,
+  type BlobResponses,
+  blobCalls,
   ReadStatus,
-  sessionProgress,
   streamHeader,
-  upkeepState,
 } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 
@@ -92,19 +88,19 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
   }
 
   async delete(node: NodeId, runs: readonly BlobRun[]): Promise<void> {
-    if (node !== this.self) return void (await this.#call(node, { type: "delete", runs }));
+    if (node !== this.self) return await this.#call(node, { type: "delete", runs });
     await this.#options.local.delete(runs);
     await this.#options.services().deleteShards(runs);
   }
 
   async pieces(node: NodeId, ids: readonly BlobId[]): Promise<NodePieces> {
     if (node === this.self) return await this.#options.services().pieces(ids);
-    return nodePieces.decode(await this.#call(node, { type: "pieces", ids }));
+    return await this.#call(node, { type: "pieces", ids });
   }
 
   async shardTags(node: NodeId): Promise<readonly number[]> {
     if (node === this.self) return await this.#options.services().shardTags();
-    return indexes.decode(await this.#call(node, { type: "shard-tags" }));
+    return await this.#call(node, { type: "shard-tags" });
   }
 
   async recheck(node: NodeId): Promise<void> {
@@ -114,7 +110,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async beingRead(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {
     if (node === this.self) return this.#options.services().openReads.among(ids);
-    return indexes.decode(await this.#call(node, { type: "being-read", ids }));
+    return await this.#call(node, { type: "being-read", ids });
   }
 
   async fetch(node: NodeId, ids: readonly BlobId[]): Promise<void> {
@@ -124,14 +120,14 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]> {
     if (node === this.self) return await this.#options.services().upkeep.keeps(ids, version);
-    return indexes.decode(await this.#call(node, { type: "keeps", version, ids }));
+    return await this.#call(node, { type: "keeps", version, ids });
   }
 
   /** Before cluster version 3 the bytes are read over the network. */
   async verify(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {
     const { features, local } = this.#options;
     if (node !== this.self && features.isActive("safe-defaults"))
-      return indexes.decode(await this.#call(node, { type: "verify", ids }));
+      return await this.#call(node, { type: "verify", ids });
     return await readableAmong(ids, async (id, from, to) => {
       const bytes = await this.read(node, id, from, to);
       local.readBuffers.release(bytes);
@@ -141,19 +137,22 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
 
   async state(node: NodeId): Promise<UpkeepState> {
     if (node === this.self) return await this.#options.services().upkeep.state();
-    return upkeepState.decode(await this.#call(node, { type: "state" }));
+    return await this.#call(node, { type: "state" });
   }
 
   async progress(node: NodeId): Promise<readonly SessionProgress[]> {
     if (node === this.self) return this.#options.services().progress();
-    return sessionProgress.decode(await this.#call(node, { type: "progress" }));
+    return await this.#call(node, { type: "progress" });
   }
 
-  #call(node: NodeId, request: BlobRequest, signal?: AbortSignal): Promise<Uint8Array> {
+  #call<One extends BlobRequest>(
+    node: NodeId,
+    request: One,
+    signal?: AbortSignal,
+  ): Promise<BlobResponses[One["type"]]> {
     const isBulk = request.type === "put" || request.type === "read";
     const options = signal === undefined ? { isBulk } : { isBulk, signal };
-    const bytes = blobRequest.encodeSized(request, request.type === "put" ? request.header.bodyBytes + 64 : 64);
-    return this.#options.calls.call(node, CallService.blobs, bytes, options);
+    return blobCalls.call(this.#options.calls, node, request, options);
   }
 
   /** blob-write/slow-node. Only the wait for memory can be aborted: after that, the disk may be using the body. */

@@ -56,7 +56,6 @@ import type {
 } from "./keyspace-admin.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
-import { leaderInfo, settled, summaries, type TabletCall } from "./tablet-call-wire.ts";
 
 export interface AdminServiceOptions {
   readonly directory: Directory;
@@ -106,8 +105,7 @@ export class AdminService implements KeyspaceAdmin {
   ): Promise<readonly TabletInfo[]> {
     const describe = async (descriptor: TabletDescriptor): Promise<TabletInfo> => {
       const { tablet, range, epoch, replicas, pinned, change } = descriptor;
-      const bytes = await this.#callLeader(descriptor, { type, tablet }, type === "info" ? CALL_MS : SETTLE_MS);
-      const leading = bytes === undefined ? undefined : leaderInfo.decode(bytes);
+      const leading = await this.#options.calls.call(replicas, { type, tablet }, type === "info" ? CALL_MS : SETTLE_MS);
       return { tablet, range, epoch, replicas, pinned, change, leading };
     };
     const views: TabletInfo[] = [];
@@ -379,7 +377,7 @@ export class AdminService implements KeyspaceAdmin {
       const ask = (tablet: GroupId) => calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS);
       const parts = await Promise.all((busy ?? []).map(ask));
       if (busy === undefined || parts.includes(undefined)) silent.add(id);
-      return parts.flatMap((bytes) => (bytes === undefined ? [] : summaries.decode(bytes)));
+      return parts.flatMap((part) => part ?? []);
     };
     const dataNodes = nodes().filter(({ acceptor }) => acceptor !== true);
     const found = new Map<TransactionId, TransactionInfo>();
@@ -417,19 +415,14 @@ export class AdminService implements KeyspaceAdmin {
     const { descriptor } = map().at(anchor);
     const { tablet } = descriptor;
     const call = { type: "settle", tablet, transaction, anchor, keys } as const;
-    const bytes = await this.#callLeader(descriptor, call, SETTLE_MS);
-    if (bytes === undefined) {
+    const settled = await this.#options.calls.call(descriptor.replicas, call, SETTLE_MS);
+    if (settled === undefined) {
       const reason =
         "its gateway is alive and continues it, or the tablet with its record has no leader; try again later";
       const prepared = "if it is in pg_prepared_xacts, use COMMIT PREPARED or ROLLBACK PREPARED";
       throw conflict(`Cannot resolve transaction ${transaction}: ${reason}; ${prepared}`);
     }
-    return settled.decode(bytes)?.type ?? "forgotten";
-  }
-
-  /** Undefined: no leader of the tablet has responded in time. */
-  #callLeader({ replicas }: TabletDescriptor, call: TabletCall, timeoutMs: number): Promise<Uint8Array | undefined> {
-    return this.#options.calls.call(replicas, call, timeoutMs);
+    return settled.decision?.type ?? "forgotten";
   }
 
   #descriptorOf(action: string, tablet: GroupId): TabletDescriptor {
@@ -440,7 +433,7 @@ export class AdminService implements KeyspaceAdmin {
 
   async #medianKey(descriptor: TabletDescriptor): Promise<Uint8Array> {
     const { tablet } = descriptor;
-    const bytes = await this.#callLeader(descriptor, { type: "middle", tablet }, DONE_MS);
+    const bytes = await this.#options.calls.call(descriptor.replicas, { type: "middle", tablet }, DONE_MS);
     if (bytes === undefined) {
       throw new AlthingError("GROUP_NO_LEADER", `Cannot split tablet ${tablet}: it has no leader now; try again later`);
     }
@@ -455,7 +448,8 @@ export class AdminService implements KeyspaceAdmin {
     while (clock.monotonicMs() < untilMs) {
       const descriptor = map().descriptorOf(tablet);
       if (descriptor === undefined) return; // it was merged again
-      if ((await this.#callLeader(descriptor, { type: "info", tablet }, CALL_MS)) !== undefined) return;
+      if ((await this.#options.calls.call(descriptor.replicas, { type: "info", tablet }, CALL_MS)) !== undefined)
+        return;
       await sleep(clock, POLL_MS);
     }
   }

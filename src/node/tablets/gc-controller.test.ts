@@ -13,7 +13,6 @@ import { FakeObserver } from "../../sim/testing/fake-ports.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
 import { Participant } from "../../txn/tablet/participant.ts";
 import type { TabletResult } from "../../txn/tablet/tablet-command.ts";
-import { encodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import { intentOn, recordOf } from "../../txn/tablet/transaction-records.ts";
 import { NO_WORK } from "../../txn/testing/tablet-rig.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
@@ -40,12 +39,7 @@ class Collecting {
         next: () => Promise.resolve(timestamp(this.now)),
         take: () => Promise.reject(new Error("not asked")),
       } as never,
-      calls: {
-        call: async (_, call) => {
-          const result = response(call);
-          return result === undefined ? undefined : encodeResult(result);
-        },
-      },
+      calls: { call: async (_, call) => response(call) as never }, // it only proposes
       historyMs: 1_000,
     });
   }

@@ -16,7 +16,6 @@ import { BackgroundTask, type StepResult } from "../../ports/background-task.ts"
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { GcSafePoint, type GcThresholds, NO_THRESHOLDS, type SettledKeys } from "../../txn/gc-safe-point.ts";
-import { decodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import { type GcHorizon, GcProgress } from "./gc-progress.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 
@@ -154,10 +153,9 @@ export class GcController {
     for (let from = 0; from < descriptors.length; from += BATCH_SIZE) {
       if (from > 0) await sleep(ports.clock, PAUSE_MS);
       if (this.#task.signal.aborted) break;
-      const requests = descriptors.slice(from, from + BATCH_SIZE).map(async ({ tablet, replicas }) => {
-        const bytes = await calls.call(replicas, { type: "propose", tablet, command }, CALL_MS);
-        return bytes === undefined ? undefined : decodeResult(bytes);
-      });
+      const requests = descriptors
+        .slice(from, from + BATCH_SIZE)
+        .map(({ tablet, replicas }) => calls.call(replicas, { type: "propose", tablet, command }, CALL_MS));
       for (const result of await Promise.all(requests)) if (result?.type === "collected") responses.push(result);
     }
     return responses;

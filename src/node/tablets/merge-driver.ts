@@ -18,11 +18,10 @@ import { cancelMerge, completeMerge, hasSameEpoch, type TabletMap } from "../../
 import type { Clock } from "../../ports/clock.ts";
 import type { LeftMerge, RightMerge } from "../../txn/tablet/merge-records.ts";
 import { type MergeStep, nextMergeStep } from "../../txn/tablet/merge-steps.ts";
-import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
-import { mergeReport, type TabletCall } from "./tablet-call-wire.ts";
+import type { TabletCall, TabletResponses } from "./tablet-call-wire.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
 export interface MergeDriverOptions {
@@ -52,7 +51,7 @@ export class MergeDriver {
   async step(descriptor: TabletDescriptor, right: GroupId): Promise<boolean> {
     const { clock, replica, timestamps, txn } = this.#options;
     const left = replica.machine.query({ type: "merge" });
-    const other = await this.#reportOf(right);
+    const other = await this.#callRight({ type: "merge", tablet: right });
     if (left.type !== "merge") return true;
     const nowMs = clock.monotonicMs();
     const mark = `${right} ${progressOf(left.left)} ${progressOf(other?.right)}`;
@@ -71,12 +70,6 @@ export class MergeDriver {
     return true;
   }
 
-  /** Undefined: no replica has responded. */
-  async #reportOf(tablet: GroupId): Promise<MergeReport | undefined> {
-    const bytes = await this.#callRight(tablet, { type: "merge", tablet });
-    return bytes === undefined ? undefined : mergeReport.decode(bytes);
-  }
-
   /** Whether the step succeeded is seen at the next call. */
   async #execute(step: MergeStep, descriptor: TabletDescriptor, neighbour: GroupId): Promise<void> {
     const { directory, txn } = this.#options;
@@ -85,12 +78,12 @@ export class MergeDriver {
         await this.#options.server.propose(step.command);
         return;
       case "to-right":
-        await this.#callRight(neighbour, { type: "propose", tablet: neighbour, command: step.command });
+        await this.#callRight({ type: "propose", tablet: neighbour, command: step.command });
         return;
       case "transfer": {
         const { merge, offset } = step;
         const call = { type: "content", tablet: neighbour, merge, offset, bytesMax: txn.mergePartBytes } as const;
-        const bytes = await this.#callRight(neighbour, call);
+        const bytes = await this.#callRight(call);
         if (bytes !== undefined) await this.#options.server.propose({ type: "merge-part", merge, offset, bytes });
         return;
       }
@@ -107,9 +100,10 @@ export class MergeDriver {
     }
   }
 
-  #callRight(tablet: GroupId, call: TabletCall): Promise<Uint8Array | undefined> {
+  /** Undefined: no replica has responded. */
+  #callRight<Call extends TabletCall>(call: Call): Promise<TabletResponses[Call["type"]] | undefined> {
     const { map, calls } = this.#options;
-    return calls.call(map().descriptorOf(tablet)?.replicas ?? [], call, CALL_MS);
+    return calls.call(map().descriptorOf(call.tablet)?.replicas ?? [], call, CALL_MS);
   }
 }
 

@@ -18,6 +18,6 @@ test("TabletCallClient asks a replica last once it has used up the time of a cal
     handle: () => undefined,
   };
   const client = new TabletCallClient({ calls, clock, leaderOf: () => undefined });
-  const call = (): Promise<unknown> => client.call([1, 2].map(nodeId), { type: "merge", tablet: groupId(1_000) }, 100);
+  const call = (): Promise<unknown> => client.call([1, 2].map(nodeId), { type: "middle", tablet: groupId(1_000) }, 100);
   expect([await call(), await call()]).toEqual([undefined, Uint8Array.of(2)]);
 });

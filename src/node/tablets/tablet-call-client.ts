@@ -9,12 +9,11 @@
  * No call fails with CLOSED. Another node that shuts down replies with that code too, and a caller would take it for
  * the shutdown of its own node.
  */
-import { ByteReader } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { BUSY_TABLETS_CALL, encodeTabletCall, SERVED, type TabletCall, tabletIds } from "./tablet-call-wire.ts";
+import { type TabletCall, type TabletResponses, tabletCalls } from "./tablet-call-wire.ts";
 
 export interface TabletCallClientOptions {
   readonly calls: NodeCalls;
@@ -33,9 +32,12 @@ export class TabletCallClient {
   }
 
   /** Tries the replicas in order until one can respond. Undefined: none has responded in time. */
-  async call(replicas: readonly NodeId[], call: TabletCall, timeoutMs: number): Promise<Uint8Array | undefined> {
+  async call<Call extends TabletCall>(
+    replicas: readonly NodeId[],
+    call: Call,
+    timeoutMs: number,
+  ): Promise<TabletResponses[Call["type"]] | undefined> {
     const { calls, clock, leaderOf } = this.#options;
-    const bytes = encodeTabletCall(call);
     const untilMs = clock.monotonicMs() + timeoutMs;
     const known = leaderOf(call.tablet);
     const others = replicas.toSorted((a, b) => Number(a === this.#slow) - Number(b === this.#slow));
@@ -44,8 +46,8 @@ export class TabletCallClient {
       const leftMs = untilMs - clock.monotonicMs();
       if (leftMs <= 0) return undefined;
       try {
-        const response = await calls.call(id, CallService.tabletCalls, bytes, { timeoutMs: leftMs });
-        if (new ByteReader(response).u8() === SERVED) return response.subarray(1);
+        const response = await tabletCalls.call(calls, id, call, { timeoutMs: leftMs });
+        if (response !== undefined) return response;
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error;
         if (error.code === "TIMEOUT") this.#slow = id;
@@ -61,10 +63,7 @@ export class TabletCallClient {
     timeoutMs: number,
   ): Promise<boolean | undefined> {
     try {
-      const response = await this.#options.calls.call(node, CallService.tabletCalls, encodeTabletCall(call), {
-        timeoutMs,
-      });
-      return response[0] === SERVED ? response[1] === 1 : undefined;
+      return await tabletCalls.call(this.#options.calls, node, call, { timeoutMs });
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
       return error.code === "CLOSED" ? false : undefined; // handover/no-return
@@ -74,9 +73,7 @@ export class TabletCallClient {
   /** The tablets led by the node in which transactions wait or have prepared. Undefined: it does not respond. */
   async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[] | undefined> {
     try {
-      return tabletIds.decode(
-        await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
-      );
+      return await tabletCalls.call(this.#options.calls, node, { type: "busy" }, { timeoutMs });
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
       return undefined;

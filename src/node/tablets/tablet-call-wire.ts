@@ -4,11 +4,15 @@
  * Source  what `keyspace-admin.ts` offers, and the steps of a merge (`txn/tablet/merge-steps.ts`).
  */
 
+import { concatBytes, equalBytes } from "../../base/bytes.ts";
 import * as c from "../../base/codec.ts";
 import type { GroupId } from "../../base/ids.ts";
+import { CallService } from "../../group/peers/node-calls.ts";
+import { type CallFamily, defineCalls } from "../../group/peers/typed-call.ts";
 import { keyRange } from "../../keyspace/key-range.ts";
 import { leftMerge, rightMerge } from "../../txn/tablet/merge-records.ts";
-import { tabletCommand } from "../../txn/tablet/tablet-command-codec.ts";
+import type { TabletResult } from "../../txn/tablet/tablet-command.ts";
+import { decodeResult, encodeResult, tabletCommand } from "../../txn/tablet/tablet-command-codec.ts";
 import type { MergeReport, TabletQuery } from "../../txn/tablet/tablet-machine.ts";
 import type { FreeCommand } from "../../txn/tablet/tablet-server.ts";
 import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
@@ -19,9 +23,9 @@ import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 export type TabletCall =
   /** The content of a sealed tablet. Any replica can serve this call. */
   | (Extract<TabletQuery, { readonly type: "content" }> & { readonly tablet: GroupId })
-  /** For the oracle's node. One byte, 1: it accepts the tablet's leadership (`LeaderPlacement.admit`). */
+  /** For the oracle's node. True: it accepts the tablet's leadership (`LeaderPlacement.admit`). */
   | { readonly type: "admit"; readonly tablet: GroupId; readonly work: number }
-  /** For a replica. One byte, 1: it may be given the leadership; 0: its node is shutting down. */
+  /** For a replica. True: it may be given the leadership. False: its node is shutting down. */
   | { readonly type: "may-lead"; readonly tablet: GroupId }
   // Only the leader serves the other calls.
   | { readonly type: "propose"; readonly tablet: GroupId; readonly command: FreeCommand }
@@ -30,7 +34,7 @@ export type TabletCall =
   | { readonly type: "info"; readonly tablet: GroupId }
   /** As `info`, after a round of messages has proved the leadership. Needs the feature `safe-defaults`. */
   | { readonly type: "proved-info"; readonly tablet: GroupId }
-  /** Before a planned merge. One byte, 1: the tablet has no locks, and briefly grants none. */
+  /** Before a planned merge. True: the tablet has no locks, and briefly grants none. */
   | { readonly type: "close-locks"; readonly tablet: GroupId }
   /** The key at which a split would halve the tablet. Empty: it has fewer than two keys. */
   | { readonly type: "middle"; readonly tablet: GroupId }
@@ -44,7 +48,20 @@ export type TabletCall =
       readonly keys: readonly Uint8Array[];
     };
 
-/** The first byte of each response. */
+/** Undefined: the caller has to try another replica. */
+export interface TabletResponses
+  extends Record<"admit" | "may-lead" | "close-locks", boolean | undefined>,
+    Record<"content" | "middle", Uint8Array | undefined>,
+    Record<"info" | "proved-info", TabletLeaderInfo | undefined> {
+  readonly propose: TabletResult | undefined;
+  readonly merge: MergeReport | undefined;
+  readonly transactions: readonly TransactionSummary[] | undefined;
+  /** Without a decision, the transaction is forgotten. */
+  readonly settle: { readonly decision?: Decision | undefined } | undefined;
+  readonly busy: readonly GroupId[];
+}
+
+/** The first byte of each response about one tablet. */
 export const SERVED = 0;
 export const NOT_SERVED = 1;
 
@@ -116,3 +133,33 @@ export const mergeReport: c.Codec<MergeReport> = c.struct({
   right: rightMerge,
   left: c.trailing(leftMerge),
 });
+
+const served = <T>(body: c.MessageCodec<T>): c.MessageCodec<T | undefined> => ({
+  encode: (value) =>
+    value === undefined ? Uint8Array.of(NOT_SERVED) : concatBytes([Uint8Array.of(SERVED), body.encode(value)]),
+  decode: (bytes) => (bytes[0] === SERVED ? body.decode(bytes.subarray(1)) : undefined),
+});
+
+export type TabletsCall = TabletCall | { readonly type: "busy" };
+
+export const tabletCalls: CallFamily<TabletsCall, TabletResponses> = defineCalls<TabletsCall, TabletResponses>(
+  CallService.tabletCalls,
+  {
+    encode: (call) => (call.type === "busy" ? BUSY_TABLETS_CALL : encodeTabletCall(call)),
+    decode: (bytes) => (equalBytes(bytes, BUSY_TABLETS_CALL) ? { type: "busy" } : decodeTabletCall(bytes)),
+  },
+  {
+    info: served(leaderInfo),
+    transactions: served(summaries),
+    settle: served(c.struct<{ readonly decision?: Decision | undefined }>({ decision: settled })),
+    middle: served(c.rest),
+    merge: served(mergeReport),
+    content: served(c.rest),
+    propose: served({ encode: encodeResult, decode: decodeResult }),
+    "close-locks": served(c.flag),
+    admit: served(c.flag),
+    "may-lead": served(c.flag),
+    "proved-info": served(leaderInfo),
+    busy: tabletIds,
+  },
+);

@@ -19,7 +19,6 @@ import {
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
 import { MapDirectory } from "../placement/testing/map-directory.ts";
-import { mergeReport } from "./tablet-call-wire.ts";
 import { TabletController, type TabletControllerOptions } from "./tablet-controller.ts";
 
 const tablet = FIRST_TABLET;
@@ -54,9 +53,9 @@ class World {
       left: { type: outcome, merge: zero, right: NEAR, isNotified: true },
       right: { type: "open", merge: zero, endedUpTo: zero },
     };
-    const [clock, called, response] = [new ManualClock(), new Deferred<void>(), new Deferred<Uint8Array>()];
+    const [clock, called, response] = [new ManualClock(), new Deferred<void>(), new Deferred<MergeReport>()];
     const group = { isReadyLeader: true, onChange: () => () => undefined, query: () => ({ type: "metadata", epoch }) };
-    const call = (): Promise<Uint8Array> => {
+    const call = (): Promise<MergeReport> => {
       called.resolve();
       return response.promise;
     };
@@ -72,7 +71,7 @@ class World {
     group.isReadyLeader = false;
     await meanwhile();
     const { descriptors } = this.map;
-    response.resolve(mergeReport.encode(report));
+    response.resolve(report);
     await controller.close();
     expect(this.map.descriptors).toEqual(descriptors);
   }

@@ -65,7 +65,6 @@ import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
 import { tableBoundary } from "./table-boundary.ts";
-import { leaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
 import type { TabletGroup } from "./tablet-replicas.ts";
 import { verifyReplica } from "./verify-replica.ts";
@@ -477,12 +476,11 @@ export class TabletController {
     const { descriptor: right } = map().at(range.to);
     if (right.change !== undefined || right.pinned) return false;
     if (this.#lastMerge?.right === right.tablet && nowMs - this.#lastMerge.atMs < MERGE_RETRY_MS) return false;
-    const bytes = await calls.call(right.replicas, { type: "info", tablet: right.tablet }, CHECK_MS);
-    const other = bytes === undefined ? undefined : leaderInfo.decode(bytes);
+    const other = await calls.call(right.replicas, { type: "info", tablet: right.tablet }, CHECK_MS);
     const isSmall = other !== undefined && other.sizeBytes + replica.store.sizeBytes < limits.mergeBytes;
     if (!isSmall || other.requestsPerSecond > limits.splitRequestsPerSecond / 4) return false;
     const closed = await calls.call(right.replicas, { type: "close-locks", tablet: right.tablet }, CHECK_MS);
-    if (closed?.[0] !== 1) return false; // tablet-control/drain-locks
+    if (closed !== true) return false; // tablet-control/drain-locks
     this.#lastMerge = { right: right.tablet, atMs: nowMs };
     return await update(directory, declareMerge(directory, tablet, right.tablet));
   }
