@@ -3,7 +3,7 @@ import type { AccessRule } from "../access/access-rule.ts";
 import { fields, type Schema, typed } from "./fields.ts";
 import type { Line, NamesIn, Sent } from "./request-line.ts";
 
-type Effect = "read" | "idempotent" | "once";
+export type Effect = "read" | "idempotent" | "once";
 
 export interface RouteOptions {
   /**

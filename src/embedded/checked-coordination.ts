@@ -7,6 +7,7 @@
  * Messages are copied in both directions. A node in the application's thread responds with the bytes of its store, so
  * an application that wipes a secret after use would otherwise change the value on this replica.
  */
+import * as api from "../api/etcd.ts";
 import { endedByReturn } from "../base/ended-by-return.ts";
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
@@ -18,6 +19,7 @@ import * as m from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import { type CallOptions, callOptionNames } from "../group/handle.ts";
 import { checkWaitOptions } from "../ports/deadline.ts";
+import { takesRequest } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
 type Schema = Pick<Message<unknown, never>, "fields" | "make">;
@@ -45,55 +47,35 @@ const scalarChecks: Readonly<Record<Exclude<FieldInfo["kind"], "message" | "oneo
 export function checkedCoordination(services: CoordinationServices): CoordinationServices {
   const { kv, watches, leases, locks, elections, cluster, maintenance } = services;
   const first = { at: 0, known: callOptionNames };
+  const { snapshot: _, ...unary } = api.maintenance; // it has no request here
   return {
-    kv: withRequests(kv, {
-      range: m.RangeRequest,
-      put: m.PutRequest,
-      deleteRange: m.DeleteRangeRequest,
-      txn: m.TxnRequest,
-      compact: m.CompactionRequest,
-    }),
+    kv: withRequests(kv, api.kv),
     watches: { open: (listener) => openWatch(watches, listener) },
-    leases: withRequests(withKnownOptions(leases, { list: first }), {
-      grant: m.LeaseGrantRequest,
-      revoke: m.LeaseRevokeRequest,
-      keepAlive: m.LeaseKeepAliveRequest,
-      timeToLive: m.LeaseTimeToLiveRequest,
-    }),
-    locks: withRequests(locks, { lock: m.LockRequest, unlock: m.UnlockRequest }),
-    elections: withRequests(elections, {
-      campaign: m.CampaignRequest,
-      proclaim: m.ProclaimRequest,
-      leader: m.LeaderRequest,
-      resign: m.ResignRequest,
-      observe: m.LeaderRequest,
-    }),
-    cluster: withRequests(cluster, {
-      list: m.MemberListRequest,
-      add: m.MemberAddRequest,
-      remove: m.MemberRemoveRequest,
-      update: m.MemberUpdateRequest,
-      promote: m.MemberPromoteRequest,
-    }),
-    maintenance: withRequests(withKnownOptions(maintenance, { hash: first, snapshot: { ...first, throws: true } }), {
-      alarm: m.AlarmRequest,
-      hashKv: m.HashKVRequest,
-      moveLeader: m.MoveLeaderRequest,
-    }),
+    leases: withRequests(withKnownOptions(leases, { list: first }), api.lease),
+    locks: withRequests(locks, api.lock),
+    elections: withRequests(elections, api.election),
+    cluster: withRequests(cluster, api.cluster),
+    maintenance: withRequests(
+      withKnownOptions(maintenance, { hash: first, snapshot: { ...first, throws: true } }),
+      unary,
+    ),
   };
 }
 
-/** The listed methods take a message and options. Omitted fields of the message get their defaults. */
-function withRequests<T extends object>(service: T, schemas: { readonly [Name in keyof T]?: Schema }): T {
+/** Checks the methods that take a message and options. Omitted fields of the message get their defaults. */
+function withRequests<T extends object>(
+  service: T,
+  methods: Readonly<Record<string, { readonly request: Schema }>>,
+): T {
   const checked: Record<string, unknown> = {};
-  for (const [name, schema] of Object.entries<Schema | undefined>(schemas)) {
-    if (schema === undefined) continue;
+  for (const [name, { request: schema }] of Object.entries(methods)) {
+    if (!takesRequest(schema)) continue;
     const action = `call ${name}()`;
     const prepare = (request: unknown, options: unknown): ((options: unknown) => unknown) => {
       checkKnownOptions(action, options, callOptionNames);
       checkWaitOptions(action, options ?? {});
       checkMessage({ action, path: "request", depth: 0 }, schema, request);
-      const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `schemas`
+      const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `methods`
       return method.bind(service, schema.make(copyOf(request) as never)); // just checked
     };
     // `observe` returns an iterator, and so throws.

@@ -9,11 +9,12 @@
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import type { MessageCodec } from "../base/codec.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import * as m from "../coordination/messages.ts";
 import type { CallOptions } from "../group/handle.ts";
 import type { CallHandlers, PortCaller, ServedCall } from "./call-port.ts";
-import { type MessageCodec, toEtcdError } from "./etcd-calls.ts";
+import { toEtcdError } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
 /** The first call of a stream opens it and requests its first item. */

@@ -1,8 +1,8 @@
 /** `althing kv elect`: campaigns for leadership and keeps it, or prints the leader when it changes. */
+import { election } from "../../api/etcd.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
-import { election } from "../../client/etcd/api.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
 import { isInterruption } from "../../client/grpc/status.ts";
 import { sleep } from "../../ports/clock.ts";

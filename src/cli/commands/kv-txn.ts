@@ -11,8 +11,8 @@
  *
  *     get owner
  */
+import { kv } from "../../api/etcd.ts";
 import { utf8 } from "../../base/bytes.ts";
-import { kv } from "../../client/etcd/api.ts";
 import {
   CompareResult,
   CompareTarget,

@@ -1,6 +1,6 @@
 /** `althing kv get | put | delete | compact`. */
 
-import { kv } from "../../client/etcd/api.ts";
+import { kv } from "../../api/etcd.ts";
 import {
   CompareResult,
   CompareTarget,

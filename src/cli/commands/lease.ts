@@ -1,7 +1,7 @@
 /** `althing kv lease grant | revoke | keep-alive | ttl | list`. Lease ids are hexadecimal, as in etcd's tools. */
 
+import { lease } from "../../api/etcd.ts";
 import { fromValidUtf8 } from "../../base/bytes.ts";
-import { lease } from "../../client/etcd/api.ts";
 import { formatId } from "../../client/etcd/format-id.ts";
 import { keepLease } from "../../client/etcd/keep-lease.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -69,7 +69,7 @@ export async function ttl(context: CommandContext, id: bigint, options: TtlOptio
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const client = await context.client(options);
-  const response = await client.unary(lease.leases, {}, { signal: context.signal });
+  const response = await client.unary(lease.list, {}, { signal: context.signal });
   const ids = response.leases.map((found) => formatId(found.id)).sort();
   context.output.record({ leases: ids });
   for (const id of ids) context.output.line(id);

@@ -8,8 +8,8 @@
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
+import { lock as lockMethods } from "../../api/etcd.ts";
 import { utf8 } from "../../base/bytes.ts";
-import { lock as lockMethods } from "../../client/etcd/api.ts";
 import type { ClientOptions, CommandContext, CommandResult } from "../context.ts";
 import { withLease } from "../etcd/held-lease.ts";
 import { showBytesOf } from "../etcd/text.ts";

@@ -2,12 +2,12 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
+import { cluster, maintenance } from "../../api/etcd.ts";
 import { clusterRoutes } from "../../api/cluster.ts";
 import { tabletRoutes } from "../../api/tablets.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
-import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { isRemoved } from "../../client/health/member-report.ts";
@@ -57,7 +57,7 @@ async function listMembers(context: CommandContext, options: ClientOptions): Pro
   const client = await context.client(options);
   const call = { signal: context.signal };
   const linearizable = isRemoved(await client.unary(maintenance.status, {}, call));
-  return await client.unary(cluster.memberList, { linearizable }, call);
+  return await client.unary(cluster.list, { linearizable }, call);
 }
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
@@ -76,7 +76,7 @@ export async function add(context: CommandContext, name: string, options: Member
   const client = await context.client(options);
   const request = { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor };
   const response = await client
-    .unary(cluster.memberAdd, { ...request, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .unary(cluster.add, { ...request, ...quorumsField(options.quorums) }, { signal: context.signal })
     .catch(explained(`add the member ${name}`));
   const id = response.member?.id ?? 0n;
   output.line(formatMemberId(id));
@@ -257,7 +257,7 @@ async function clusterName(id: bigint | undefined, named: string | undefined): P
 export async function promote(context: CommandContext, id: bigint, options: MemberChangeOptions): Promise<void> {
   const client = await context.client(options);
   await client
-    .unary(cluster.memberPromote, { id, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .unary(cluster.promote, { id, ...quorumsField(options.quorums) }, { signal: context.signal })
     .catch(explained(`promote member ${formatMemberId(id)}`));
   done(context, id, "promoted");
 }
@@ -270,7 +270,7 @@ export async function remove(context: CommandContext, id: bigint, options: Membe
   const client = await context.client(options);
   const { force = false } = options;
   await client
-    .unary(cluster.memberRemove, { id, force, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .unary(cluster.remove, { id, force, ...quorumsField(options.quorums) }, { signal: context.signal })
     .catch(explained(`remove member ${formatMemberId(id)}`));
   done(context, id, "removed");
 }
@@ -278,7 +278,7 @@ export async function remove(context: CommandContext, id: bigint, options: Membe
 export async function quorums(context: CommandContext, spec: string, options: ClientOptions): Promise<void> {
   const requested = quorumsField(spec);
   const client = await context.client(options);
-  await client.unary(cluster.memberUpdate, { id: 0n, ...requested }, { signal: context.signal });
+  await client.unary(cluster.update, { id: 0n, ...requested }, { signal: context.signal });
   context.output.record(requested);
   context.output.line(`quorums ${requested.quorums ?? ""}`);
 }
@@ -291,7 +291,7 @@ function quorumsField(spec: string | undefined): { readonly quorums?: string } {
 export async function update(context: CommandContext, id: bigint, options: MemberUpdateOptions): Promise<void> {
   const client = await context.client(options);
   await client
-    .unary(cluster.memberUpdate, { id, peerUrls: [peerUrl(options.peer)] }, { signal: context.signal })
+    .unary(cluster.update, { id, peerUrls: [peerUrl(options.peer)] }, { signal: context.signal })
     .catch(explained(`update member ${formatMemberId(id)}`));
   done(context, id, "updated");
 }

@@ -4,9 +4,9 @@
  * cli-watch/exactly-once. Every event is printed exactly once. After a broken stream the watch continues at another
  *     node, after the last revision whose events were all printed.
  */
+import { watch as watchMethod } from "../../api/etcd.ts";
 import type { InferInput } from "../../base/protobuf.ts";
 import { clock } from "../../client/clock.ts";
-import { watch as watchMethod } from "../../client/etcd/api.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError, isInterruption } from "../../client/grpc/status.ts";
 import { EventType, type KeyValue, type WatchCreateRequest, type WatchResponse } from "../../coordination/messages.ts";

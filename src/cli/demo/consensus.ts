@@ -1,6 +1,6 @@
 /** The scenario for Raft and Paxos: concurrent writes through the etcd API continue across a leader election. */
+import { kv } from "../../api/etcd.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { kv } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { showDuration } from "../show.ts";
 import { linesOf } from "./input.ts";

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { lease, lock } from "../../client/etcd/api.ts";
+import { lease, lock } from "../../api/etcd.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";

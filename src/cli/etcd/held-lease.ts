@@ -1,6 +1,6 @@
 /** Holds a lock or a leadership through a lease, which is renewed meanwhile and revoked at the end. */
+import { kv, lease } from "../../api/etcd.ts";
 import { clock } from "../../client/clock.ts";
-import { kv, lease } from "../../client/etcd/api.ts";
 import { keepLease, untilLost } from "../../client/etcd/keep-lease.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
 import { sleep } from "../../ports/clock.ts";

@@ -1,8 +1,8 @@
 /** Queries every member and every given endpoint: a removed node that still runs is in no member list. */
 
+import { cluster, maintenance } from "../../api/etcd.ts";
 import type { Credentials } from "../../client/credentials.ts";
 import { memberUrl } from "../../client/endpoint-url.ts";
-import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
@@ -47,16 +47,14 @@ export async function queryMembers(client: GrpcClient, options: QueryOptions): P
 
 /** Any node returns the members, even one without a leader if the server allows such reads. */
 async function membersOf(client: GrpcClient, signal: AbortSignal): Promise<MemberList> {
-  const response = await client
-    .unary(cluster.memberList, { linearizable: false }, { signal })
-    .catch((error: unknown) => {
-      // A node needs a leader to check a user that it does not know, such as the administrator of a new cluster.
-      if (!(error instanceof GrpcError) || error.message !== etcdErrors.NO_LEADER.text) throw error;
-      const next =
-        "start the missing nodes, and check their peer ports and logs; a new cluster needs all of its initial nodes";
-      const message = `Cannot list the members at ${client.endpoint}: ${failureReason(error)}`;
-      throw new CliFailure("unhealthy", message, { next, cause: error });
-    });
+  const response = await client.unary(cluster.list, { linearizable: false }, { signal }).catch((error: unknown) => {
+    // A node needs a leader to check a user that it does not know, such as the administrator of a new cluster.
+    if (!(error instanceof GrpcError) || error.message !== etcdErrors.NO_LEADER.text) throw error;
+    const next =
+      "start the missing nodes, and check their peer ports and logs; a new cluster needs all of its initial nodes";
+    const message = `Cannot list the members at ${client.endpoint}: ${failureReason(error)}`;
+    throw new CliFailure("unhealthy", message, { next, cause: error });
+  });
   if (response.members.length === 0)
     throw new CliFailure("unhealthy", `Cannot show the status: ${client.endpoint} knows no members`);
   const secured = (url: string): string => memberUrl(client.endpoint, url);
@@ -107,7 +105,7 @@ async function queryEndpoint(endpoint: string, options: QueryOptions): Promise<M
   try {
     const status = await client.unary(maintenance.status, {}, options);
     const id = status.header?.memberId ?? 0n;
-    const { members } = await client.unary(cluster.memberList, { linearizable: false }, options);
+    const { members } = await client.unary(cluster.list, { linearizable: false }, options);
     const self = members.find((member) => member.id === id); // its own list may not show its removal yet
     const member = {
       id,

@@ -7,8 +7,8 @@
 import { spawn } from "node:child_process";
 import path from "node:path";
 import { parseArgs } from "node:util";
+import { cluster as clusterCalls, maintenance } from "../../api/etcd.ts";
 import { clock } from "../../client/clock.ts";
-import { cluster as clusterCalls, maintenance } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { sleep } from "../../ports/clock.ts";
 
@@ -82,7 +82,7 @@ while (!ending) {
 /** etcd chooses random member ids; the member list shows which node each id is. */
 async function leaderNumber(leader: bigint): Promise<number | undefined> {
   if (!ids.has(leader)) {
-    const list = await client.unary(clusterCalls.memberList, {});
+    const list = await client.unary(clusterCalls.list, {});
     for (const member of list.members) {
       const found = /^node-(\d+)$/.exec(member.name);
       if (found !== null) ids.set(member.id, Number(found[1]));

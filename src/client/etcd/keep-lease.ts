@@ -2,6 +2,7 @@
  * Keeps a lease alive by renewing it after each third of its time to live (TTL). Each renewal is a separate unary call,
  * so it has a deadline, and fails over when a node is paused or down.
  */
+import { lease } from "../../api/etcd.ts";
 import { constantDelay } from "../../base/backoff.ts";
 import { messageOf } from "../../base/errors.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
@@ -10,7 +11,6 @@ import { retry } from "../../ports/retry.ts";
 import { clock } from "../clock.ts";
 import type { GrpcClient } from "../grpc/client.ts";
 import { GrpcError, isInterruption } from "../grpc/status.ts";
-import { lease } from "./api.ts";
 
 const RETRY_MS = 200;
 

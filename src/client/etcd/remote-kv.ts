@@ -1,5 +1,6 @@
 /** The service of `connect().kv`: etcd's gRPC protocol, on whichever node responds. */
 
+import * as api from "../../api/etcd.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { EtcdError, etcdErrors, isEtcdErrorCode } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
@@ -10,7 +11,6 @@ import type { Credentials } from "../credentials.ts";
 import { GrpcClient } from "../grpc/client.ts";
 import type { CallOptions, GrpcMethod } from "../grpc/connection.ts";
 import { GrpcError } from "../grpc/status.ts";
-import * as api from "./api.ts";
 import type { KvService } from "./key-value.ts";
 
 const TIMEOUT_MS = 10_000;

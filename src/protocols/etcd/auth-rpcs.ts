@@ -52,7 +52,7 @@ class AuthContext {
     rule: Rule<Request>,
     read: (users: Users, request: Request) => NoInfer<ResponseIn>,
   ): Rpc {
-    return call(request, response, { paths: [`/auth/${path}`], rule }, async (q) => {
+    return call({ request, response }, { paths: [`/auth/${path}`], rule }, async (q) => {
       await this.users.refresh();
       return { ...read(this.users, q), header: await this.header() };
     });
@@ -66,7 +66,7 @@ class AuthContext {
     work: (users: Users, request: Request, by: Principal) => Promise<void>,
   ): Rpc {
     const options = { paths: [`/auth/${path}`], rule: managesUsers, changesAccess: true };
-    return call(request, m.HeaderResponse, options, async (q, _, caller) => {
+    return call({ request, response: m.HeaderResponse }, options, async (q, _, caller) => {
       await caller
         .audited("permission", action, targetOf(q), () => work(this.users, q, caller.principal))
         .catch(throwAsEtcd);
@@ -81,11 +81,15 @@ function sessionRpcs(context: AuthContext): Rpcs {
   const status = { paths: ["/auth/status"], rule: isAuthenticated, isLocal: () => true };
   const none = (): undefined => undefined;
   return {
-    Authenticate: call(m.AuthenticateRequest, m.AuthenticateResponse, login, async ({ name, password }, _, caller) => ({
-      token: await logIn(context, caller, name, password),
-      header: await header(),
-    })),
-    AuthStatus: call(m.EmptyRequest, m.AuthStatusResponse, status, async () => ({
+    Authenticate: call(
+      { request: m.AuthenticateRequest, response: m.AuthenticateResponse },
+      login,
+      async ({ name, password }, _, caller) => ({
+        token: await logIn(context, caller, name, password),
+        header: await header(),
+      }),
+    ),
+    AuthStatus: call({ request: m.EmptyRequest, response: m.AuthStatusResponse }, status, async () => ({
       header: await header(),
       enabled: !authenticator.admitsGuests,
       authRevision: authenticator.users?.isEmpty === false ? authenticator.users.version : 0,

@@ -47,11 +47,16 @@ export interface Rpc extends RpcOptions<unknown> {
 }
 
 /** The RPCs of one service, by method name. */
-export type Rpcs = Readonly<Record<string, Rpc>>;
+export type Rpcs<Declared = Record<string, unknown>> = Readonly<Record<keyof Declared, Rpc>>;
+
+/** As `api/etcd.ts` declares them. */
+interface Messages<Request, RequestIn, Response> {
+  readonly request: Message<Request, RequestIn>;
+  readonly response: Response;
+}
 
 export function rpc<Request, RequestIn>(
-  request: Message<Request, RequestIn>,
-  response: unknown,
+  { request, response }: Messages<Request, RequestIn, unknown>,
   options: RpcOptions<Request>,
   method: Method | Rpc["methodFor"],
 ): Rpc {
@@ -61,12 +66,12 @@ export function rpc<Request, RequestIn>(
 
 /** An RPC with one request and one response. */
 export function call<Request, RequestIn, Response, ResponseIn>(
-  request: Message<Request, RequestIn>,
-  response: Message<Response, ResponseIn>,
+  messages: Messages<Request, RequestIn, Message<Response, ResponseIn>>,
   options: RpcOptions<Request>,
   handle: (request: Request, options: CallOptions, caller: EtcdCaller) => Promise<ResponseIn>,
 ): Rpc {
-  return rpc(request, response, options, (caller) => unary(request, response, (q, o) => handle(q, o, caller)));
+  const { request, response } = messages;
+  return rpc(messages, options, (caller) => unary(request, response, (q, o) => handle(q, o, caller)));
 }
 
 export const isAuthenticated: Rule<unknown> = (caller) => caller.isAuthenticated;

@@ -1,11 +1,12 @@
 /**
- * etcd's services as one table: each RPC with its messages, its access rule and its paths in the JSON gateway, if any.
+ * etcd's services as one table: each RPC of `api/etcd.ts` with its access rule and its paths in the JSON gateway.
  * The gRPC server and the gateway are both built from this table, so they cannot differ.
  * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4 (names and `google.api.http` paths).
  */
 
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { ActionOn } from "../../access/principal.ts";
+import * as api from "../../api/etcd.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import type { Coordination } from "../../coordination/coordination.ts";
@@ -14,7 +15,16 @@ import * as m from "../../coordination/messages.ts";
 import type { Method, Services } from "../grpc/method.ts";
 import { authRpcs } from "./auth-rpcs.ts";
 import { type EtcdCaller, etcdKeys } from "./etcd-caller.ts";
-import { call, isAuthenticated, RpcGuard, type RpcOptions, type Rpcs, type Rule, rpc } from "./guarded-rpc.ts";
+import {
+  call,
+  isAuthenticated,
+  RpcGuard,
+  type Rpc,
+  type RpcOptions,
+  type Rpcs,
+  type Rule,
+  rpc,
+} from "./guarded-rpc.ts";
 import type { JsonGatewayRoute } from "./json-gateway.ts";
 import { inOrder, serverStream, unaryBytes, unaryLarge } from "./rpc.ts";
 import { checkTxnSize, txnPartsMax } from "./txn-size.ts";
@@ -55,24 +65,31 @@ export function etcdServices(
   const guard = new RpcGuard(authenticator, backend.leases, backend.quota);
   const header = async (): Promise<m.ResponseHeader | undefined> =>
     (await backend.cluster.list({ linearizable: false })).header;
-  const all: Readonly<Record<string, Rpcs>> = {
-    "etcdserverpb.KV": kvRpcs(backend, txnPartsMax(txnOperationsMax)),
-    "etcdserverpb.Watch": watchRpcs(backend),
-    "etcdserverpb.Lease": leaseRpcs(backend),
-    "etcdserverpb.Cluster": clusterRpcs(backend),
-    "etcdserverpb.Maintenance": maintenanceRpcs(backend),
-    "etcdserverpb.Auth": authRpcs(authenticator, header),
-    "v3lockpb.Lock": lockRpcs(backend),
-    "v3electionpb.Election": electionRpcs(backend),
-  };
-  for (const [service, rpcs] of Object.entries(all)) {
-    for (const [name, one] of Object.entries(rpcs)) {
-      const method = guard.methodOf(one);
-      (services[service] ??= {})[name] = method;
-      for (const path of one.paths) routes.set(path, { method, request: one.request, response: one.response });
-    }
+  const auth = Object.entries(authRpcs(authenticator, header));
+  const all = [
+    ...byPath(api.kv, kvRpcs(backend, txnPartsMax(txnOperationsMax))),
+    [api.watch.path, watchRpc(backend)] as const,
+    ...byPath(api.lease, leaseRpcs(backend)),
+    ...byPath(api.cluster, clusterRpcs(backend)),
+    ...byPath(api.maintenance, maintenanceRpcs(backend)),
+    ...auth.map(([name, one]) => [`/etcdserverpb.Auth/${name}`, one] as const),
+    ...byPath(api.lock, lockRpcs(backend)),
+    ...byPath(api.election, electionRpcs(backend)),
+  ];
+  for (const [fullName, one] of all) {
+    const [, service = "", name = ""] = fullName.split("/");
+    const method = guard.methodOf(one);
+    (services[service] ??= {})[name] = method;
+    for (const path of one.paths) routes.set(path, { method, request: one.request, response: one.response });
   }
   return { services, routes };
+}
+
+function byPath<Name extends string>(
+  declared: Readonly<Record<Name, { readonly path: string }>>,
+  rpcs: Readonly<Record<Name, Rpc>>,
+): readonly (readonly [string, Rpc])[] {
+  return (Object.keys(declared) as Name[]).map((name) => [declared[name].path, rpcs[name]]);
 }
 
 /** A rule about keys or leases. It is skipped for a caller that may use them all. */
@@ -94,11 +111,10 @@ function putsOf({ success, failure }: m.TxnRequest): readonly Uint8Array[] {
   });
 }
 
-function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
+function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs<typeof api.kv> {
   return {
-    Range: rpc(
-      m.RangeRequest,
-      m.RangeResponse,
+    range: rpc(
+      api.kv.range,
       {
         paths: ["/kv/range"],
         rule: onKeys((caller, q) => caller.may("read", etcdKeys(q))),
@@ -106,21 +122,18 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
       },
       unaryBytes((bytes, done, headroom, admit) => kv.rangeBytes(bytes, done, headroom, admit)),
     ),
-    Put: rpc(
-      m.PutRequest,
-      m.PutResponse,
+    put: rpc(
+      api.kv.put,
       { paths: ["/kv/put"], rule: onKeys((caller, q) => caller.mayPut(q)), puts: ({ key }) => [key] },
       (caller) => unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom, caller.requiredOwner)),
     ),
-    DeleteRange: rpc(
-      m.DeleteRangeRequest,
-      m.DeleteRangeResponse,
+    deleteRange: rpc(
+      api.kv.deleteRange,
       { paths: ["/kv/deleterange"], rule: onKeys((caller, q) => caller.mayDelete(q)) },
       unaryLarge(m.DeleteRangeRequest, (q, o, responder) => kv.deleteRangeBytes(q, o, responder)),
     ),
-    Txn: rpc(
-      m.TxnRequest,
-      m.TxnResponse,
+    txn: rpc(
+      api.kv.txn,
       {
         paths: ["/kv/txn"],
         rule: onKeys((caller, q) => caller.mayRun(q)),
@@ -130,21 +143,20 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
       (caller) => unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder, caller.requiredOwner)),
     ),
     // It deletes the history of all keys.
-    Compact: call(
-      m.CompactionRequest,
-      m.CompactionResponse,
+    compact: call(
+      api.kv.compact,
       { paths: ["/kv/compaction"], rule: (caller) => caller.mayUseAll("write") || caller.mayAdminister("operate") },
       (q, o, caller) => caller.audited("admin", "etcd.compact", String(q.revision), () => kv.compact(q, o)),
     ),
   };
 }
 
-function watchRpcs({ watches }: EtcdBackend): Rpcs {
+function watchRpc({ watches }: EtcdBackend): Rpc {
   const options = { paths: ["/watch"], rule: isAuthenticated }; // each watcher is checked when it is created
-  return { Watch: rpc(m.WatchRequest, m.WatchResponse, options, (caller) => watchMethod(watches, caller)) };
+  return rpc(api.watch, options, (caller) => watchMethod(watches, caller));
 }
 
-function leaseRpcs({ leases }: EtcdBackend): Rpcs {
+function leaseRpcs({ leases }: EtcdBackend): Rpcs<typeof api.lease> {
   const paths = (name: string): readonly string[] => [`/lease/${name}`, `/kv/lease/${name}`];
   const keepAlive = (caller: EtcdCaller): Method =>
     inOrder(m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse, async (q, o) => {
@@ -156,15 +168,13 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
       return await leases.keepAlive(q, o, caller.requiredOwner);
     });
   return {
-    LeaseGrant: call(
-      m.LeaseGrantRequest,
-      m.LeaseGrantResponse,
+    grant: call(
+      api.lease.grant,
       { paths: ["/lease/grant"], rule: (caller) => caller.mayGrantLeases, puts: () => [EMPTY_BYTES] },
       (q, o, caller) => leases.grant(q, o, caller.leaseOwner),
     ),
-    LeaseRevoke: call(
-      m.LeaseRevokeRequest,
-      m.LeaseRevokeResponse,
+    revoke: call(
+      api.lease.revoke,
       { paths: paths("revoke"), rule: onKeys((caller, q) => caller.mayUseLease(q.id, "write")) },
       async (q, o, caller) => {
         if (caller.mayUseAll("write")) return await leases.revoke(q, o);
@@ -172,15 +182,13 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
         return await leases.revoke(q, o, caller.leaseOwner);
       },
     ),
-    LeaseKeepAlive: rpc(
-      m.LeaseKeepAliveRequest,
-      m.LeaseKeepAliveResponse,
+    keepAlive: rpc(
+      api.lease.keepAlive,
       { paths: ["/lease/keepalive"], rule: (caller) => caller.mayGrantLeases },
       keepAlive,
     ),
-    LeaseTimeToLive: call(
-      m.LeaseTimeToLiveRequest,
-      m.LeaseTimeToLiveResponse,
+    timeToLive: call(
+      api.lease.timeToLive,
       {
         paths: paths("timetolive"),
         rule: (caller, request) => {
@@ -197,52 +205,45 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
         return response;
       },
     ),
-    LeaseLeases: call(
-      m.LeaseLeasesRequest,
-      m.LeaseLeasesResponse,
-      { paths: paths("leases"), rule: isAuthenticated },
-      (_, o, caller) => leases.list(o, caller.mayUseAll("read") ? undefined : caller.leaseOwner),
+    list: call(api.lease.list, { paths: paths("leases"), rule: isAuthenticated }, (_, o, caller) =>
+      leases.list(o, caller.mayUseAll("read") ? undefined : caller.leaseOwner),
     ),
   };
 }
 
-function clusterRpcs({ cluster }: EtcdBackend): Rpcs {
+function clusterRpcs({ cluster }: EtcdBackend): Rpcs<typeof api.cluster> {
   const change = (name: string): RpcOptions<unknown> => ({
     paths: [`/cluster/member/${name}`],
     rule: onCluster("members"),
     changesAccess: name === "add" || name === "update",
   });
   return {
-    MemberAdd: call(m.MemberAddRequest, m.MemberAddResponse, change("add"), (q, o, caller) =>
+    add: call(api.cluster.add, change("add"), (q, o, caller) =>
       caller.audited("membership", "member.add", q.peerUrls.join(","), () => cluster.add(q, o)),
     ),
-    MemberRemove: call(m.MemberRemoveRequest, m.MemberRemoveResponse, change("remove"), (q, o, caller) =>
+    remove: call(api.cluster.remove, change("remove"), (q, o, caller) =>
       caller.audited("membership", "member.remove", String(q.id), () => cluster.remove(q, o)),
     ),
-    MemberUpdate: call(m.MemberUpdateRequest, m.MemberUpdateResponse, change("update"), (q, o, caller) =>
+    update: call(api.cluster.update, change("update"), (q, o, caller) =>
       caller.audited("membership", "member.update", String(q.id), () => cluster.update(q, o)),
     ),
     // Clients discover the endpoints with it.
-    MemberList: call(
-      m.MemberListRequest,
-      m.MemberListResponse,
-      { paths: ["/cluster/member/list"], rule: isAuthenticated, isLocal },
-      (q, o) => cluster.list(q, o),
+    list: call(api.cluster.list, { paths: ["/cluster/member/list"], rule: isAuthenticated, isLocal }, (q, o) =>
+      cluster.list(q, o),
     ),
-    MemberPromote: call(m.MemberPromoteRequest, m.MemberPromoteResponse, change("promote"), (q, o, caller) =>
+    promote: call(api.cluster.promote, change("promote"), (q, o, caller) =>
       caller.audited("membership", "member.promote", String(q.id), () => cluster.promote(q, o)),
     ),
   };
 }
 
-function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs {
+function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs<typeof api.maintenance> {
   const paths = (name: string): readonly string[] => [`/maintenance/${name}`];
   const readsAll: Rule<unknown> = (caller) => caller.mayUseAll("read") || caller.mayAdminister("operate");
   const isQuery = ({ action }: m.AlarmRequest): boolean => action === m.AlarmAction.GET;
   return {
-    Alarm: call(
-      m.AlarmRequest,
-      m.AlarmResponse,
+    alarm: call(
+      api.maintenance.alarm,
       {
         paths: paths("alarm"),
         rule: (caller, request) => (isQuery(request()) ? caller.isAuthenticated : caller.mayAdminister("operate")),
@@ -253,26 +254,20 @@ function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs {
           ? maintenance.alarm(q, o)
           : caller.audited("admin", "alarm.change", String(q.memberId), () => maintenance.alarm(q, o)),
     ),
-    Status: call(m.StatusRequest, m.StatusResponse, { paths: paths("status"), rule: isAuthenticated, isLocal }, () =>
+    status: call(api.maintenance.status, { paths: paths("status"), rule: isAuthenticated, isLocal }, () =>
       maintenance.status(),
     ),
-    Defragment: call(
-      m.DefragmentRequest,
-      m.DefragmentResponse,
+    defragment: call(
+      api.maintenance.defragment,
       { paths: paths("defragment"), rule: onCluster("operate"), isLocal },
       (_, __, caller) => caller.audited("admin", "etcd.defragment", undefined, () => maintenance.defragment()),
     ),
     // etcd gives HashKV the same path as Hash, and Hash wins there. So HashKV has none here.
-    Hash: call(m.HashRequest, m.HashResponse, { paths: paths("hash"), rule: readsAll, isLocal }, (_, o) =>
-      maintenance.hash(o),
-    ),
-    HashKV: call(m.HashKVRequest, m.HashKVResponse, { paths: [], rule: readsAll, isLocal }, (q, o) =>
-      maintenance.hashKv(q, o),
-    ),
+    hash: call(api.maintenance.hash, { paths: paths("hash"), rule: readsAll, isLocal }, (_, o) => maintenance.hash(o)),
+    hashKv: call(api.maintenance.hashKv, { paths: [], rule: readsAll, isLocal }, (q, o) => maintenance.hashKv(q, o)),
     // A snapshot also contains the users and their password verifiers.
-    Snapshot: rpc(
-      m.SnapshotRequest,
-      m.SnapshotResponse,
+    snapshot: rpc(
+      api.maintenance.snapshot,
       { paths: paths("snapshot"), rule: onCluster("backup") },
       ({ access, principal }) =>
         serverStream(m.SnapshotRequest, m.SnapshotResponse, ({ own }, o) => {
@@ -280,9 +275,8 @@ function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs {
           return own ? maintenance.snapshot(o) : maintenance.etcdSnapshot(o);
         }),
     ),
-    MoveLeader: call(
-      m.MoveLeaderRequest,
-      m.MoveLeaderResponse,
+    moveLeader: call(
+      api.maintenance.moveLeader,
       { paths: paths("transfer-leadership"), rule: onCluster("operate") },
       (q, o, caller) => caller.audited("admin", "leader.move", String(q.targetId), () => maintenance.moveLeader(q, o)),
     ),
@@ -299,24 +293,22 @@ const queuedKey = ({ name, lease }: { readonly name: Uint8Array; readonly lease:
   concatBytes([name, utf8(`/${lease.toString(16)}`)]),
 ];
 
-function lockRpcs({ locks }: EtcdBackend): Rpcs {
+function lockRpcs({ locks }: EtcdBackend): Rpcs<typeof api.lock> {
   return {
-    Lock: call(
-      m.LockRequest,
-      m.LockResponse,
+    lock: call(
+      api.lock.lock,
       { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true, puts: queuedKey },
       (q, o, caller) => locks.lock(q, o, caller.requiredOwner),
     ),
-    Unlock: call(
-      m.UnlockRequest,
-      m.UnlockResponse,
+    unlock: call(
+      api.lock.unlock,
       { paths: ["/lock/unlock"], rule: onKeys((caller, q) => caller.mayUseKey("write", q.key)) },
       (q, o) => locks.unlock(q, o),
     ),
   };
 }
 
-function electionRpcs({ elections }: EtcdBackend): Rpcs {
+function electionRpcs({ elections }: EtcdBackend): Rpcs<typeof api.election> {
   const paths = (name: string): readonly string[] => [`/election/${name}`];
   const mayObserve: Rule<m.LeaderRequest> = onKeys((caller, { name }) => caller.mayUseQueue("read", name));
   // The client chooses the key, which need not be under the election's name. It is compared, and then written.
@@ -328,29 +320,22 @@ function electionRpcs({ elections }: EtcdBackend): Rpcs {
         caller.mayUseLease(leader.lease),
   );
   return {
-    Campaign: call(
-      m.CampaignRequest,
-      m.CampaignResponse,
+    campaign: call(
+      api.election.campaign,
       { paths: paths("campaign"), rule: mayEnterQueue, blocks: true, puts: queuedKey },
       (q, o, caller) => elections.campaign(q, o, caller.requiredOwner),
     ),
-    Proclaim: call(
-      m.ProclaimRequest,
-      m.ProclaimResponse,
+    proclaim: call(
+      api.election.proclaim,
       { paths: paths("proclaim"), rule: mayLead, puts: ({ leader }) => [leader?.key ?? EMPTY_BYTES] },
       (q, o, caller) => elections.proclaim(q, o, caller.requiredOwner),
     ),
-    Leader: call(m.LeaderRequest, m.LeaderResponse, { paths: paths("leader"), rule: mayObserve }, (q, o) =>
-      elections.leader(q, o),
-    ),
-    Observe: rpc(
-      m.LeaderRequest,
-      m.LeaderResponse,
+    leader: call(api.election.leader, { paths: paths("leader"), rule: mayObserve }, (q, o) => elections.leader(q, o)),
+    observe: rpc(
+      api.election.observe,
       { paths: paths("observe"), rule: mayObserve },
       serverStream(m.LeaderRequest, m.LeaderResponse, (q, o) => elections.observe(q, o)),
     ),
-    Resign: call(m.ResignRequest, m.ResignResponse, { paths: paths("resign"), rule: mayLead }, (q, o) =>
-      elections.resign(q, o),
-    ),
+    resign: call(api.election.resign, { paths: paths("resign"), rule: mayLead }, (q, o) => elections.resign(q, o)),
   };
 }

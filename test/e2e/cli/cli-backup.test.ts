@@ -7,9 +7,9 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node
 import os from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { kv, lease } from "../../../src/api/etcd.ts";
 import { hasEtcd } from "../../../src/cli/testing/real-etcd.ts";
 import { type CliResult, jsonLines, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
-import { kv, lease } from "../../../src/client/etcd/api.ts";
 import { GrpcClient } from "../../../src/client/grpc/client.ts";
 import { callApi } from "../../../src/protocols/testing/json-client.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
