@@ -28,9 +28,10 @@
  * Without quiescence/follower-caught-up a follower that lacks entry 40 could become quiescent, and would not learn of
  * the entry until the next write.
  */
-import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type NodeId, nodeId, type Term, term } from "../base/ids.ts";
+import type { NodeId, Term } from "../base/ids.ts";
 import { isJoint, replicas } from "../consensus/contract/configuration.ts";
 import type { CoreStatus } from "../consensus/contract/core.ts";
 import type { WaitingGroup } from "./awake-groups.ts";
@@ -41,6 +42,11 @@ import type { GroupCallOptions } from "./requests/group-calls.ts";
 /** First byte of these requests; `membership.ts` has the others. */
 const QUIESCE = 16;
 const WAKE = 17;
+
+type Request =
+  | { readonly type: "quiesce"; readonly leader: NodeId; readonly term: Term; readonly last: number }
+  | { readonly type: "wake" };
+const requests = c.union<Request>({ quiesce: { leader: c.nodeId, term: c.term, last: c.varint }, wake: {} }, QUIESCE);
 
 export interface QuiescencePort {
   /** True if nothing on this node is waiting for the group, and the leader has no task left. */
@@ -117,8 +123,8 @@ export class Quiescence implements WaitingGroup {
     const waiting = new Set(others);
     this.#state = { type: "quiescing", waiting };
     this.#driver.quiesce();
-    const out = new ByteWriter(24).u8(QUIESCE).varint(this.#driver.nodeId).varint(core.term).varint(status.last);
-    const request = out.finish();
+    const { nodeId: leader } = this.#driver;
+    const request = requests.encode({ type: "quiesce", leader, term: core.term, last: status.last });
     const deadlineMs = nowMs + electionMs / 2 + this.#driver.slackMs;
     const options: GroupCallOptions = { control: true, deadlineMs, signal: undefined };
     for (const id of others) {
@@ -179,16 +185,13 @@ export class Quiescence implements WaitingGroup {
     return this.#handle(request);
   }
 
-  async #handle(request: Uint8Array): Promise<Uint8Array> {
-    const input = new ByteReader(request);
-    if (input.u8() === WAKE) {
+  async #handle(bytes: Uint8Array): Promise<Uint8Array> {
+    const request = requests.decode(bytes);
+    if (request.type === "wake") {
       this.wake("another replica is awake");
       return EMPTY_BYTES;
     }
-    const leader = nodeId(Math.max(1, input.varint()));
-    const requested = term(input.varint());
-    const last = input.varint();
-    input.end();
+    const { leader, term: requested, last } = request;
     this.wakeIfPostponed("a message");
     if (!this.#mayQuiesce(leader, requested, last))
       throw new AlthingError(
@@ -303,7 +306,7 @@ export class Quiescence implements WaitingGroup {
 
   #wakeNode(id: NodeId): void {
     const deadlineMs = this.#driver.ports.clock.monotonicMs() + this.#driver.settings.timings.electionMs;
-    const request = new ByteWriter(1).u8(WAKE).finish();
+    const request = requests.encode({ type: "wake" });
     // That node also wakes when its connection breaks.
     this.#port.callNode(id, request, { control: true, deadlineMs, signal: undefined }).catch(ignoreOperatingError);
   }

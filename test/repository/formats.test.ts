@@ -16,7 +16,7 @@ test("the formats are those of the newest cluster version", () => {
 test.each([
   ["a new field of a table", "src/sql/catalog/relation.ts", "readonly isUnlogged?", "readonly log?: 1;\n  isUnlogged?"],
   ["a new kind of trigger data", "src/sql/catalog/trigger.ts", "readonly name:", "readonly label:"],
-  ["a wider integer", "src/group/peers/hello.ts", ".varint(self.nodeId)", ".u53(self.nodeId)"],
+  ["a wider integer", "src/group/peers/frame-pieces.ts", ".varint(number)", ".u53(number)"],
   ["a declared field", "src/txn/tablet-wire.ts", "unavailable: { why: c.text", "unavailable: { why: c.bytes"],
   ["another order of variants", "src/txn/tablet-wire.ts", "prepared: {},", "other: {}, prepared: {},"],
   ["another protobuf field", "src/coordination/leader-call.ts", 'field(2, "uint53")', 'field(3, "uint53")'],

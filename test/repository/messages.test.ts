@@ -9,6 +9,7 @@ import { decodePaxosMessage, encodePaxosMessage } from "../../src/consensus/paxo
 import { decodeRaftMessage, encodeRaftMessage } from "../../src/consensus/raft/messages.ts";
 import { decodeCall, encodeCall } from "../../src/database/remote/call-wire.ts";
 import { decodePeerFrame, encodePeerFrame } from "../../src/group/peers/frames.ts";
+import { invitationFrame } from "../../src/group/peers/invitation-frames.ts";
 import { blobRequest } from "../../src/node/files/blob-wire.ts";
 import { decodeTabletCall, encodeTabletCall } from "../../src/node/tablets/tablet-call-wire.ts";
 import { tabletCommand } from "../../src/txn/tablet/tablet-command-codec.ts";
@@ -25,6 +26,7 @@ const codecs: Readonly<Record<string, AnyCodec>> = {
   tabletResponse,
   deadlockMessage,
   blobRequest,
+  invitationFrame,
   tabletCommand: { decode: (bytes) => tabletCommand.decode(bytes) },
   call: { decode: decodeCall, encode: encodeCall },
   paxos: { decode: decodePaxosMessage, encode: encodePaxosMessage },

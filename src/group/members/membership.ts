@@ -18,7 +18,7 @@
  *   3. As a learner n3 has no vote. The leader n1 sends it the log, and promotes it once it has entry 9.
  */
 
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type Incarnation, isReplacement, type LogIndex, type NodeId } from "../../base/ids.ts";
 import {
@@ -128,14 +128,15 @@ export function encodeChange(base: number, members: readonly Member[], quorums?:
   if (new Set(members.map((m) => m.id)).size !== members.length) throw invalid("two members have the same id");
   if (!members.some((m) => m.role === "voter")) throw invalid("none of them is a voter");
   if (quorums !== undefined && !hasOnlyIntegers(quorums)) throw invalid("quorum sizes must be integers");
-  const out = new ByteWriter(256).u8(quorums === undefined ? 1 : 3).u32(base);
-  if (quorums !== undefined) quorumSpec.write(out, quorums);
-  return out.raw(encodeConfiguration({ members: [...members].sort((a, b) => a.id - b.id), outgoing: [] })).finish();
+  const sorted = members.toSorted((a, b) => a.id - b.id);
+  return adminRequest.encode(
+    quorums === undefined
+      ? { type: "change", base, members: sorted }
+      : { type: "change-quorums", base, quorums, members: sorted },
+  );
 }
 
-export function encodeTransfer(to: NodeId): Uint8Array {
-  return new ByteWriter(16).u8(2).varint(to).finish();
-}
+export const encodeTransfer = (to: NodeId): Uint8Array => adminRequest.encode({ type: "transfer", to });
 
 export type AdminRequest =
   | {
@@ -146,25 +147,31 @@ export type AdminRequest =
     }
   | { readonly type: "transfer"; readonly to: number };
 
+type Change = Extract<AdminRequest, { readonly type: "change" }>;
+type SentRequest =
+  | Omit<Change, "quorums">
+  | { readonly type: "transfer"; readonly to: NodeId }
+  | (Required<Omit<Change, "type">> & { readonly type: "change-quorums" });
+
+const requested = c.rest.map<readonly Member[]>(
+  (members) => encodeConfiguration({ members, outgoing: [] }),
+  decodeRequestedMembers,
+);
+const adminRequest = c.union<SentRequest>(
+  {
+    change: { base: c.u32, members: requested },
+    transfer: { to: c.nodeId },
+    "change-quorums": { base: c.u32, quorums: quorumSpec, members: requested },
+  },
+  1,
+);
+
 /** Throws `BytesError` if the bytes cannot be decoded, and REQUEST_INVALID for an unknown request. */
 export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
-  const input = new ByteReader(bytes);
-  const tag = input.u8();
-  if (tag === 1) {
-    const base = input.u32();
-    return { type: "change", base, members: decodeRequestedMembers(input.raw(input.remaining)) };
-  }
-  if (tag === 3) {
-    const base = input.u32();
-    const quorums = quorumSpec.read(input);
-    return { type: "change", base, members: decodeRequestedMembers(input.raw(input.remaining)), quorums };
-  }
-  if (tag === 2) {
-    const to = input.varint();
-    if (to === 0) throw new BytesError("a transfer without a target");
-    return { type: "transfer", to };
-  }
-  throw new AlthingError("REQUEST_INVALID", "Cannot handle the call: unknown control request");
+  const [tag = 1] = bytes;
+  if (tag < 1 || tag > 3) throw new AlthingError("REQUEST_INVALID", "Cannot handle the call: unknown control request");
+  const request = adminRequest.decode(bytes);
+  return request.type === "change-quorums" ? { ...request, type: "change" } : request;
 }
 
 function invalid(why: string): AlthingError {

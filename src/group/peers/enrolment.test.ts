@@ -17,7 +17,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { ClusterKey } from "./cluster-key.ts";
 import { encodePeerFrame } from "./frames.ts";
 import { encodeHello } from "./hello.ts";
-import { encodeInvite, encodeWelcome } from "./invitation-frames.ts";
+import { invitationFrame } from "./invitation-frames.ts";
 import { Peers } from "./peers.ts";
 
 const GROUP = groupId(1);
@@ -276,8 +276,9 @@ describe("enrolment/certified-only", () => {
     await world.start(2, { directory, members: [], isFounder: false });
     const connection = await world.network.dial("n2", { as });
     const ids = { clusterId: 9, from: nodeId(1), to: nodeId(2) };
-    connection.send(encodeInvite({ ...ids, identity: key.identity, cookie: new Uint8Array(16) }));
-    connection.send(encodeWelcome(key));
+    const invite = { ...ids, identity: key.identity, cookie: new Uint8Array(16) };
+    connection.send(invitationFrame.encode({ type: "invite", invite }));
+    connection.send(invitationFrame.encode({ type: "welcome", key }));
     await world.clock.advance(10);
     expect(directory).toEqual(expected);
   });

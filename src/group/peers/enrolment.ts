@@ -38,15 +38,7 @@ import {
   type RejectionCode,
   readRejection,
 } from "./hello.ts";
-import {
-  encodeInvite,
-  encodeInviteResponse,
-  encodeWelcome,
-  type Invite,
-  readInvite,
-  readInviteResponse,
-  readWelcome,
-} from "./invitation-frames.ts";
+import { type Invite, invitationFrame, readFrame } from "./invitation-frames.ts";
 
 /** Inputs from the data directory and the settings. */
 export interface EnrolmentOptions {
@@ -230,7 +222,7 @@ export class Enrolment implements PeerMembership {
         invitation.timeout = clock.timer(RESPONSE_TIMEOUT_MS, () => this.#end(invitation));
         connection.onFrame = (frame) => this.#guard(connection, () => this.#onResponse(invitation, frame));
         connection.onClose = () => this.#end(invitation);
-        connection.send(encodeInvite(invite));
+        connection.send(invitationFrame.encode({ type: "invite", invite }));
       },
       () => this.#end(invitation),
     );
@@ -262,13 +254,14 @@ export class Enrolment implements PeerMembership {
       return this.#end(invitation);
     }
     if (invitation.isHeld) return;
-    const response = readInviteResponse(frame);
+    const response = readFrame(frame, "held", "keyed");
     if (response.type === "keyed") {
       this.#lacking.delete(to);
       return this.#end(invitation);
     }
     invitation.isHeld = true;
-    if (this.#key !== undefined) return invitation.connection?.send(encodeWelcome(this.#key));
+    if (this.#key !== undefined)
+      return invitation.connection?.send(invitationFrame.encode({ type: "welcome", key: this.#key }));
     const members = this.#port.members();
     if (
       !this.#isStoring &&
@@ -284,7 +277,7 @@ export class Enrolment implements PeerMembership {
       if (key === undefined) return;
       this.#ports.observer.observe({ type: "cluster-founded", level: "info", cluster: shortIdentity(key.identity) });
       for (const invitation of this.#invitations.values()) {
-        if (invitation.isHeld) invitation.connection?.send(encodeWelcome(key));
+        if (invitation.isHeld) invitation.connection?.send(invitationFrame.encode({ type: "welcome", key }));
       }
     });
   }
@@ -293,10 +286,10 @@ export class Enrolment implements PeerMembership {
 
   /** Handles an incoming connection that began with an invitation. Undefined: rejected. Throws `BytesError`. */
   invited(connection: Connection, frame: Uint8Array): HeldConnection | undefined {
-    const invite = readInvite(frame);
+    const { invite } = readFrame(frame, "invite");
     const key = this.#key;
     if (key !== undefined) {
-      connection.send(encodeInviteResponse({ type: "keyed", identity: key.identity }));
+      connection.send(invitationFrame.encode({ type: "keyed", identity: key.identity }));
       return undefined;
     }
     // enrolment/certified-only
@@ -306,11 +299,11 @@ export class Enrolment implements PeerMembership {
       return undefined;
     }
     this.#holding = connection;
-    connection.send(encodeInviteResponse({ type: "held" }));
+    connection.send(invitationFrame.encode({ type: "held" }));
     return {
       receive: (bytes) => {
         if (this.#holding !== connection || this.#key !== undefined || this.#isStoring) return;
-        this.#storeKey(readWelcome(bytes), () => connection.close());
+        this.#storeKey(readFrame(bytes, "welcome").key, () => connection.close());
       },
       closed: () => {
         if (this.#holding === connection) this.#holding = undefined;

@@ -4,6 +4,7 @@
  * Leaves  the order of the frames to `handshake.ts`; which peers are accepted to `peers.ts`.
  */
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import { type Incarnation, incarnation, type NodeId, nodeId } from "../../base/ids.ts";
 import { showVersions, supportedVersions, type VersionRange } from "../../config/cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "../../config/node-config.ts";
@@ -106,23 +107,52 @@ export const COOKIE_BYTES = 16;
 const BOOTSTRAP_TEXT = /^[\w :,=/]{1,200}$/;
 const REASON_BYTES_MAX = 300;
 
+/** What follows the kind, the magic number and the version. `readHello` checks the ids and the engine. */
+interface HelloFields
+  extends Record<"clusterId" | "from" | "directory" | "to" | "bootId" | "engine" | "knownAs" | "leaseMs", number>,
+    Record<"hasKey" | "hasMembers" | "isBulk", boolean>,
+    Record<"identity" | "cookie" | "watermark", Uint8Array> {
+  readonly bootstrap: string;
+  readonly versions: PeerVersions;
+}
+
+const helloFields = c.struct<HelloFields>({
+  clusterId: c.u53,
+  from: c.varint,
+  directory: c.u53,
+  to: c.varint,
+  bootId: c.u53,
+  engine: c.u8,
+  bootstrap: c.text,
+  knownAs: c.u53,
+  leaseMs: c.varint,
+  versions: c.struct({ min: c.varint, max: c.varint, floor: c.varint }),
+  ...c.flags("hasKey", "hasMembers", "isBulk"),
+  identity: c.fixed(IDENTITY_BYTES),
+  cookie: c.fixed(COOKIE_BYTES),
+  watermark: c.fixed(WATERMARK_BYTES),
+});
+
 export function encodeHello(
   self: HandshakeIdentity,
-  to: { readonly id: NodeId; readonly knownAs: number; readonly bootId: number },
-  membership: MembershipPart,
+  { id: to, knownAs, bootId }: { readonly id: NodeId; readonly knownAs: number; readonly bootId: number },
+  { identity, hasMembers, isBulk = false, cookie }: MembershipPart,
 ): Uint8Array {
-  const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION).u53(self.clusterId).varint(self.nodeId);
-  out.u53(self.incarnation).varint(to.id).u53(to.bootId).u8(consensusEngines.indexOf(self.consensus));
-  out
-    .text(self.bootstrap?.() ?? "")
-    .u53(to.knownAs)
-    .varint(Math.floor(self.leaseMs ?? 0));
-  const { identity, hasMembers, isBulk = false, cookie } = membership;
-  const { min, max, floor } = versionsOf(self);
-  out.varint(min).varint(max).varint(floor);
-  out.u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
-  out.raw(identity ?? new Uint8Array(IDENTITY_BYTES)).raw(cookie);
-  return out.raw(self.watermarks?.of(to.id) ?? new Uint8Array(WATERMARK_BYTES)).finish();
+  const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION);
+  helloFields.write(out, {
+    ...{ to, knownAs, bootId, hasMembers, isBulk, cookie },
+    clusterId: self.clusterId,
+    from: self.nodeId,
+    directory: self.incarnation,
+    engine: consensusEngines.indexOf(self.consensus),
+    bootstrap: self.bootstrap?.() ?? "",
+    leaseMs: Math.floor(self.leaseMs ?? 0),
+    versions: versionsOf(self),
+    hasKey: identity !== undefined,
+    identity: identity ?? new Uint8Array(IDENTITY_BYTES),
+    watermark: self.watermarks?.of(to) ?? new Uint8Array(WATERMARK_BYTES),
+  });
+  return out.finish();
 }
 
 export function encodeRejection(why: string, code: RejectionCode = "other"): Uint8Array {
@@ -152,23 +182,14 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const version = input.u8();
   if (version !== VERSION)
     return reject(`the peer uses protocol version ${version}, and node ${self.nodeId} requires version ${VERSION}`);
-  const clusterId = input.u53();
-  const from = input.varint();
+  const fields = helloFields.read(input);
+  const { clusterId, from, directory, to, bootId, bootstrap, knownAs, leaseMs, versions, watermark } = fields;
   if (clusterId !== self.clusterId)
     return reject(
       `node ${from} is of another cluster than node ${self.nodeId}, which is ${ofCluster(self)}`,
       "foreign-cluster",
     );
-  const directory = input.u53();
-  const to = input.varint();
-  const bootId = input.u53();
-  const engine = consensusEngines[input.u8()];
-  const bootstrap = input.text();
-  const knownAs = input.u53();
-  const leaseMs = input.varint();
-  const versions = { min: input.varint(), max: input.varint(), floor: input.varint() };
-  const membership = readMembership(input);
-  const watermark = input.raw(WATERMARK_BYTES);
+  const engine = consensusEngines[fields.engine];
   if (from === 0 || directory === 0 || bootId === 0) return reject("a node without an id");
   if (to !== self.nodeId) return reject(`this is node ${self.nodeId}, not ${to}`);
   if (engine !== self.consensus) {
@@ -182,6 +203,8 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   }
   if (from === self.nodeId) return reject(`node id ${from} is taken: by this node itself`);
   const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, versions, leaseMs };
+  const { hasKey, identity, hasMembers, isBulk, cookie } = fields;
+  const membership = { identity: hasKey ? identity : undefined, hasMembers, isBulk, cookie };
   return { type: "hello", process, knownAs, membership, watermark };
 }
 
@@ -222,18 +245,6 @@ export function certificateMismatch(
 /** `of cluster orders` */
 export const ofCluster = ({ clusterName }: HandshakeIdentity): string =>
   clusterName === undefined ? "of another one" : `of cluster ${clusterName}`;
-
-function readMembership(input: ByteReader): MembershipPart {
-  const flags = input.u8();
-  const identity = input.raw(IDENTITY_BYTES);
-  const cookie = input.raw(COOKIE_BYTES);
-  return {
-    identity: (flags & 1) === 0 ? undefined : identity,
-    hasMembers: (flags & 2) !== 0,
-    isBulk: (flags & 4) !== 0,
-    cookie,
-  };
-}
 
 const reject = (why: string, code: RejectionCode = "other"): HelloResult => ({
   type: "rejected",

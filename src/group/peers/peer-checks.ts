@@ -19,8 +19,8 @@
  *   1500 ms   all have closed their connections, and the followers of these tablets elect new leaders
  * Without the suspicion a follower would notice the failure only at its own next check, up to five seconds later.
  */
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
-import { type NodeId, nodeId } from "../../base/ids.ts";
+import * as c from "../../base/codec.ts";
+import type { NodeId } from "../../base/ids.ts";
 import { Rotation } from "../../base/rotation.ts";
 
 const ALWAYS_CHECKED_MAX = 4;
@@ -32,14 +32,7 @@ const UNCHECKED_BYTES_MAX = 64 * 1024;
 /** The first byte of a suspicion. */
 export const SUSPICION = 245;
 
-export function encodeSuspicion(peer: NodeId): Uint8Array {
-  return new ByteWriter(8).u8(SUSPICION).varint(peer).finish();
-}
-
-/** Throws `BytesError`. */
-export function decodeSuspicion(bytes: Uint8Array): NodeId {
-  return nodeId(Math.max(1, new ByteReader(bytes.subarray(1)).varint()));
-}
+export const suspicion: c.Codec<NodeId> = c.prefixed("kind", SUSPICION, c.nodeId);
 
 /** What happened on all connections to one peer. */
 export interface PeerTraffic {

@@ -65,7 +65,7 @@ import {
   WATERMARK_BYTES,
 } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
-import { decodeSuspicion, encodeSuspicion, SUSPICION } from "./peer-checks.ts";
+import { SUSPICION, suspicion } from "./peer-checks.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
 import { isDirect, newPeer, type Peer } from "./peer-state.ts";
 import { RELAY, Relay, Tunnel } from "./relay.ts";
@@ -190,7 +190,7 @@ export class Peers {
         self: self.nodeId,
         connections: () => this.#openConnections(),
         announce: (suspect) => {
-          for (const id of this.#peers.keys()) this.#linkTo(id)?.connection.send(encodeSuspicion(suspect));
+          for (const id of this.#peers.keys()) this.#linkTo(id)?.connection.send(suspicion.encode(suspect));
         },
       });
   }
@@ -576,7 +576,7 @@ export class Peers {
     if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
     if (bytes[0] === WATERMARK)
       return this.#self.watermarks?.keep(from.id, new ByteReader(bytes, 1).raw(WATERMARK_BYTES));
-    if (bytes[0] === SUSPICION) return this.#heartbeats?.checks.suspect(decodeSuspicion(bytes));
+    if (bytes[0] === SUSPICION) return this.#heartbeats?.checks.suspect(suspicion.decode(bytes));
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
       this.#ports.observer.observe({ type: "peer-frame-unknown", from: from.id, kind: bytes[0] });

@@ -6,6 +6,7 @@
  * On a stream each chunk is length-prefixed. A chunk counts as consumed when the follower has stored it.
  */
 import { ByteReader, BytesError, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import * as c from "../../base/codec.ts";
 import type { PeerFrame } from "../peers/frames.ts";
 import type { StreamReader } from "../streams/stream-reader.ts";
 import type { StreamWriter } from "../streams/stream-writer.ts";
@@ -81,19 +82,22 @@ export class ChunkChannel {
   }
 }
 
-function encodeChunk({ snapshot, offset, crc, last, bytes }: Chunk): Uint8Array {
-  const head = new ByteWriter(HEAD_BYTES).u53(snapshot).varint(offset).u32(crc);
-  const length = head.u8(last ? 1 : 0).length + bytes.length;
-  return new ByteWriter(LENGTH_BYTES + length).u32(length).raw(head.finish()).raw(bytes).finish();
-}
+const chunkCodec = c.struct<Chunk>({
+  type: c.constant("snapshot-chunk"),
+  snapshot: c.u53,
+  offset: c.varint,
+  crc: c.u32,
+  last: c.flag,
+  bytes: c.rest,
+});
 
-/** Throws `BytesError`. */
-function decodeChunk(bytes: Uint8Array): Chunk {
-  const input = new ByteReader(bytes);
-  const snapshot = input.u53();
-  const offset = input.varint();
-  const crc = input.u32();
-  return { type: "snapshot-chunk", snapshot, offset, crc, last: input.u8() === 1, bytes: input.raw(input.remaining) };
+/** With its length before it. */
+function encodeChunk(chunk: Chunk): Uint8Array {
+  const out = new ByteWriter(LENGTH_BYTES + HEAD_BYTES + chunk.bytes.length).u32(0);
+  chunkCodec.write(out, chunk);
+  const bytes = out.finish();
+  bytes.set(new ByteWriter(LENGTH_BYTES).u32(bytes.length - LENGTH_BYTES).finish());
+  return bytes;
 }
 
 /** Delivers incoming chunks. `store` resolves when the chunk is no longer needed in memory. */
@@ -114,7 +118,7 @@ export function receiveChunks(stream: StreamReader, store: (chunk: Chunk) => Pro
       return bytes >= expected;
     }
     const unused = expected - usedEarly;
-    void store(decodeChunk(all.subarray(LENGTH_BYTES, expected))).finally(() => stream.used(unused));
+    void store(chunkCodec.decode(all.subarray(LENGTH_BYTES, expected))).finally(() => stream.used(unused));
     parts = [all.subarray(expected)];
     bytes -= expected;
     usedEarly = 0;
