@@ -5,8 +5,8 @@ import { unreachable } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import type { Deframed } from "../../wire/deframer.ts";
 import { type ConnectionEnvironment, rejectionOf } from "./call-environment.ts";
-import type { Deframed } from "./deframer.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type Encoding = "identity" | "gzip";

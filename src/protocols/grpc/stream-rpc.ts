@@ -8,6 +8,7 @@
  */
 import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { Deframer } from "../../wire/deframer.ts";
 import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { clientOf } from "../request-credentials.ts";
@@ -19,7 +20,6 @@ import {
   rejectionOf,
 } from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
-import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
 import { type Decompressed, faultStatus } from "./message.ts";
 import type { StreamCall, StreamHandler } from "./method.ts";

@@ -10,13 +10,13 @@
  */
 import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { Deframer, declaredLength } from "../../wire/deframer.ts";
 import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
 import { clientOf, type RequestCredentials } from "../request-credentials.ts";
 import { type ArrivingCall, type ConnectionEnvironment, hasSpace, rejectionOf } from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
-import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
 import { type Encoding, faultStatus } from "./message.ts";
 import type { UnaryCall } from "./method.ts";

@@ -1,9 +1,10 @@
 /** The frame reader returns the same frames, however the bytes are split into chunks. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { uint32 } from "../../wire/big-endian.ts";
 import { frameBytes } from "../testing/http2-peer.ts";
 import { ConnectionError, ErrorCode, FRAME_BYTES_MAX } from "./frame.ts";
-import { FrameReader, uint31, uint32 } from "./frame-reader.ts";
+import { FrameReader, uint31 } from "./frame-reader.ts";
 
 function read(chunks: readonly Uint8Array[]): string[] {
   const frames: string[] = [];

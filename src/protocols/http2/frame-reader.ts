@@ -5,6 +5,7 @@
  * http2/frame-length-first. An oversized frame is rejected by its declared length, before any of its payload is
  *     buffered.
  */
+import { uint32 } from "../../wire/big-endian.ts";
 import { ConnectionError, ErrorCode, FRAME_BYTES_MAX, FRAME_HEAD_BYTES } from "./frame.ts";
 
 /** One frame: its payload is bytes [from, to) of `bytes`. */
@@ -87,16 +88,6 @@ export class FrameReader {
 /** The four bytes at `at` without the reserved bit. */
 export function uint31(bytes: Uint8Array, at: number): number {
   return uint32(bytes, at) & 0x7fff_ffff;
-}
-
-export function uint32(bytes: Uint8Array, at: number): number {
-  return (
-    (((bytes[at] as number) << 24) |
-      ((bytes[at + 1] as number) << 16) |
-      ((bytes[at + 2] as number) << 8) |
-      (bytes[at + 3] as number)) >>>
-    0
-  );
 }
 
 function payloadLength(bytes: Uint8Array, at: number): number {

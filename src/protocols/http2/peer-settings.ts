@@ -2,6 +2,7 @@
  * The settings of the peer.
  * Source  RFC 9113 sections 6.5 (SETTINGS), 6.5.2 (the settings), 6.9.2 (the window of each stream).
  */
+import { uint32 } from "../../wire/big-endian.ts";
 import {
   ConnectionError,
   DEFAULT_WINDOW_BYTES,
@@ -11,7 +12,6 @@ import {
   Setting,
   WINDOW_BYTES_MAX,
 } from "./frame.ts";
-import { uint32 } from "./frame-reader.ts";
 import type { HpackEncoder } from "./hpack-encoder.ts";
 
 export class PeerSettings {

@@ -8,8 +8,8 @@
  *     many chunks it arrives.
  * deframer/error-is-final. After an error there are no more messages.
  */
-import type { ByteBudget } from "../../base/byte-budget.ts";
-import { uint32 } from "../http2/frame-reader.ts";
+import type { ByteBudget } from "../base/byte-budget.ts";
+import { uint32 } from "./big-endian.ts";
 
 export type Deframed =
   | { readonly type: "message"; readonly compressed: boolean; readonly bytes: Uint8Array }

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
-import { frame } from "../testing/grpc-client.ts";
+import { ByteBudget } from "../base/byte-budget.ts";
+import { frame } from "../protocols/testing/grpc-client.ts";
 import { Deframer } from "./deframer.ts";
 
 const LIMIT = 10_000;
