@@ -4,17 +4,9 @@
  *
  * A write is one call, because `fs/files/upload.ts` splits large data into parts.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type {
-  FileCallName,
-  FileCalls,
-  FileService,
-  OpenedFile,
-  ReadRequest,
-  WriteTarget,
-  Written,
-} from "../fs/files/file-service.ts";
+import type { FileCallName, FileService, OpenedFile, ReadRequest, WriteTarget } from "../fs/files/file-service.ts";
 import type { CallOptions } from "../group/handle.ts";
+import { contentsBody, contentsHandler, dataHandler } from "./call-bodies.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import type { StreamClient } from "./stream-calls.ts";
@@ -27,21 +19,18 @@ interface FileCall {
   readonly request: never;
 }
 
+interface FileWrite {
+  readonly target: WriteTarget;
+  readonly md5: Uint8Array;
+}
+
 // Client side
 
 export function fileClient(port: PortCaller<FileCallNames>, streams: Pick<StreamClient, "items">): FileService {
   return {
-    call: async <Name extends FileCallName>(
-      name: Name,
-      request: FileCalls[Name]["request"],
-      options?: CallOptions,
-    ): Promise<FileCalls[Name]["response"]> =>
-      decodeData(await port.call("file", encodeData({ name, request }), options)),
-    write: async (target, bytes, md5, options) => {
-      const head = encodeData(target);
-      const call = new ByteWriter(head.length + md5.length + bytes.length + 16).bytes(head).bytes(md5).raw(bytes);
-      return decodeData<Written>(await port.call("writeFile", call.finish(), options));
-    },
+    call: async (name, request, options) => decodeData(await port.call("file", encodeData({ name, request }), options)),
+    write: async (target, bytes, md5, options) =>
+      decodeData(await port.call("writeFile", contentsBody({ target, md5 } satisfies FileWrite, bytes), options)),
     open: async (request, options) => {
       const items = streams.items("readFile", encodeData(request), options);
       const first = await items.next();
@@ -55,16 +44,10 @@ export function fileClient(port: PortCaller<FileCallNames>, streams: Pick<Stream
 
 export function fileHandlers(files: FileService): CallHandlers<FileCallNames> {
   return {
-    file: (body, call) => {
-      const { name, request } = decodeData<FileCall>(body);
-      files.call(name, request, call.options).then(encodeData).then(call.respond, call.fail);
-    },
-    writeFile: (body, call) => {
-      const input = new ByteReader(body);
-      const target = decodeData<WriteTarget>(input.bytes());
-      const md5 = input.bytes();
-      files.write(target, input.raw(input.remaining), md5, call.options).then(encodeData).then(call.respond, call.fail);
-    },
+    file: dataHandler(({ name, request }: FileCall, options) => files.call(name, request, options)),
+    writeFile: contentsHandler(({ target, md5 }: FileWrite, bytes, options) =>
+      files.write(target, bytes, md5, options),
+    ),
   };
 }
 

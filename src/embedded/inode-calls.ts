@@ -1,10 +1,10 @@
 /** File handles between threads: `InodeService` in the application's thread, and its server side on the node. */
 import { assert } from "../base/assert.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { HandlePorts } from "../fs/files/file-opener.ts";
 import type { Found, InodeCallName, InodeRead, InodeService, InodeWrite } from "../fs/inodes/inode-service.ts";
 import type { CallOptions } from "../group/handle.ts";
 import { NodeClock } from "../host/node-clock.ts";
+import { contentsBody, contentsHandler, dataHandler } from "./call-bodies.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import type { StreamClient } from "./stream-calls.ts";
@@ -24,11 +24,8 @@ export function inodeClient(port: PortCaller<InodeCallNames>, streams: Pick<Stre
   return {
     call: async (name, request, options) =>
       decodeData(await port.call("inode", encodeData({ name, request }), options)),
-    write: async (request, bytes, options) => {
-      const head = encodeData(request);
-      const call = new ByteWriter(head.length + bytes.length + 16).bytes(head).raw(bytes);
-      return decodeData(await port.call("writeInode", call.finish(), options));
-    },
+    write: async (request, bytes, options) =>
+      decodeData(await port.call("writeInode", contentsBody(request, bytes), options)),
     read: async (request, options) => {
       const items = streams.items("readInode", encodeData(request), options);
       const first = await items.next();
@@ -42,15 +39,10 @@ export function inodeClient(port: PortCaller<InodeCallNames>, streams: Pick<Stre
 
 export function inodeHandlers(inodes: InodeService): CallHandlers<InodeCallNames> {
   return {
-    inode: (body, call) => {
-      const { name, request } = decodeData<{ readonly name: InodeCallName; readonly request: never }>(body);
-      inodes.call(name, request, call.options).then(encodeData).then(call.respond, call.fail);
-    },
-    writeInode: (body, call) => {
-      const input = new ByteReader(body);
-      const request = decodeData<InodeWrite>(input.bytes());
-      inodes.write(request, input.raw(input.remaining), call.options).then(encodeData).then(call.respond, call.fail);
-    },
+    inode: dataHandler(({ name, request }: { readonly name: InodeCallName; readonly request: never }, options) =>
+      inodes.call(name, request, options),
+    ),
+    writeInode: contentsHandler((request: InodeWrite, bytes, options) => inodes.write(request, bytes, options)),
   };
 }
 

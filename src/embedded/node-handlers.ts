@@ -9,8 +9,9 @@ import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Server } from "../server/server.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
+import { dataHandler } from "./call-bodies.ts";
 import type { CallHandlers } from "./call-port.ts";
-import { decodeData, encodeData } from "./error-wire.ts";
+import { encodeData } from "./error-wire.ts";
 import { etcdHandlers } from "./etcd-calls.ts";
 import { fileHandlers, fileItems } from "./file-calls.ts";
 import { inodeHandlers, inodeItems } from "./inode-calls.ts";
@@ -92,12 +93,8 @@ export function serveCalls(server: Server, observer: Observer): NodeHandlers {
       const respond = async (): Promise<Uint8Array> => encodeCallResponse(await sessions.respond(decodeCall(body)));
       respond().then(call.respond, call.fail);
     },
-    keyspace: (body, call) => {
-      callAdmin(admin, decodeData<KeyspaceCall>(body)).then(encodeData).then(call.respond, call.fail);
-    },
-    subscribe: (body, call) => {
-      server.subscribe(decodeData(body)).then(encodeData).then(call.respond, call.fail);
-    },
+    keyspace: dataHandler((call: KeyspaceCall) => callAdmin(admin, call)),
+    subscribe: dataHandler((request: Parameters<Server["subscribe"]>[0]) => server.subscribe(request)),
     status: (_, call) => call.respond(encodeData(node.status())),
   };
   const end = async (): Promise<void> => {

@@ -1,5 +1,6 @@
 /** Carries the connections of `node.pgConfig()` between threads. Each call starts with the connection's number. */
-import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { numberedBody, numberedHandler } from "./call-bodies.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
@@ -8,29 +9,24 @@ export type PgCallName = (typeof pgCallNames)[number];
 
 /** The client side. */
 export function pgClient(port: PortCaller<PgCallName>): PgTransport {
-  const call = (name: PgCallName, connection: number, bytes = EMPTY_BYTES): Promise<Uint8Array> =>
-    port.call(name, new ByteWriter(8 + bytes.length).varint(connection).raw(bytes).finish());
   return {
-    write: async (connection, bytes) => void (await call("writePg", connection, bytes)),
-    read: (connection) => call("readPg", connection),
+    write: async (connection, bytes) => void (await port.call("writePg", numberedBody(connection, bytes))),
+    read: (connection) => port.call("readPg", numberedBody(connection)),
     // An ended thread has no connections
-    close: (connection) => void call("closePg", connection).catch(() => undefined),
+    close: (connection) => void port.call("closePg", numberedBody(connection)).catch(() => undefined),
   };
 }
 
 /** The server side. */
 export function pgHandlers(transport: PgTransport): CallHandlers<PgCallName> {
   return {
-    writePg: (body, call) => {
-      const input = new ByteReader(body);
-      transport.write(input.varint(), input.raw(input.remaining)).then(() => call.respond(EMPTY_BYTES), call.fail);
-    },
-    readPg: (body, call) => {
-      transport.read(new ByteReader(body).varint()).then(call.respond, call.fail);
-    },
-    closePg: (body, call) => {
-      transport.close(new ByteReader(body).varint());
+    writePg: numberedHandler((id, call, bytes) => {
+      transport.write(id, bytes).then(() => call.respond(EMPTY_BYTES), call.fail);
+    }),
+    readPg: numberedHandler((id, call) => void transport.read(id).then(call.respond, call.fail)),
+    closePg: numberedHandler((id, call) => {
+      transport.close(id);
       call.respond(EMPTY_BYTES);
-    },
+    }),
   };
 }

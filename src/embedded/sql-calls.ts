@@ -1,9 +1,10 @@
 /** SQL between threads. The data of a COPY travels in calls of its own, while the statement's call is open. */
 
-import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
 import { ChunkPipe } from "../client/sql/chunk-pipe.ts";
 import type { CopyData, OpenOptions, SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
 import { cancelledByUser } from "../sql/sql-error.ts";
+import { dataHandler, numberedBody, numberedHandler } from "./call-bodies.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 
@@ -25,7 +26,7 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
       decodeData<SqlResponse>(
         await (request.copy === undefined
           ? port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal })
-          : shuffleCopy(port, ++copies, request, request.copy, signal)),
+          : runCopy(port, ++copies, request, request.copy, signal)),
       ),
     open: async ({ isUrgent, enclosing } = {}) =>
       decodeData<number>(await port.call("openSql", encodeData({ isUrgent, enclosing }))),
@@ -33,15 +34,14 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
   };
 }
 
-async function shuffleCopy(
+async function runCopy(
   port: PortCaller<SqlCallName>,
   id: number,
   request: SqlRequest,
   { read, write }: CopyData,
   signal: AbortSignal | undefined,
 ): Promise<Uint8Array> {
-  const send = (name: SqlCallName, chunk = EMPTY_BYTES): Promise<Uint8Array> =>
-    port.call(name, new ByteWriter(8 + chunk.length).varint(id).raw(chunk).finish());
+  const send = (name: SqlCallName, chunk?: Uint8Array): Promise<Uint8Array> => port.call(name, numberedBody(id, chunk));
   const pump = async (): Promise<void> => {
     for (let isOpen = true; isOpen; ) {
       const chunk = read === undefined ? await send("readCopy") : ((await read()) ?? EMPTY_BYTES);
@@ -63,61 +63,44 @@ async function shuffleCopy(
 export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
   const pipes = new Map<number, ChunkPipe>();
   return {
-    runSql: (body, call) => {
-      service.run(decodeData<SqlRequest>(body), call.options?.signal).then(encodeData).then(call.respond, call.fail);
-    },
-    openSql: (body, call) => {
-      service.open(decodeData<OpenOptions>(body)).then(encodeData).then(call.respond, call.fail);
-    },
-    closeSql: (body, call) => {
-      service
-        .close(decodeData<number>(body))
-        .then(() => encodeData(null))
-        .then(call.respond, call.fail);
-    },
-    copy: (body, call) => {
-      const { id, isFromCaller, request } = decodeData<CopyCall>(body);
+    runSql: dataHandler((request: SqlRequest, options) => service.run(request, options?.signal)),
+    openSql: dataHandler((options: OpenOptions) => service.open(options)),
+    closeSql: dataHandler((session: number) => service.close(session)),
+    copy: dataHandler(async ({ id, isFromCaller, request }: CopyCall, options) => {
       const pipe = new ChunkPipe();
       pipes.set(id, pipe);
-      const run = async (): Promise<SqlResponse> => {
-        try {
-          const copy = isFromCaller ? { read: pipe.read } : { write: pipe.write };
-          const response = await service.run({ ...request, copy }, call.options?.signal);
-          if (!isFromCaller) pipe.end(); // the caller has yet to read the last chunk
-          return response;
-        } catch (error) {
-          pipe.fail(error);
-          pipes.delete(id);
-          throw error;
-        } finally {
-          if (isFromCaller) pipes.delete(id);
-        }
-      };
-      run().then(encodeData).then(call.respond, call.fail);
-    },
-    writeCopy: (body, call) => {
-      const input = new ByteReader(body);
-      const pipe = pipes.get(input.varint());
+      try {
+        const copy = isFromCaller ? { read: pipe.read } : { write: pipe.write };
+        const response = await service.run({ ...request, copy }, options?.signal);
+        if (!isFromCaller) pipe.end(); // the caller has yet to read the last chunk
+        return response;
+      } catch (error) {
+        pipe.fail(error);
+        pipes.delete(id);
+        throw error;
+      } finally {
+        if (isFromCaller) pipes.delete(id);
+      }
+    }),
+    writeCopy: numberedHandler((id, call, chunk) => {
+      const pipe = pipes.get(id);
       if (pipe === undefined) return call.fail(cancelledByUser());
-      if (input.remaining > 0)
-        return void pipe.write(input.raw(input.remaining)).then(() => call.respond(EMPTY_BYTES), call.fail);
+      if (chunk.length > 0) return void pipe.write(chunk).then(() => call.respond(EMPTY_BYTES), call.fail);
       pipe.end();
       call.respond(EMPTY_BYTES);
-    },
-    readCopy: (body, call) => {
-      const id = new ByteReader(body).varint();
+    }),
+    readCopy: numberedHandler((id, call) => {
       const pipe = pipes.get(id);
       if (pipe === undefined) return call.fail(cancelledByUser());
       pipe.read().then((chunk) => {
         if (chunk === undefined) pipes.delete(id);
         call.respond(chunk ?? EMPTY_BYTES);
       }, call.fail);
-    },
-    failCopy: (body, call) => {
-      const id = new ByteReader(body).varint();
+    }),
+    failCopy: numberedHandler((id, call) => {
       pipes.get(id)?.fail(cancelledByUser());
       pipes.delete(id);
       call.respond(EMPTY_BYTES);
-    },
+    }),
   };
 }

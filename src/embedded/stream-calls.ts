@@ -8,12 +8,13 @@
  * stream-calls/abandoned-is-closed. A stream that the caller abandons early is closed on the node.
  */
 import { assert } from "../base/assert.ts";
-import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import type { MessageCodec } from "../base/codec.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import * as m from "../coordination/messages.ts";
 import type { CallOptions } from "../group/handle.ts";
-import type { CallHandlers, PortCaller, ServedCall } from "./call-port.ts";
+import { numberedBody, numberedHandler } from "./call-bodies.ts";
+import type { CallHandler, CallHandlers, PortCaller, ServedCall } from "./call-port.ts";
 import { toEtcdError } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
@@ -44,12 +45,12 @@ export class StreamClient {
     options: CallOptions | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const stream = ++this.#last;
-    const id = new ByteWriter(8).varint(stream).finish();
+    const id = numberedBody(stream);
     let isOpen = true;
     try {
       for (let first = true; ; first = false) {
         const response = first
-          ? await this.#port.call(open, new ByteWriter().varint(stream).raw(request).finish(), options)
+          ? await this.#port.call(open, numberedBody(stream, request), options)
           : await this.#port.call("next", id, options);
         isOpen = response.length > 0;
         if (!isOpen) return;
@@ -114,17 +115,14 @@ export function streamHandlers(
     }
   };
 
-  const open =
-    (begin: (request: Uint8Array, options: CallOptions) => AsyncIterable<Uint8Array>) =>
-    (body: Uint8Array, call: ServedCall): void => {
-      const input = new ByteReader(body);
-      const id = input.varint();
+  const open = (begin: (request: Uint8Array, options: CallOptions) => AsyncIterable<Uint8Array>): CallHandler =>
+    numberedHandler((id, call, request) => {
       const abort = new AbortController();
-      const items = begin(input.raw(input.remaining), { ...call.options, signal: abort.signal });
+      const items = begin(request, { ...call.options, signal: abort.signal });
       const stream = { items: items[Symbol.asyncIterator](), abort };
       streams.set(id, stream);
       void sendNext(id, stream, call);
-    };
+    });
 
   return {
     observe: open((request, options) =>
@@ -133,16 +131,15 @@ export function streamHandlers(
     snapshot: open((_, options) => encoded(m.SnapshotResponse, maintenance.snapshot(options))),
     readFile: open((request, options) => encoded(identityCodec, reads.readFile(request, options))),
     readInode: open((request, options) => encoded(identityCodec, reads.readInode(request, options))),
-    next: (body, call) => {
-      const id = new ByteReader(body).varint();
+    next: numberedHandler((id, call) => {
       const stream = streams.get(id);
       assert(stream !== undefined, "a caller requests no item after the end of its stream");
       void sendNext(id, stream, call);
-    },
-    closeStream: (body, call) => {
-      close(new ByteReader(body).varint());
+    }),
+    closeStream: numberedHandler((id, call) => {
+      close(id);
       call.respond(EMPTY_BYTES);
-    },
+    }),
   };
 }
 

@@ -17,6 +17,7 @@ import { notify } from "../base/notify.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import { WatchRequest, WatchResponse } from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
+import { numberedBody, numberedHandler } from "./call-bodies.ts";
 import type { CallHandlers, PortCaller, ServedCall } from "./call-port.ts";
 
 export const watchCallNames = ["watch", "watchRequest", "watchClose"] as const;
@@ -79,8 +80,8 @@ class ClientStream implements WatchStream {
     this.#send("watchClose").catch(ignore); // a thread that has ended has no streams
   }
 
-  #send(name: WatchCallName, body: Uint8Array = EMPTY_BYTES): Promise<Uint8Array> {
-    return this.#port.call(name, new ByteWriter(16 + body.length).varint(this.#id).raw(body).finish());
+  #send(name: WatchCallName, body?: Uint8Array): Promise<Uint8Array> {
+    return this.#port.call(name, numberedBody(this.#id, body));
   }
 
   #poll(): void {
@@ -119,24 +120,20 @@ export function watchHandlers(watches: Coordination["watches"], abandoned: Abort
   const streams = new Map<number, ServerStream>();
   abandoned.addEventListener("abort", () => streams.forEach((stream) => stream.close()));
   return {
-    watch: (body, call) => {
-      const id = new ByteReader(body).varint();
+    watch: numberedHandler((id, call) => {
       let stream = streams.get(id);
       if (stream === undefined) streams.set(id, (stream = new ServerStream(watches)));
       stream.poll(call);
-    },
-    watchRequest: (body, call) => {
-      const input = new ByteReader(body);
-      const stream = streams.get(input.varint());
-      stream?.request(WatchRequest.decode(input.raw(input.remaining)));
+    }),
+    watchRequest: numberedHandler((id, call, request) => {
+      streams.get(id)?.request(WatchRequest.decode(request));
       call.respond(EMPTY_BYTES);
-    },
-    watchClose: (body, call) => {
-      const id = new ByteReader(body).varint();
+    }),
+    watchClose: numberedHandler((id, call) => {
       streams.get(id)?.close();
       streams.delete(id);
       call.respond(EMPTY_BYTES);
-    },
+    }),
   };
 }
 
