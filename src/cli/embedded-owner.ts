@@ -3,7 +3,7 @@
  * is sent only over TLS, because another user can listen on the port of a node that has died
  * (credentials/only-to-their-cluster).
  */
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import path from "node:path";
 import { shellWord } from "../base/shell-word.ts";
 import type { ConnectionRequest } from "../client/connection-settings.ts";
@@ -12,10 +12,11 @@ import { hasErrno } from "../host/system-error.ts";
 import { readLocalAuthority } from "../host/tls/local-authority.ts";
 import { ADMIN_TOKEN_FILE } from "../server/config/admin-token.ts";
 import { CliFailure } from "./failure.ts";
+import { nearestPackage } from "./invocation.ts";
 
 /** Searches the subdirectories of `from`, and those of its project's root. Fails if several nodes run there. */
 export function findEmbeddedDirectory(from: string): string | undefined {
-  for (const parent of new Set([path.resolve(from), projectRoot(from)])) {
+  for (const parent of new Set([path.resolve(from), nearestPackage(from) ?? path.resolve(from)])) {
     const [dir, other] = subdirectories(parent).filter((one) => runningOwner(one) !== undefined);
     if (dir === undefined) continue;
     if (other === undefined) return dir;
@@ -45,14 +46,6 @@ function runningOwner(dir: string): Ticket | undefined {
     return owner !== undefined && process.kill(owner.pid, 0) ? owner : undefined;
   } catch {
     return undefined; // the process has died
-  }
-}
-
-/** The nearest directory with a `package.json`, else `from`. */
-function projectRoot(from: string): string {
-  for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
-    if (existsSync(path.join(directory, "package.json"))) return directory;
-    if (directory === path.dirname(directory)) return path.resolve(from);
   }
 }
 

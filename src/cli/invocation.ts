@@ -89,7 +89,8 @@ function cloneDirectory(): string {
   return fileURLToPath(new URL("../..", import.meta.url)).replace(/[\\/]$/, "");
 }
 
-function nearestPackage(from: string): string | undefined {
+/** The nearest directory with a `package.json`. */
+export function nearestPackage(from: string): string | undefined {
   for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
     if (existsSync(path.join(directory, "package.json"))) return directory;
     if (directory === path.dirname(directory)) return undefined;

@@ -5,8 +5,8 @@
  * A connection that is idle when the node closes reports nothing until its next query. `pg.Pool` emits `error` when an
  * idle connection ends, so `await using node` would otherwise crash every application that has not ended its pool.
  */
-import { Duplex } from "node:stream";
 import { hasCode } from "../base/errors.ts";
+import { isTerminate, PgStream } from "../client/sql/pg-stream.ts";
 
 /** Numbered byte streams to the node. The first call with a new number opens that connection. */
 export interface PgTransport {
@@ -18,16 +18,12 @@ export interface PgTransport {
   close(connection: number): void;
 }
 
-/** The first byte of the Terminate message, which has no body. */
-const TERMINATE = 0x58;
-const TERMINATE_BYTES = 5;
-
-export class PgSocket extends Duplex {
+export class PgSocket extends PgStream {
   readonly #transport: PgTransport;
   readonly #id: number;
 
   constructor(transport: PgTransport, id: number) {
-    super({ allowHalfOpen: false });
+    super();
     this.#transport = transport;
     this.#id = id;
   }
@@ -43,17 +39,10 @@ export class PgSocket extends Duplex {
 
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error) => void): void {
     const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk));
-    const isTerminate = bytes.length === TERMINATE_BYTES && bytes[0] === TERMINATE;
     // `pool.end()` succeeds after `node.close()`.
-    const failed = (error: Error): void => done(isTerminate ? undefined : error);
+    const failed = (error: Error): void => done(isTerminate(bytes) ? undefined : error);
     const written = (): void => done();
     this.#transport.write(this.#id, bytes).then(written, failed);
-  }
-
-  /** The protocol has no half-open state. */
-  override _final(done: () => void): void {
-    done();
-    this.destroy();
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
@@ -61,20 +50,7 @@ export class PgSocket extends Duplex {
     done(error);
   }
 
-  connect(): this {
-    process.nextTick(() => this.emit("connect"));
-    return this;
-  }
-
-  // `pg` also calls these methods of `net.Socket`. The stream has no TCP options and no handle of its own.
-
-  setNoDelay(): this {
-    return this;
-  }
-
-  setKeepAlive(): this {
-    return this;
-  }
+  // `pg` also calls these methods of `net.Socket`. The stream has no handle of its own.
 
   ref(): this {
     return this;

@@ -9,8 +9,9 @@
  * pg-failover/no-crash. A lost connection fails its queries and leaves its pool, but does not end the process. `pg`
  *     reports it as an `error` event of the pool or of a checked-out client, and ORMs listen to neither.
  */
-import { Duplex } from "node:stream";
+import type { Duplex } from "node:stream";
 import { SqlError } from "../../sql/sql-error.ts";
+import { isTerminate, PgStream } from "./pg-stream.ts";
 
 /** Options for `new pg.Pool()` and `new pg.Client()`. Add others with a spread: `{ ...node.pgConfig(), max: 4 }`. */
 export interface PgConfig {
@@ -39,10 +40,10 @@ export interface Line {
 export type Dial = (startup: Buffer, socket: FailoverSocket, signal: AbortSignal) => Promise<Line>;
 
 const HEADER_BYTES = 5;
-const [ERROR, READY, TERMINATE, IDLE] = Buffer.from("EZXI");
+const [ERROR, READY, IDLE] = Buffer.from("EZI");
 const NO_QUORUM = "\0C57P03\0";
 
-export class FailoverSocket extends Duplex {
+export class FailoverSocket extends PgStream {
   readonly #dial: Dial;
   readonly #closed = new AbortController();
   readonly #header = Buffer.alloc(HEADER_BYTES);
@@ -54,7 +55,7 @@ export class FailoverSocket extends Duplex {
   #isReferenced = true;
 
   constructor(dial: Dial) {
-    super({ allowHalfOpen: false });
+    super();
     this.#dial = dial;
   }
 
@@ -77,18 +78,12 @@ export class FailoverSocket extends Duplex {
       this.#dial(bytes, this, this.#closed.signal)
         .then((opened) => this.#attach(opened))
         .then(attached, failed);
-    } else if (bytes.length === HEADER_BYTES && bytes[0] === TERMINATE) line.stream.write(bytes, () => done());
+    } else if (isTerminate(bytes)) line.stream.write(bytes, () => done());
     else if (this.#isRetired && !this.#isBusy) done(retired());
     else {
       this.#setBusy(true);
       line.stream.write(bytes, () => done()); // the stream reports its own failure
     }
-  }
-
-  /** The protocol has no half-open state. */
-  override _final(done: () => void): void {
-    done();
-    this.destroy();
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
@@ -165,21 +160,6 @@ export class FailoverSocket extends Duplex {
     if (this.destroyed) return;
     if (this.readableLength > 0 && this.readableFlowing === true) setImmediate(() => this.#fail(error));
     else this.destroy(error);
-  }
-
-  // `pg` also calls these methods of `net.Socket`. A line sets its own TCP options.
-
-  connect(): this {
-    process.nextTick(() => this.emit("connect"));
-    return this;
-  }
-
-  setNoDelay(): this {
-    return this;
-  }
-
-  setKeepAlive(): this {
-    return this;
   }
 
   ref(): this {
