@@ -40,6 +40,10 @@ export const jobViewSchema = record({
 });
 export type JobView = v.InferOutput<typeof jobViewSchema>;
 
+/** The `result` of a restore. `count` is the number of its rows or objects. */
+export const restoreResult = record({ backup: text, at: number, name: text, count: number, warnings: list(text) });
+export type RestoreResult = v.InferOutput<typeof restoreResult>;
+
 export const scheduleViewSchema = record({
   ...{ name: text, target: text, cron: text, isEncrypted: flag, fullEveryMs: number, retainMs: number },
   /** Null: until an hour after the run after next, and at least a day. */

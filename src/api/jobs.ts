@@ -87,6 +87,16 @@ const query = { input: text, at: integer(1) };
 export const loadRequest = fields({ ...target, job: id });
 export const rowsRequest = fields({ ...query, range: optional(fields({ from: boundary, to: boundary })) });
 
+const settled = record({ outcome: oneOf(["delivered", "withdrawn"]) });
+const rejected = record({
+  outcome: v.literal("rejected"),
+  message: text,
+  detail: v.optional(text),
+  where: v.optional(text),
+});
+export const loadResponse = v.union([settled, rejected]);
+export type LoadResponse = v.InferOutput<typeof loadResponse>;
+
 export const jobSqlRoutes = {
   check: route("POST job-sql/check", "handler", "check the table", {
     ...{ effect: "read", carriesData: true },
@@ -96,7 +106,7 @@ export const jobSqlRoutes = {
   withdraw: route("POST job-sql/withdraw", "handler", "withdraw the load", {
     ...{ effect, carriesData: true },
     request: fields({ table: text, job: id }),
-    response: record({ outcome: oneOf(["delivered", "withdrawn"]) }),
+    response: settled,
   }),
   ranges: route("POST job-sql/ranges", "handler", "split the query", {
     ...{ effect: "read", carriesData: true },

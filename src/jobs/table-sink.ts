@@ -7,7 +7,7 @@
  */
 
 import * as v from "valibot";
-import { jobSqlRoutes } from "../api/jobs.ts";
+import { jobSqlRoutes, type LoadResponse, loadResponse } from "../api/jobs.ts";
 import { AlthingError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import { Failover } from "../client/http/failover.ts";
@@ -23,16 +23,11 @@ import { apiOf, type NodeEndpoints } from "./cluster/job-client.ts";
 /** A node sends nothing while it waits for locks, sorts the rows and commits. */
 const IDLE_TIMEOUT_MS = 3_600_000;
 const CONNECT_TIMEOUT_MS = 10_000;
-/** Receipts are retained for a week (`protocols/api/load-receipts.ts`). */
+/** Receipts are retained for a week (`services/load-receipts.ts`). */
 const RETRY_MS_MAX = 6 * 86_400_000;
 const NEWLINE = 10;
 
-const settled = v.object({ outcome: v.picklist(["delivered", "withdrawn"]) });
-const note = v.optional(v.string());
-const rejected = v.object({ outcome: v.literal("rejected"), message: v.string(), detail: note, where: note });
-const loadResponse = v.variant("outcome", [settled, rejected]);
-
-type Rejection = v.InferOutput<typeof rejected>;
+type Rejection = Extract<LoadResponse, { readonly outcome: "rejected" }>;
 
 export class TableSink implements OutputSink {
   readonly #endpoints: NodeEndpoints;
@@ -80,7 +75,7 @@ export class TableSink implements OutputSink {
     job: string,
     body: AsyncIterable<Uint8Array>,
     signal: AbortSignal | undefined,
-  ): Promise<v.InferOutput<typeof loadResponse>> {
+  ): Promise<LoadResponse> {
     this.#sentMs ??= Date.now();
     this.#checkRetention();
     const transport = new HttpTransport({ credentials: this.#endpoints.credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });

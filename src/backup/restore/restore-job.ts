@@ -7,6 +7,7 @@
  * restore-job/no-leak. Only its job can remove the staged data of a restore. So the cleanup has no time limit, and the
  *     job stays `stopping` during an outage.
  */
+import type { RestoreResult } from "../../api/backups.ts";
 import { assert } from "../../base/assert.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
@@ -59,7 +60,7 @@ export function restoreKind(env: BackupEnvironment): JobKind {
       const chain = await (await BackupCollection.open(access)).chainFor({ id: backup, at: timestamp(at) });
       const source = new ChainRows(chain);
       const phase = "bucket" in request ? "files" : "rows";
-      const resultOf = ({ name, count, warnings }: RestoreSummary): JsonCompatible => ({
+      const resultOf = ({ name, count, warnings }: RestoreSummary): RestoreResult => ({
         ...{ backup, at, name, count },
         warnings: [...chain.warnings(), ...warnings],
       });

@@ -1,7 +1,7 @@
 /** `althing restore table`, `database` and `bucket`: start a job in the cluster, and wait for it. */
 
 import * as v from "valibot";
-import { backupRoutes } from "../../api/backups.ts";
+import { backupRoutes, restoreResult } from "../../api/backups.ts";
 import { apiClient } from "../api-client.ts";
 import { followJob } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
@@ -24,7 +24,6 @@ type Restore = (context: CommandContext, location: string, name: string, options
 
 /** The node reads the manifests before it responds. */
 const TIMEOUT_MS = 30_000;
-const resultSchema = v.object({ at: v.number(), name: v.string(), count: v.number(), warnings: v.array(v.string()) });
 
 export const table: Restore = (context, location, name, options) => {
   const dot = name.indexOf(".");
@@ -66,7 +65,7 @@ async function run(
     output.note(`Follow it: ${clusterHint(`backup show ${job.id} --wait`)}`);
     return;
   }
-  const { at, name, count, warnings } = v.parse(resultSchema, job.result);
+  const { at, name, count, warnings } = v.parse(restoreResult, job.result);
   const contents = plural(count, kind === "bucket" ? "object" : "row");
   output.line(`restored ${kind} ${printable(name)} as of ${showTimestamp(at)} UTC: ${contents}`);
   for (const warning of warnings) output.note(printable(warning));

@@ -12,8 +12,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
 import { parseRequest } from "../../api/fields.ts";
-import type { jobSqlRoutes } from "../../api/jobs.ts";
-import { loadRequest, rowsRequest } from "../../api/jobs.ts";
+import { type jobSqlRoutes, type LoadResponse, loadRequest, rowsRequest } from "../../api/jobs.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
@@ -119,7 +118,7 @@ export class JobSql {
     return true;
   }
 
-  async #load(response: ServerResponse, body: HttpBody): Promise<object> {
+  async #load(response: ServerResponse, body: HttpBody): Promise<LoadResponse> {
     const { url = "", headers } = response.req;
     const signal = closeOf(response);
     const principal = await this.#options.http.authorize(response.req, "handler", "load a table");
@@ -129,22 +128,25 @@ export class JobSql {
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${table}: a digest of the body is not supported here`);
     const name = tableNameOf(table);
     const receipt = this.#receipts.of(principal, id, "delivered");
-    return await this.#inSession({ principal, signal, ...name, action: `write ${table}` }, async (session) => {
-      try {
-        const known = await this.#receipts.get(principal, id); // saves the work; the load checks it again
-        const found = known ?? (await session.load({ ...name, mode }, chunksOf(body, table), receipt));
-        await this.#receipts.removeExpired(id);
-        return { outcome: this.#receipts.outcomeIn(found ?? receipt.value) };
-      } catch (error) {
-        if (!(error instanceof SqlError && /^(22|23|P0)/.test(error.sqlState))) throw error;
-        const {
-          message,
-          detail,
-          fields: { where },
-        } = error;
-        return { outcome: "rejected", message, detail: detail?.slice(0, 1_000), where };
-      }
-    });
+    return await this.#inSession(
+      { principal, signal, ...name, action: `write ${table}` },
+      async (session): Promise<LoadResponse> => {
+        try {
+          const known = await this.#receipts.get(principal, id); // saves the work; the load checks it again
+          const found = known ?? (await session.load({ ...name, mode }, chunksOf(body, table), receipt));
+          await this.#receipts.removeExpired(id);
+          return { outcome: this.#receipts.outcomeIn(found ?? receipt.value) };
+        } catch (error) {
+          if (!(error instanceof SqlError && /^(22|23|P0)/.test(error.sqlState))) throw error;
+          const {
+            message,
+            detail,
+            fields: { where },
+          } = error;
+          return { outcome: "rejected", message, detail: detail?.slice(0, 1_000), where };
+        }
+      },
+    );
   }
 
   /** `POST job-sql/rows` responds with JSON lines, the byte `ROWS_END`, and the outcome of the query. */
