@@ -2,14 +2,13 @@
 import { toBase64 } from "../base/base64.ts";
 import { compareBytes } from "../base/bytes.ts";
 import type { Timestamp } from "../base/timestamp.ts";
-import { blobCount } from "../fs/contents/content-blobs.ts";
 import { BlobFinder } from "../fs/objects/blob-finder.ts";
-import { FILES, REFERENCING, UPLOADS } from "../fs/objects/object-keys.ts";
+import { FILES, UPLOADS } from "../fs/objects/object-keys.ts";
 import { RowReferences } from "../fs/objects/row-references.ts";
 import { compareEnds, type KeyRange } from "../keyspace/key-range.ts";
 import { RowKind } from "../keyspace/runs/block.ts";
 import { segmentCursor } from "../keyspace/runs/row-merge.ts";
-import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
+import { decodeTuple, tupleRange } from "../keyspace/tuple.ts";
 import { databaseRange, garbageDatabase, oidOfKey } from "../sql/catalog/catalog-store.ts";
 import { chunkRange, storageRange } from "../sql/storage/row-keys.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
@@ -18,6 +17,7 @@ import { VALUE_OFFSET } from "../txn/tablet/stored-value.ts";
 import { type BackupData, spanOf } from "./format/backup-chain.ts";
 import { spanIn, type VersionSpan } from "./format/data-file.ts";
 import type { Contents } from "./format/manifest.ts";
+import { blobsIn, referencingRows } from "./referenced-blobs.ts";
 
 export interface NeededBlob extends BlobId {
   /** The length that the files need. The blob may be longer if it is shared. */
@@ -61,20 +61,14 @@ export async function eachNeededBlob(
   blobBytes: number = BLOB_BYTES_MAX,
 ): Promise<void> {
   const [base, changes] = [new RowReferences(), new RowReferences()];
-  const range = { from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) };
-  await eachVersion(backup, range, pause, (bytes, at, value) => {
+  await eachVersion(backup, referencingRows, pause, (bytes, at, value) => {
     if (value === undefined) return;
     const key = decodeTuple(bytes);
     // A part is written only while its upload exists, but the upload's row may be in an earlier backup.
     if (at > from && key[1] === UPLOADS[1]) changes.of(key.slice(0, 3), value);
     const { extents, isShared } = (at > from ? changes : base).of(key, value);
-    for (const extent of extents) {
-      const { session, first, skip = 0, byteCount } = extent;
-      for (let i = 0; i < blobCount(extent, blobBytes); i++) {
-        const bytesMin = Math.min(blobBytes, skip + byteCount - i * blobBytes);
-        if (bytesMin > 0) visit({ session, counter: first + i, bytesMin, isShared });
-      }
-    }
+    for (const extent of extents)
+      for (const { id, bytesMin } of blobsIn(extent, blobBytes)) if (bytesMin > 0) visit({ ...id, bytesMin, isShared });
   });
 }
 

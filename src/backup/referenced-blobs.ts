@@ -1,6 +1,7 @@
 /** Lists the blobs that the files in a saved keyspace reference. */
 import type { RestoreSource } from "../database/restore-source.ts";
 import { blobCount } from "../fs/contents/content-blobs.ts";
+import type { Extent } from "../fs/contents/content-store.ts";
 import { REFERENCING } from "../fs/objects/object-keys.ts";
 import { RowReferences } from "../fs/objects/row-references.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
@@ -14,7 +15,8 @@ export interface ReferencedBlob {
   readonly bytesMin: number;
 }
 
-const naming: KeyRange = { from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) };
+/** The rows that can refer to blobs. */
+export const referencingRows: KeyRange = { from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) };
 
 /** Passes the blobs to `visit`, in the order of the rows. */
 export async function eachReferencedBlob(
@@ -22,14 +24,14 @@ export async function eachReferencedBlob(
   visit: (blob: ReferencedBlob) => Promise<void> | void,
 ): Promise<void> {
   const references = new RowReferences();
-  for await (const page of source.pages(naming)) {
+  for await (const page of source.pages(referencingRows)) {
     const extents = page.flatMap(([key, value]) => references.of(decodeTuple(key), value).extents);
-    for (const extent of extents) {
-      const { session, first, skip = 0, byteCount } = extent;
-      for (let i = 0; i < blobCount(extent); i++) {
-        const bytesMin = Math.min(BLOB_BYTES_MAX, skip + byteCount - i * BLOB_BYTES_MAX);
-        await visit({ id: { session, counter: first + i }, bytesMin });
-      }
-    }
+    for (const extent of extents) for (const blob of blobsIn(extent, BLOB_BYTES_MAX)) await visit(blob);
   }
+}
+
+export function* blobsIn(extent: Extent, blobBytes: number): Generator<ReferencedBlob, void, undefined> {
+  const { session, first, skip = 0, byteCount } = extent;
+  for (let i = 0; i < blobCount(extent, blobBytes); i++)
+    yield { id: { session, counter: first + i }, bytesMin: Math.min(blobBytes, skip + byteCount - i * blobBytes) };
 }

@@ -3,11 +3,12 @@
  * data directory's `credentials` file, in the AWS format, because a node never returns a secret twice.
  */
 
-import { readFile, rename, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { type UserJson, userRoutes } from "../../api/users.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
+import { PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
 import { ifMissing } from "../local-files.ts";
 
 const CREDENTIALS_FILE = "credentials";
@@ -28,8 +29,7 @@ export async function firstUserKey(client: ApiClient, directory: string): Promis
   if (user === undefined) await client.call(userRoutes.create, { name: NAME, admin: true });
   const { id, secret } = await client.call(userRoutes.createKey, { name: NAME });
   const credentials = { accessKeyId: id, secretAccessKey: secret };
-  await writeFile(`${file}.new`, credentialsText(credentials), { mode: 0o600 });
-  await rename(`${file}.new`, file);
+  replaceFile(file, credentialsText(credentials), PRIVATE_MODE);
   return credentials;
 }
 
