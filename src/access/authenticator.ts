@@ -14,6 +14,7 @@
  *     the rate limit before its first failure, and each of its attempts would cost a key derivation.
  */
 
+import { BoundedMap } from "../base/bounded-map.ts";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
 import { networkOf } from "../base/ip-network.ts";
@@ -125,7 +126,7 @@ export class Authenticator {
   instance: string | undefined;
   readonly #options: AuthenticatorOptions;
   /** Saves an HMAC per request. The oldest first. */
-  readonly #verified = new Map<string, Principal>();
+  readonly #verified = new BoundedMap<Principal>(VERIFIED_TOKENS_MAX);
   /** The last unfinished login from each network. */
   readonly #lastLogins = new Map<string, Promise<unknown>>();
   /** Seeds mock verifiers until this node has the cluster secret. */
@@ -392,10 +393,7 @@ export class Authenticator {
     const { signer, verdicts } = this.#options;
     const principal = this.#isAdmin(token) ? NODE : signer.verify(token);
     if (principal === undefined) return verdicts?.isValid({ token }) === true ? principalIn(token) : undefined;
-    const [oldest] = this.#verified.keys();
-    if (oldest !== undefined && this.#verified.size >= VERIFIED_TOKENS_MAX) this.#verified.delete(oldest);
-    this.#verified.set(token, principal);
-    return principal;
+    return this.#verified.put(token, principal);
   }
 
   #isAdmin(token: string): boolean {

@@ -6,6 +6,7 @@
  *
  * Without any verdict a client is rejected. An operator reads the status of such an acceptor with its `admin.token`.
  */
+import { BoundedMap } from "../base/bounded-map.ts";
 import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
 import { getOrAdd } from "../base/maps.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -27,7 +28,7 @@ export class MemberVerdicts {
   readonly #clock: Clock;
   readonly #ask: VerifyClaim;
   /** By `textOf`, the oldest first. */
-  readonly #verdicts = new Map<string, { readonly isValid: boolean; readonly atMs: number }>();
+  readonly #verdicts = new BoundedMap<{ readonly isValid: boolean; readonly atMs: number }>(VERDICTS_MAX);
   /** One request for each claim at a time, so that a late response cannot replace a newer verdict. */
   readonly #asking = new Map<string, Promise<void>>();
 
@@ -57,9 +58,7 @@ export class MemberVerdicts {
     this.#verdicts.delete(text);
     // Any client can send invalid tokens, which must not displace other verdicts.
     if (!isValid && claim.token !== undefined) return;
-    const [oldest] = this.#verdicts.keys();
-    if (oldest !== undefined && this.#verdicts.size >= VERDICTS_MAX) this.#verdicts.delete(oldest);
-    this.#verdicts.set(text, { isValid, atMs: verdict === undefined ? this.#clock.monotonicMs() : askedMs });
+    this.#verdicts.put(text, { isValid, atMs: verdict === undefined ? this.#clock.monotonicMs() : askedMs });
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { totalmem } from "node:os";
 import { AlthingError } from "../base/errors.ts";
+import { getOrAdd } from "../base/maps.ts";
 import type { Disk, DiskFile, DiskLock } from "../ports/disk.ts";
 
 /** A file has only the pages that were written: logs reserve far more than they use. */
@@ -72,12 +73,7 @@ class MemoryFile implements DiskFile {
   async close(): Promise<void> {}
 
   #page(number: number): Uint8Array {
-    let page = this.#pages.get(number);
-    if (page === undefined) {
-      page = new Uint8Array(this.#pageBytes);
-      this.#pages.set(number, page);
-    }
-    return page;
+    return getOrAdd(this.#pages, number, () => new Uint8Array(this.#pageBytes));
   }
 }
 

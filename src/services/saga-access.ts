@@ -20,6 +20,7 @@
  */
 import type { Authorizer } from "../access/authorizer.ts";
 import type { ActionOn, Principal } from "../access/principal.ts";
+import { BoundedMap } from "../base/bounded-map.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Database } from "../database/database.ts";
 import { matchesFilter, type RunFilter } from "../saga/engine/run-filter.ts";
@@ -60,7 +61,7 @@ export class SagaAccess {
   readonly #db: Database;
   readonly #access: Authorizer;
   /** Concurrent starts share the notifications of their journal. */
-  readonly #journals = new Map<string, DatabaseJournal>();
+  readonly #journals = new BoundedMap<DatabaseJournal>(JOURNALS_MAX);
 
   constructor(db: Database, access: Authorizer) {
     this.#db = db;
@@ -70,9 +71,9 @@ export class SagaAccess {
   /** Fails with REQUEST_INVALID. */
   runsOf(principal: Principal, namespace: string = DEFAULT_NAMESPACE): PermittedRuns {
     checkNamespace(namespace);
-    if (this.#journals.size >= JOURNALS_MAX) this.#journals.clear();
-    const journal = this.#journals.get(namespace) ?? new DatabaseJournal(this.#db, undefined, namespace);
-    this.#journals.set(namespace, journal);
+    const journals = this.#journals;
+    const journal =
+      journals.get(namespace) ?? journals.put(namespace, new DatabaseJournal(this.#db, undefined, namespace));
     return new PermittedRuns({ db: this.#db, access: this.#access, journal, principal, namespace });
   }
 }

@@ -4,6 +4,7 @@
  * saga-views/bounded. A page has at most `PAGE_RUNS` runs without long payloads, or one run with them, or the steps of
  *     one run. Nothing is retained from earlier pages.
  */
+import { BoundedMap } from "../base/bounded-map.ts";
 import { BytesError } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import { type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
@@ -42,8 +43,8 @@ export class SqlRunViews implements RunViews {
   readonly #reads: Reads;
   readonly #permitted: (namespace: string) => Permissions;
   readonly #warn: (message: string) => void;
-  readonly #namespaces = new Map<string, Promise<Permissions>>();
-  readonly #deployed = new Map<string, Promise<readonly Served[]>>();
+  readonly #namespaces = new BoundedMap<Promise<Permissions>>(CACHED_MAX);
+  readonly #deployed = new BoundedMap<Promise<readonly Served[]>>(CACHED_MAX);
   #names: Promise<readonly string[]> | undefined;
 
   constructor(reads: Reads, permitted: (namespace: string) => Permissions, warn: (message: string) => void) {
@@ -156,12 +157,7 @@ export class SqlRunViews implements RunViews {
 /** A join may look up any number of names. */
 const CACHED_MAX = 1_000;
 
-function cached<T>(cache: Map<string, T>, name: string, load: () => T): T {
-  if (cache.size >= CACHED_MAX) cache.clear();
-  const value = cache.get(name) ?? load();
-  cache.set(name, value);
-  return value;
-}
+const cached = <T>(cache: BoundedMap<T>, name: string, load: () => T): T => cache.get(name) ?? cache.put(name, load());
 
 function partsOf(row: Uint8Array): readonly unknown[] {
   try {

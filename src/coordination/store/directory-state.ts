@@ -12,6 +12,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { partitionPoint } from "../../base/partition-point.ts";
 import type { DirectoryEntry, DirectoryUpdate } from "../directory.ts";
 
 /** Names consist of visible ASCII characters without spaces. */
@@ -142,15 +143,7 @@ export class DirectoryState {
 
   /** The index of the entry, or the index at which it would be inserted. */
   #indexOf(name: string): number {
-    let from = 0;
-    let to = this.#entries.length;
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      const entry = this.#entries[middle];
-      if (entry !== undefined && entry.name < name) from = middle + 1;
-      else to = middle;
-    }
-    return from;
+    return partitionPoint(0, this.#entries.length, (i) => (this.#entries[i]?.name ?? name) < name);
   }
 
   // Checkpoints

@@ -12,6 +12,7 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { LogIndex, NodeId, SessionId } from "../../base/ids.ts";
+import { partitionPoint } from "../../base/partition-point.ts";
 import type { Limits } from "../../config/limits.ts";
 import { encodePart } from "../batch.ts";
 import { noMajorityText } from "../members/majority.ts";
@@ -331,12 +332,7 @@ export class Proposer<Result> {
 
   /** Uses binary search, because thousands of commands may time out together when there is no leader. */
   #positionOf({ ordinal }: Pending<Result>): number | undefined {
-    let [low, high] = [this.#head, this.#queue.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#queue[middle]?.ordinal ?? 0) < ordinal) low = middle + 1;
-      else high = middle;
-    }
+    const low = partitionPoint(this.#head, this.#queue.length, (i) => (this.#queue[i]?.ordinal ?? 0) < ordinal);
     return this.#queue[low]?.ordinal === ordinal ? low : undefined;
   }
 

@@ -1,5 +1,6 @@
 /** One pass over the rows of all saga runs and the newest jobs, for `census.ts`. */
 import { hasCode } from "../../base/errors.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import type { Database } from "../../database/database.ts";
 import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { JobStore } from "../../mapreduce/cluster/job-store.ts";
@@ -60,15 +61,11 @@ export async function* countRuns(
   let queueCount = 0;
   for await (const namespace of namespacesIn(db)) {
     const label = sagas.size < NAMESPACES_MAX ? namespace : OTHERS;
-    const counts = sagas.get(label) ?? noRuns();
-    sagas.set(label, counts);
-    const flow: FlowCounts = flows.get(label) ?? { delayed: 0, evicted: 0, missedStarts: 0, queues: new Map() };
-    flows.set(label, flow);
+    const counts = getOrAdd(sagas, label, () => noRuns());
+    const flow = getOrAdd(flows, label, () => ({ delayed: 0, evicted: 0, missedStarts: 0, queues: new Map() }));
     const queueOf = (given: string): QueueCounts => {
       const name = flow.queues.has(given) || ++queueCount <= QUEUES_MAX ? given : OTHERS;
-      const queue = flow.queues.get(name) ?? { waiting: 0, active: 0, longestWaitMs: 0 };
-      flow.queues.set(name, queue);
-      return queue;
+      return getOrAdd(flow.queues, name, () => ({ waiting: 0, active: 0, longestWaitMs: 0 }));
     };
     const journal = new DatabaseJournal(db, undefined, namespace);
     try {

@@ -28,6 +28,7 @@ import { type BucketPolicy, type PolicyRequest, parsePolicy } from "../../access
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
 import { withinMatchLimit } from "../../access/policy/wildcards.ts";
 import type { Principal } from "../../access/principal.ts";
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
 import {
   type BucketSettings,
@@ -357,18 +358,11 @@ function canonicalSource(header: string | undefined): string | undefined {
 
 const POLICIES_MAX = 200;
 /** Caches parsed policies by bucket and text, because parsing takes longer than a request should. */
-const policies = new Map<string, BucketPolicy>();
+const policies = new BoundedMap<BucketPolicy>(POLICIES_MAX);
 
 function policyOf(text: string, bucket: string | undefined): BucketPolicy {
   const name = `${bucket ?? ""}/${text}`;
-  let policy = policies.get(name);
-  if (policy === undefined) {
-    policy = parsePolicy(text, bucket);
-    policies.set(name, policy);
-    const [oldest] = policies.keys();
-    if (policies.size > POLICIES_MAX && oldest !== undefined) policies.delete(oldest);
-  }
-  return policy;
+  return policies.get(name) ?? policies.put(name, parsePolicy(text, bucket));
 }
 
 export const blockFlags = [

@@ -4,6 +4,7 @@
  * healed.
  */
 import { assert } from "../../base/assert.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import type { Prng } from "../../base/prng.ts";
 import { exponential } from "../world.ts";
 
@@ -100,11 +101,6 @@ export class Topology {
 
   #link(from: number, to: number): Link {
     const key = from * NODES_MAX + to;
-    let link = this.#links.get(key);
-    if (link === undefined) {
-      link = { cuts: 0, clogUntilMs: 0, freeAtMs: 0 };
-      this.#links.set(key, link);
-    }
-    return link;
+    return getOrAdd(this.#links, key, () => ({ cuts: 0, clogUntilMs: 0, freeAtMs: 0 }));
   }
 }

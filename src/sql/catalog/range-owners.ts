@@ -1,6 +1,7 @@
 /** Decides whether a reader without a session may scan a range of stored rows. */
 
 import type { SqlRoles } from "../../access/sql-roles.ts";
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { containsRange, type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
 import { CHUNK_STORAGES, isChunkKey, PREFIX_BYTES, storageOfKey, storageRange } from "../storage/row-keys.ts";
@@ -36,9 +37,11 @@ export type RangeAccess = "allowed" | "snapshot-only" | "no-permission" | "row-s
 
 export class RangeOwners {
   /** The database of each storage id. An entry never becomes wrong (catalog/ids-not-reused). */
-  readonly #owners = new Map<number, Oid>();
+  readonly #owners = new BoundedMap<Oid, number>(CACHED_MAX);
   /** The tables of each database by their storage ids, at the newest catalog version that has been read. */
-  readonly #tables = new Map<Oid, { readonly version: number; readonly tables: ReadonlyMap<number, Table> }>();
+  readonly #tables = new BoundedMap<{ readonly version: number; readonly tables: ReadonlyMap<number, Table> }, Oid>(
+    DATABASES_MAX,
+  );
 
   /**
    * The range must lie within the catalog or one table of a readable database, or within the list of databases.
@@ -85,8 +88,7 @@ export class RangeOwners {
     if (known !== undefined) return databases.find(({ oid }) => oid === known);
     for (const database of databases) {
       if (!(await tablesIn(database.oid, snapshot)).has(storage)) continue;
-      if (this.#owners.size >= CACHED_MAX) this.#owners.clear();
-      this.#owners.set(storage, database.oid);
+      this.#owners.put(storage, database.oid);
       return database;
     }
     return undefined;
@@ -99,8 +101,7 @@ export class RangeOwners {
     const known = this.#tables.get(database);
     if (known?.version === version) return known.tables;
     const tables = await tablesIn(database, scan);
-    if (this.#tables.size >= DATABASES_MAX) this.#tables.clear();
-    this.#tables.set(database, { version, tables });
+    this.#tables.put(database, { version, tables });
     return tables;
   }
 }

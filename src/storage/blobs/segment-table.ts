@@ -1,4 +1,5 @@
 /** Tracks each segment's live bytes: its blobs, and its marks while their target exists. The rest is garbage. */
+import { getOrAdd } from "../../base/maps.ts";
 import { recordBytes, SECTOR_BYTES } from "./blob-format.ts";
 import type { BlobLocation } from "./blob-index.ts";
 
@@ -134,11 +135,6 @@ export class SegmentTable {
   }
 
   #at(segment: number): Segment {
-    let one = this.#segments.get(segment);
-    if (one === undefined) {
-      one = { endBytes: 0, liveBytes: 0, marks: new Map() };
-      this.#segments.set(segment, one);
-    }
-    return one;
+    return getOrAdd(this.#segments, segment, () => ({ endBytes: 0, liveBytes: 0, marks: new Map() }));
   }
 }

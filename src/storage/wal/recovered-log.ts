@@ -33,6 +33,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
+import { getOrAdd } from "../../base/maps.ts";
 import { isEntry, isSlot, isSticky, type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import {
   FLAG_BATCH_END,
@@ -466,12 +467,7 @@ export class RecoveredLog {
   }
 
   #recordsOf(group: GroupId): GroupRecords {
-    let records = this.#groups.get(group);
-    if (records === undefined) {
-      records = { front: [], rest: [], highest: 0, hasSlots: false };
-      this.#groups.set(group, records);
-    }
-    return records;
+    return getOrAdd(this.#groups, group, () => ({ front: [], rest: [], highest: 0, hasSlots: false }));
   }
 }
 

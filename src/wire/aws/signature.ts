@@ -14,6 +14,7 @@
  *     whether a tab counts as a space.
  */
 import { hash } from "node:crypto";
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "./s3-error.ts";
@@ -115,7 +116,7 @@ function namesOf(list: readonly string[]): { readonly set: ReadonlySet<string>; 
 export class SignatureVerifier {
   readonly #kernels: Kernels;
   /** By access key, day and region. The oldest entry is evicted first. */
-  readonly #derived = new Map<string, Derived>();
+  readonly #derived = new BoundedMap<Derived>(DERIVED_MAX);
   /** The most recently used key. */
   #last: (Scope & Derived) | undefined;
 
@@ -182,9 +183,7 @@ export class SignatureVerifier {
           .split("/")
           .reduce(mac, utf8(`AWS4${secret}`)),
       };
-      this.#derived.set(name, derived);
-      const [oldest] = this.#derived.keys();
-      if (this.#derived.size > DERIVED_MAX && oldest !== undefined) this.#derived.delete(oldest);
+      this.#derived.put(name, derived);
     }
     return derived.key;
   }
@@ -237,7 +236,7 @@ function canonicalQuery(query: string): string {
 type Signer = Pick<SignatureClaim, "accessKeyId" | "day" | "region" | "signedHeaders">;
 
 /** Keyed by the header up to its signature, which is the same all day. Nothing in it is secret or verified. */
-const signerCache = new Map<string, Signer>();
+const signerCache = new BoundedMap<Signer>(CACHED_SIGNERS_MAX);
 /** Comparing a string costs less than hashing it. */
 let lastSigner: { readonly before: string; readonly signer: Signer } | undefined;
 
@@ -258,9 +257,7 @@ function headerClaim(authorization: string, request: SignedRequest): SignatureCl
   const claim = parseHeader(authorization, request);
   if (/[ ,]Signature=$/.test(before) && before.length <= CACHED_SIGNER_BYTES_MAX) {
     const { accessKeyId, day, region, signedHeaders } = claim;
-    signerCache.set(before, { accessKeyId, day, region, signedHeaders });
-    const [oldest] = signerCache.keys();
-    if (signerCache.size > CACHED_SIGNERS_MAX && oldest !== undefined) signerCache.delete(oldest);
+    signerCache.put(before, { accessKeyId, day, region, signedHeaders });
   }
   return claim;
 }

@@ -2,6 +2,7 @@
  * Estimates the rows of a query node, without planning it.
  * Source  Selinger et al. 1979, section 4; for semi joins, eqjoinsel_semi() in PostgreSQL 15's selfuncs.c.
  */
+import { getOrAdd } from "../../../base/maps.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction } from "../bound/bound-tree.ts";
 import { childrenOf, conjunctsOf, readsAny, some } from "../bound/expression.ts";
@@ -49,16 +50,12 @@ export class Cardinality {
 
   /** At least 1. */
   rowsOf(node: QueryNode): number {
-    let rows = this.#rows.get(node);
-    if (rows === undefined) this.#rows.set(node, (rows = Math.min(1e15, Math.max(1, this.#estimate(node)))));
-    return rows;
+    return getOrAdd(this.#rows, node, () => Math.min(1e15, Math.max(1, this.#estimate(node))));
   }
 
   /** Whether the estimate comes from statistics and constants alone. With a parameter the real count may be tiny. */
   isReliable(node: QueryNode): boolean {
-    let isReliable = this.#reliable.get(node);
-    if (isReliable === undefined) this.#reliable.set(node, (isReliable = this.#hasNoGuesses(node)));
-    return isReliable;
+    return getOrAdd(this.#reliable, node, () => this.#hasNoGuesses(node));
   }
 
   #hasNoGuesses(node: QueryNode): boolean {

@@ -3,6 +3,7 @@
  * Definitions are data, so that the same tables can be created in PostgreSQL (`createSql`).
  */
 import { compareBytes, concatBytes, EMPTY_BYTES } from "../../../base/bytes.ts";
+import { partitionPoint } from "../../../base/partition-point.ts";
 import { runToEnd, unlimited } from "../../../base/slices.ts";
 import { timestamp } from "../../../base/timestamp.ts";
 import { containsKey, type KeyRange, successor } from "../../../keyspace/key-range.ts";
@@ -332,15 +333,8 @@ export class MemoryTables implements StatementReads {
   }
 
   #range({ from, to }: KeyRange): readonly [number, number] {
-    const position = (key: Uint8Array): number => {
-      let [low, high] = [0, this.#rows.length];
-      while (low < high) {
-        const middle = (low + high) >> 1;
-        if (compareBytes((this.#rows[middle] as StoredRow)[0], key) < 0) low = middle + 1;
-        else high = middle;
-      }
-      return low;
-    };
+    const position = (key: Uint8Array): number =>
+      partitionPoint(0, this.#rows.length, (i) => compareBytes((this.#rows[i] as StoredRow)[0], key) < 0);
     return [position(from), to === undefined ? this.#rows.length : position(to)];
   }
 }
