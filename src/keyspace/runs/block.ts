@@ -119,11 +119,6 @@ export class Block {
     return order === 0 ? this.#compareSuffix(row, key, length) : order;
   }
 
-  /** Whether `row`, which is not the first, has the key of the row before it. */
-  repeatsKey(row: number): boolean {
-    return this.hasRepeatedKeys && this.#haveSameKey(row - 1, row);
-  }
-
   /** The last row with the key of `row`, or with a `step` of -1 the first. A hot key has hundreds. */
   edgeOfKey(row: number, step: 1 | -1): number {
     let edge = row;
