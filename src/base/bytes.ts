@@ -381,3 +381,13 @@ export class ByteReader {
     return at;
   }
 }
+
+/** Writes a varint at `at`, where the caller has made room for it. Returns the position after it. */
+export function putVarint(bytes: Uint8Array, at: number, value: number): number {
+  while (value >= 0x80) {
+    bytes[at++] = (value % 0x80) | 0x80;
+    value = Math.floor(value / 0x80);
+  }
+  bytes[at++] = value;
+  return at;
+}

@@ -8,7 +8,7 @@
  *
  * Integers in the engine's keys are big-endian, so that sorted keys are sorted numbers.
  */
-import { ByteReader, BytesError, EMPTY_BYTES, varintSize } from "../../base/bytes.ts";
+import { ByteReader, BytesError, EMPTY_BYTES, putVarint, varintSize } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Slab } from "../../base/slab.ts";
 import type { EngineWrite } from "../../storage/engine/engine.ts";
@@ -211,15 +211,6 @@ function writeRecord(bytes: Uint8Array, from: number, kv: KeyValue, tombstone: b
   at = putVarint(bytes, at, kv.key.length);
   bytes.set(kv.key, at);
   bytes.set(kv.value, at + kv.key.length);
-}
-
-function putVarint(bytes: Uint8Array, at: number, value: number): number {
-  while (value >= 0x80) {
-    bytes[at++] = (value % 0x80) | 0x80;
-    value = Math.floor(value / 0x80);
-  }
-  bytes[at++] = value;
-  return at;
 }
 
 /** `latin1` turns the key's bytes into its name. Throws DATA_CORRUPT if the bytes are not those of a record. */

@@ -4,7 +4,7 @@ import { Prng } from "../../base/prng.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
-import type { Random } from "../../ports/random.ts";
+import { seededRandom } from "../../ports/random.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
 import type { ReaderThread } from "../../storage/engine/reader-thread.ts";
 import { Coordination, type CoordinationOptions } from "../coordination.ts";
@@ -45,7 +45,7 @@ export class Fixture {
     this.coordination = new Coordination({
       handle: this.group,
       store: this.store,
-      ports: { clock, random: seeded(7), observer, kernels },
+      ports: { clock, random: seededRandom(new Prng(7)), observer, kernels },
       clusterId: 42n,
       limits: { ...defaultLimits, ...options.limits },
       electionMs: 500,
@@ -131,13 +131,4 @@ export function line(response: WatchResponse): string {
     response.fragment ? "more" : "",
   ].filter((flag) => flag !== "");
   return [`${response.watchId}@${response.header?.revision}`, ...flags, ...events].join(" ");
-}
-
-function seeded(seed: number): Random {
-  const prng = new Prng(seed);
-  return {
-    unit: () => prng.unit(),
-    below: (bound) => prng.below(bound),
-    bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
-  };
 }

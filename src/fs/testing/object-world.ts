@@ -3,6 +3,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { seededRandom } from "../../ports/random.ts";
 import { FakeObserver } from "../../sim/testing/fake-ports.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { INLINE_BYTES_MAX } from "../contents/content-store.ts";
@@ -36,11 +37,7 @@ export class ObjectWorld {
       contents: node === 1 ? this.contents : new MemoryContents({ session: node }, this.contents.blobs),
       features: { isActive: () => true },
       clock: this.cluster.link.clock,
-      random: {
-        unit: () => prng.unit(),
-        below: (bound) => prng.below(bound),
-        bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
-      },
+      random: seededRandom(prng),
       kernels: nodeKernels,
       observer: this.observer,
       node: `n${node}`,

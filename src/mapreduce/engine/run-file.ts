@@ -12,7 +12,7 @@
  *     one attempt's data is never read with another's index.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
-import { utf8, varintSize } from "../../base/bytes.ts";
+import { putVarint, utf8, varintSize } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { copyRange, copyWords, prefixAt, viewOf } from "./arena.ts";
@@ -287,13 +287,4 @@ export class RunCursor implements SortedRecords {
 /** Covers the records and the header, except for the checksum itself. */
 function checksum(crc32: Crc32, block: Uint8Array, seed: number): number {
   return crc32(block.subarray(HEADER_BYTES), crc32(block.subarray(0, 16), seed));
-}
-
-function putVarint(bytes: Uint8Array, at: number, value: number): number {
-  while (value >= 0x80) {
-    bytes[at++] = (value % 0x80) | 0x80;
-    value = Math.floor(value / 0x80);
-  }
-  bytes[at++] = value;
-  return at;
 }

@@ -15,7 +15,7 @@ import type * as api from "../../database/database-api.ts";
 import { type JsonCompatible, jsonValues } from "../../database/value-codec.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Outbound, OutboundRequest, OutboundResponse } from "../../ports/outbound.ts";
-import type { Random } from "../../ports/random.ts";
+import { seededRandom } from "../../ports/random.ts";
 import type { Saga } from "../context.ts";
 import type { Run } from "../engine/run-handle.ts";
 import { SagaEngine } from "../engine/saga-engine.ts";
@@ -104,7 +104,7 @@ class Harness<I, O> {
   readonly #real: RealTime;
   readonly #clock: VirtualClock;
   readonly #journal = new MemoryJournal();
-  readonly #random = randomFrom(new Prng(1));
+  readonly #random = seededRandom(new Prng(1));
   readonly #db: Database;
   readonly #jobs: FakeJobs;
   /** The engine that observes the run and sends signals. It never crashes. */
@@ -281,12 +281,4 @@ function replaced(journal: Journal, own: Partial<Journal>): Journal {
       return typeof member === "function" ? (member.bind(target) as unknown) : member;
     },
   });
-}
-
-function randomFrom(prng: Prng): Random {
-  return {
-    unit: () => prng.unit(),
-    below: (bound) => prng.below(bound),
-    bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
-  };
 }

@@ -8,7 +8,7 @@ import { cronCalendar } from "../../host/cron-calendar.ts";
 import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Processes } from "../../ports/processes.ts";
-import type { Random } from "../../ports/random.ts";
+import { type Random, seededRandom } from "../../ports/random.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import {
   type BatchSizes,
@@ -105,12 +105,7 @@ export class SagaRig {
   }
 
   get random(): Random {
-    const prng = this.#prng;
-    return {
-      unit: () => prng.unit(),
-      below: (bound) => prng.below(bound),
-      bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
-    };
+    return seededRandom(this.#prng);
   }
 
   /**

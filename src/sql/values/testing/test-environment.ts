@@ -3,6 +3,7 @@ import { Prng } from "../../../base/prng.ts";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { nodeTimeZones } from "../../../host/node-time-zones.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
+import { seededRandom } from "../../../ports/random.ts";
 import { simKernels } from "../../../sim/sim-kernels.ts";
 import { Budget } from "../../budget/budget.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -30,11 +31,7 @@ export function testEnvironment(settings: Partial<ValueSettings> = {}): SqlEnvir
     clock: () => TEST_NOW,
     settings: { ...defaultValueSettings, ...settings },
     timeZones: nodeTimeZones,
-    random: {
-      unit: () => prng.unit(),
-      below: (bound) => prng.below(bound),
-      bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
-    },
+    random: seededRandom(prng),
     kernels,
     types: builtinTypes,
     names: noNames,
