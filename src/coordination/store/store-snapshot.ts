@@ -7,7 +7,8 @@
  *
  * Equal states give equal bytes: records are sorted by revision, leases by id, and directory entries by name.
  */
-import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ChunkReader } from "../../base/chunk-reader.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { ROW_UNITS, type SliceMeter, unlimited } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -148,30 +149,31 @@ export async function decodeSnapshot(
   sink: SnapshotSink,
   kernels: Kernels,
 ): Promise<void> {
-  const input = new StreamReader(chunks, kernels);
+  const input = new ChunkReader(chunks, kernels);
   try {
-    if (new ByteReader(await input.take(8)).u64() !== MAGIC) throw new BytesError("not a snapshot of the store");
-    const state = decodeState(await input.block());
+    if (new ByteReader(await input.read(8)).u64() !== MAGIC) throw new BytesError("not a snapshot of the store");
+    const state = decodeState(await readBlock(input));
     const leases: SnapshotLease[] = [];
-    for (let left = await input.u32(); left > 0; left--) {
-      leases.push(decodeLease(new ByteReader(await input.block())));
+    for (let left = new ByteReader(await input.read(4)).u32(); left > 0; left--) {
+      leases.push(decodeLease(new ByteReader(await readBlock(input))));
     }
     const entries: DirectoryEntry[] = [];
-    for (let left = state.directoryCount; left > 0; left--) entries.push(decodeEntry(await input.block()));
+    for (let left = state.directoryCount; left > 0; left--) entries.push(decodeEntry(await readBlock(input)));
     await sink.begin(state, leases, DirectoryState.of(state.directoryVersion, entries));
     let count = 0;
     for (;;) {
-      const block = input.blockNow() ?? (await input.block());
-      if (block.length === 0) break;
-      const head = new ByteReader(block);
+      // No promise for a record that is already in memory
+      const size = blockSize(input.tryRead(4) ?? (await input.read(4)));
+      if (size === 0) break;
+      const head = new ByteReader(input.tryRead(size) ?? (await input.read(size)));
       const key = recordKey(head.u53(), head.u53());
       const added = sink.record(decodeRecord(key, head.raw(head.remaining), (bytes) => kernels.latin1(bytes)));
       if (added !== undefined) await added;
       count++;
     }
-    if (new ByteReader(await input.take(8)).u53() !== count) throw new BytesError("records are missing");
+    if (new ByteReader(await input.read(8)).u53() !== count) throw new BytesError("records are missing");
     const crc = input.crc;
-    if ((await input.u32()) !== crc) throw new BytesError("the checksum does not match");
+    if (new ByteReader(await input.read(4)).u32() !== crc) throw new BytesError("the checksum does not match");
   } catch (cause) {
     if (!(cause instanceof BytesError)) throw cause;
     throw new AlthingError("DATA_CORRUPT", "Cannot read a snapshot of the store: the stream is damaged", { cause });
@@ -180,57 +182,12 @@ export async function decodeSnapshot(
   }
 }
 
-/** Reads exact numbers of bytes from chunks of any size, and computes the checksum. */
-class StreamReader {
-  readonly #chunks: AsyncIterator<Uint8Array>;
-  readonly #kernels: Kernels;
-  #held: Uint8Array = new Uint8Array(0);
-  #at = 0;
-  crc = 0;
+async function readBlock(input: ChunkReader): Promise<Uint8Array> {
+  return await input.read(blockSize(await input.read(4)));
+}
 
-  constructor(chunks: AsyncIterable<Uint8Array>, kernels: Kernels) {
-    this.#chunks = chunks[Symbol.asyncIterator]();
-    this.#kernels = kernels;
-  }
-
-  /** The next `size` bytes. They stay valid after the next read. */
-  async take(size: number): Promise<Uint8Array> {
-    if (size > BLOCK_BYTES_MAX) throw new BytesError(`a block of ${size} bytes`);
-    while (this.#held.length - this.#at < size) {
-      const next = await this.#chunks.next();
-      if (next.done === true) throw new BytesError("the stream ends early");
-      this.#held = concatBytes([this.#held.subarray(this.#at), next.value]);
-      this.#at = 0;
-    }
-    return this.#cut(size);
-  }
-
-  async u32(): Promise<number> {
-    return new ByteReader(await this.take(4)).u32();
-  }
-
-  async block(): Promise<Uint8Array> {
-    return await this.take(await this.u32());
-  }
-
-  /** The next block, if it is already complete in memory. This avoids two promises per record. */
-  blockNow(): Uint8Array | undefined {
-    const left = this.#held.length - this.#at;
-    if (left < 4) return undefined;
-    const size = new ByteReader(this.#held, this.#at).u32();
-    if (left < 4 + size) return undefined;
-    this.#cut(4);
-    return this.#cut(size);
-  }
-
-  async close(): Promise<void> {
-    await this.#chunks.return?.();
-  }
-
-  #cut(size: number): Uint8Array {
-    const bytes = this.#held.subarray(this.#at, this.#at + size);
-    this.#at += size;
-    this.crc = this.#kernels.crc32(bytes, this.crc);
-    return bytes;
-  }
+function blockSize(bytes: Uint8Array): number {
+  const size = new ByteReader(bytes).u32();
+  if (size > BLOCK_BYTES_MAX) throw new BytesError(`a block of ${size} bytes`);
+  return size;
 }
