@@ -270,7 +270,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/values": ["src/sql/values/codecs.test.ts"],
   mapreduce: ["src/mapreduce/inline.test.ts"],
   "mapreduce/master": ["src/mapreduce/master/job-machine.test.ts"],
-  "mapreduce/master/stage-run.ts": ["test/sim/jobs.test.ts", "src/jobs/run-job.test.ts"],
+  "mapreduce/master/stage-execution.ts": ["test/sim/jobs.test.ts", "src/jobs/run-job.test.ts"],
   "mapreduce/job-storage.ts": ["src/jobs/cluster-jobs.test.ts"],
   "mapreduce/cluster": ["test/sim/jobs.test.ts"],
   "mapreduce/row-output.ts": ["src/mapreduce/row-output.test.ts", "test/sim/jobs.test.ts"],

@@ -13,7 +13,7 @@ import { dirname, join } from "node:path";
 import { pack, unpack } from "../mapreduce/cluster/job-rows.ts";
 import type { JobEntry } from "../mapreduce/master/job-events.ts";
 import type { PlannedStage } from "../mapreduce/master/stage-planner.ts";
-import type { StageLog } from "../mapreduce/master/stage-run.ts";
+import type { StageLog } from "../mapreduce/master/stage-execution.ts";
 import { markResumable, resumableDirectories } from "./abandoned-directories.ts";
 import { WORK } from "./executor-messages.ts";
 

@@ -2,7 +2,7 @@
 import type { AccessKey } from "../client/request-signer.ts";
 import type { S3Access } from "../client/s3-client.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
-import type { StageProgress } from "../mapreduce/master/stage-run.ts";
+import type { StageProgress } from "../mapreduce/master/stage-execution.ts";
 import type { TableMode } from "../mapreduce/output-sink.ts";
 
 export interface RunJobOptions {

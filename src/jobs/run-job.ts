@@ -30,7 +30,7 @@ import {
   type PlannerOptions,
   planStage,
 } from "../mapreduce/master/stage-planner.ts";
-import { namedLocationOf, type StagePlan, StageRun } from "../mapreduce/master/stage-run.ts";
+import { namedLocationOf, type StagePlan, StageExecution } from "../mapreduce/master/stage-execution.ts";
 import { isSkipped, type StageDescription } from "../mapreduce/master/task-messages.ts";
 import { failureCodeOf, type SinkLocation } from "../mapreduce/output-sink.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
@@ -510,7 +510,7 @@ class JobRun {
     const { onEvent = () => undefined, signal } = this.#options;
     const { executorCount, params, maxAttempts, taskTimeoutMs } = this.#planning;
     const { freeBytes } = await diskSpace(this.#directory);
-    const run = new StageRun(
+    const run = new StageExecution(
       plan,
       {
         params,

@@ -38,7 +38,7 @@ const CONCURRENT_FILES = 4;
 /** Longer than all attempts of a request to a silent server, so it only ends a response that trickles. */
 const REQUEST_MS = 180_000;
 const GRACE_MS = 60_000;
-/** The names that `mapreduce/master/stage-run.ts` gives to files. Other clients may have stored objects meanwhile. */
+/** The file names of `mapreduce/master/stage-execution.ts`. Other clients may have stored objects meanwhile. */
 const OUTPUT_FILE = /^(?:_bad\/[^/]+|(?:[^/]+\/)?part-\d{5}[^/]*)$/;
 
 interface Upload {

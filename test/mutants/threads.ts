@@ -32,7 +32,7 @@ export const threadMutants: readonly Mutant[] = [
     invariant: "query-thread/charged",
     test: queryThreads,
     edits: [
-      { file: "src/sql/threads/thread-run.ts", find: "Math.max(0, message.heldBytes -", replace: "Math.max(0, 0 -" },
+      { file: "src/sql/threads/thread-query.ts", find: "Math.max(0, message.heldBytes -", replace: "Math.max(0, 0 -" },
     ],
     why: "queries in several threads together exceed the memory limit of the node",
   },

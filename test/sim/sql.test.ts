@@ -17,7 +17,7 @@ import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { ScanPrefetcher } from "../../src/sql/storage/scan-prefetcher.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { localThreads } from "../../src/sql/threads/testing/local-threads.ts";
-import { ThreadRun } from "../../src/sql/threads/thread-run.ts";
+import { ThreadQuery } from "../../src/sql/threads/thread-query.ts";
 import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
@@ -127,7 +127,7 @@ testSeeds(
   "scans in query threads",
   seeds,
   async (seed) => {
-    using ended = vi.spyOn(ThreadRun.prototype, "onExit");
+    using ended = vi.spyOn(ThreadQuery.prototype, "onExit");
     const shape = shapeOf(seed);
     const tuning = { ...shape.tuning, pageRowsMax: 1 + (seed % 3) };
     await run(seed, { ...shape, tuning, queryThreads, durationMs: 2 * DURATION_MS, loads: [scanLoad()], clients: 3 });

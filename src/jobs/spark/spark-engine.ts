@@ -16,7 +16,7 @@ import { pack } from "../../mapreduce/cluster/job-rows.ts";
 import { addCounters, counterNames } from "../../mapreduce/engine/task.ts";
 import { fixedPart, inputChanged, type StorageLocation } from "../../mapreduce/job-storage.ts";
 import type { Winner } from "../../mapreduce/master/job-events.ts";
-import type { PhaseProgress, StageProgress } from "../../mapreduce/master/stage-run.ts";
+import type { PhaseProgress, StageProgress } from "../../mapreduce/master/stage-execution.ts";
 import { type StageDescription, storedBytes, type TaskCommand } from "../../mapreduce/master/task-messages.ts";
 import { childEnvironment } from "../child-environment.ts";
 import { executorModule } from "../executor-process.ts";

@@ -28,7 +28,7 @@ import type { JobStorage, StorageLocation, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
 import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
-import { namedLocationOf, type StageLog, type StagePlan, StageRun } from "../master/stage-run.ts";
+import { namedLocationOf, type StageLog, type StagePlan, StageExecution } from "../master/stage-execution.ts";
 import { type ExecutorListener, type Executors, isSkipped, type TaskCommand } from "../master/task-messages.ts";
 import {
   type Delivery,
@@ -110,7 +110,7 @@ export class JobMaster implements Executors {
   #writing = Promise.resolve();
   /** Why reports can no longer be collected, or commands written. */
   #failure: { readonly error: unknown } | undefined;
-  #stage: { readonly run: StageRun; readonly index: number; readonly inputBytes: number } | undefined;
+  #stage: { readonly run: StageExecution; readonly index: number; readonly inputBytes: number } | undefined;
   #last: JobSummary | undefined;
   /** Reports that were received but not cleared yet. */
   readonly #received = new Set<string>();
@@ -304,13 +304,13 @@ export class JobMaster implements Executors {
     }
   }
 
-  async #open({ stage, description, output }: Stage, planned: PlannedStage, log: StageLog): Promise<StageRun> {
+  async #open({ stage, description, output }: Stage, planned: PlannedStage, log: StageLog): Promise<StageExecution> {
     const { header } = this.#claimed;
     const { storages, clock, timings } = this.#ports;
     const { maxAttempts, taskTimeoutMs, params, staging } = header;
     const named = namedLocationOf(header.stages, stage, staging);
     const limits = { badRecordsMax: description.badRecordsMax, counterBytesMax: COUNTER_BYTES_MAX };
-    return new StageRun(
+    return new StageExecution(
       { stage, description, ...planned, output, staging: `${staging}/work-${stage}`, named },
       {
         params,

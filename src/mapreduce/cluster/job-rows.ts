@@ -28,7 +28,7 @@ import type { Key } from "../../database/database-key.ts";
 import type { Reader } from "../../database/database-transaction.ts";
 import type { Counters } from "../engine/task.ts";
 import type { StorageLocation } from "../job-storage.ts";
-import type { StageProgress } from "../master/stage-run.ts";
+import type { StageProgress } from "../master/stage-execution.ts";
 import type { StageDescription } from "../master/task-messages.ts";
 import type { SinkLocation } from "../output-sink.ts";
 import { invalidRow, isInvalidRow, isValidKey, type KeyKind, problemIn, type ValueKind } from "./row-schemas.ts";

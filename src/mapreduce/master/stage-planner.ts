@@ -19,7 +19,7 @@ import {
   type StoredFile,
 } from "../job-storage.ts";
 import { batchesOf, type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
-import type { StagePlan } from "./stage-run.ts";
+import type { StagePlan } from "./stage-execution.ts";
 import {
   type ExecutorListener,
   type Executors,

@@ -1,7 +1,7 @@
 /**
  * Moves heavy queries from the main thread to a pool of query threads (design/sql.md#budgets).
  * Owns    the decision where a query runs.
- * Leaves  the run in a thread to `thread-run.ts` and `query-worker.ts`.
+ * Leaves  the run in a thread to `thread-query.ts` and `query-worker.ts`.
  *
  * Estimates are often wrong, so a query begins on the main thread. If it is still running after `HEAVY_SLICES` time
  * slices, it is abandoned and runs again in a thread, at the same snapshot. Its plan then starts there the next time.
@@ -28,7 +28,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { QueryRequest } from "./messages.ts";
 import { QueryThread } from "./query-thread.ts";
 import { resultFormat } from "./result-rows.ts";
-import { ThreadRun } from "./thread-run.ts";
+import { ThreadQuery } from "./thread-query.ts";
 
 /** A slice is about a millisecond of work. */
 const HEAVY_SLICES = 25;
@@ -58,7 +58,7 @@ interface Shared {
   /** Plans whose last run was heavy. */
   readonly heavyPlans: WeakSet<QueryPlan>;
   /** The runs that have a thread. */
-  readonly runs: Map<ThreadRun, SessionContext>;
+  readonly runs: Map<ThreadQuery, SessionContext>;
 }
 
 export class QueryThreads implements HeavyQueries {
@@ -236,7 +236,7 @@ class MovableQuery implements QueryRows {
     return await this.#rest.next();
   }
 
-  async #nextOf(run: ThreadRun): Promise<Batch | undefined> {
+  async #nextOf(run: ThreadQuery): Promise<Batch | undefined> {
     const batch = await run.next();
     if (batch !== undefined || run.end?.type !== "done") return batch;
     const { slices, reads } = run.end;
@@ -248,7 +248,7 @@ class MovableQuery implements QueryRows {
   }
 
   /** Returns undefined if the query must run on this thread. */
-  async #startInThread(): Promise<ThreadRun | undefined> {
+  async #startInThread(): Promise<ThreadQuery | undefined> {
     const execution = this.#execution;
     const { owner, environment, parameters, catalog } = execution;
     const { pool } = this.#shared;
@@ -267,7 +267,7 @@ class MovableQuery implements QueryRows {
     }
     if (thread === undefined) return undefined;
     owner.services.observer.observe({ type: "query-in-thread" });
-    const run = new ThreadRun(pool, thread, execution, resultFormat(this.#plan.columns, this.#formats, environment));
+    const run = new ThreadQuery(pool, thread, execution, resultFormat(this.#plan.columns, this.#formats, environment));
     this.#shared.runs.set(run, owner);
     void run.ended.then(() => this.#shared.runs.delete(run));
     run.start(request, encoded.finish());

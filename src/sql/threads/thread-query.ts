@@ -28,7 +28,7 @@ export type RunEnd =
   | { readonly type: "declined" }
   | { readonly type: "failed"; readonly error: unknown };
 
-export class ThreadRun implements ThreadUser {
+export class ThreadQuery implements ThreadUser {
   /** Set when the thread will send no more rows. Some may still be buffered. */
   end: RunEnd | undefined;
   readonly #pool: ThreadPool<QueryThread>;

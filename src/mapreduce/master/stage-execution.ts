@@ -114,7 +114,7 @@ const SKEW_FACTOR = 4;
 const SKEW_BYTES: number = 16 * 1024 * 1024;
 const PUBLISH_PAUSE_MS = 500;
 
-export class StageRun implements ExecutorListener {
+export class StageExecution implements ExecutorListener {
   readonly #plan: StagePlan;
   readonly #settings: StageSettings;
   readonly #executors: Executors;

@@ -4,7 +4,7 @@ import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { JobStorage } from "../job-storage.ts";
 import type { JobEntry } from "./job-events.ts";
 import { defaultJobRules } from "./job-machine.ts";
-import { type StagePlan, StageRun } from "./stage-run.ts";
+import { type StagePlan, StageExecution } from "./stage-execution.ts";
 import type { Executors, StageDescription } from "./task-messages.ts";
 
 const unreachable = (): Promise<never> => Promise.reject(new AlthingError("UNREACHABLE", "Cannot reach the node"));
@@ -25,7 +25,7 @@ async function publish(
     output: { type: "cluster", path: "b/result" },
     named: { folder: "b/named", before: isLast ? before : undefined, firstOutput: "b/stage-0" },
   };
-  const run = new StageRun(
+  const run = new StageExecution(
     plan,
     {
       ...{ params: {}, rules: defaultJobRules, runsAt: "node", compress: false, signal: undefined },
