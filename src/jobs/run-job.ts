@@ -32,7 +32,13 @@ import {
 } from "../mapreduce/master/stage-planner.ts";
 import { namedLocationOf, type StagePlan, StageExecution } from "../mapreduce/master/stage-execution.ts";
 import { isSkipped, type StageDescription } from "../mapreduce/master/task-messages.ts";
-import { failureCodeOf, type SinkLocation } from "../mapreduce/output-sink.ts";
+import {
+  deliverOutput,
+  failureCodeOf,
+  type SinkLocation,
+  unknownOutcome,
+  withRetries,
+} from "../mapreduce/output-sink.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
@@ -53,7 +59,6 @@ import {
   stagingBucketOf,
 } from "./job-locations.ts";
 import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
-import { deliverHere } from "./local-delivery.ts";
 import { withSlashes } from "./local-storage.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
@@ -555,3 +560,28 @@ const notRenewed = (expiresAtMs: number): string =>
 /** The outcome of the stage in an earlier run. */
 const outcomeOf = (journal: JobJournal, stage: number): JobOutcome | undefined =>
   journal.logOf(stage).entries.find((entry) => entry.type === "ended")?.outcome;
+
+/**
+ * Delivers the output to a table or to another S3. Fails with JOB_FAILED or ABORTED, and the sink is then unchanged; or
+ * with OUTCOME_UNKNOWN.
+ */
+async function deliverHere(
+  storages: Storages,
+  location: SinkLocation,
+  {
+    job,
+    staged,
+    signal,
+  }: { readonly job: string; readonly staged: StorageLocation; readonly signal: AbortSignal | undefined },
+): Promise<void> {
+  const clock = new NodeClock({ keepsAlive: true });
+  const output = { storage: await storages.at(staged.type), folder: staged.path };
+  const asMaster = <T>(withdraw: () => Promise<T>): Promise<T> => withRetries(clock, withdraw);
+  const sink = await storages.sink(location);
+  const outcome = await deliverOutput(sink, { job, output, clock, signal, asMaster }).catch((cause: unknown) => {
+    throw new AlthingError("OUTCOME_UNKNOWN", unknownOutcome(location.path, cause), { cause });
+  });
+  if (outcome.type === "failed") throw new AlthingError("JOB_FAILED", outcome.reason);
+  if (outcome.type === "cancelled")
+    throw new AlthingError("ABORTED", `Cannot write ${location.path}: the job was cancelled; there is no output`);
+}

@@ -26,7 +26,7 @@ import { BucketChanges } from "./bucket-changes.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkKeyOf, checkObjectKey } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
-import { type BucketRow, BucketTable, bucketIn, decodeBucket } from "./bucket-table.ts";
+import { bucketIn, type BucketRow, BucketTable, decodeBucket, trashOf } from "./bucket-table.ts";
 import { ChangeQueue, type Needs, type Verify } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
@@ -60,11 +60,10 @@ import {
   type VersionPage,
   type WriteResult,
 } from "./object-store.ts";
-import { ObjectVersions, reportedId, rowsOf, targetIn } from "./object-versions.ts";
+import { ObjectVersions, reportedId, rowsOf, type Target, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import { PendingSpace } from "./pending-space.ts";
 import { runChecks } from "./pinned-bucket.ts";
-import { prefetchRelated } from "./prefetch-related.ts";
 import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
 import { withReceipt } from "./receipts.ts";
 import { SharedBlobs } from "./shared-blobs.ts";
@@ -73,7 +72,7 @@ import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { Layouts } from "./stored-content.ts";
 import { TailMerger } from "./tail-merger.ts";
-import { DatabaseTrash } from "./trash.ts";
+import { DatabaseTrash, hasTrash } from "./trash.ts";
 import { Uploads } from "./uploads.ts";
 
 export interface ObjectStoreOptions {
@@ -601,4 +600,32 @@ function idsOf(random: Random): () => string {
     const number = (count++).toString(36);
     return prefix + ALPHABET.charAt(number.length) + number;
   };
+}
+
+/** Prefetches the folder quotas and trash entries of changes in few calls. Buckets that have neither cost nothing. */
+async function prefetchRelated(
+  rows: TransactionRows,
+  needs: readonly Needs[],
+  { quotas, names }: { readonly quotas: FolderQuotas; readonly names: NameTree },
+): Promise<void> {
+  const buckets = new Map<string, BucketRow | undefined>();
+  for (const { objects } of needs) {
+    for (const { bucket } of objects) {
+      if (buckets.has(bucket)) continue;
+      const stored = await rows.get(bucketKey(bucket)); // it was loaded with the objects
+      const row = stored === undefined ? undefined : decodeBucket(stored);
+      buckets.set(bucket, row?.hasFolderQuotas === true || (row !== undefined && hasTrash(row)) ? row : undefined);
+    }
+  }
+  if ([...buckets.values()].every((bucket) => bucket === undefined)) return;
+  const targets = needs.flatMap(({ objects }) =>
+    objects.flatMap(({ bucket: name, key }): readonly Target[] => {
+      const bucket = buckets.get(name);
+      return bucket === undefined ? [] : [{ bucket, key }];
+    }),
+  );
+  await quotas.load(rows, targets);
+  const trashed = targets.filter(({ bucket }) => hasTrash(bucket));
+  const locations = trashed.map(({ bucket, key }) => ({ root: trashOf(bucket.id), path: key }));
+  if (locations.length > 0) await names.load(rows, locations);
 }

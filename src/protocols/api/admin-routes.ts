@@ -6,14 +6,13 @@
  */
 
 import { keyToJson } from "../../api/keys-json.ts";
-import type { tabletRoutes } from "../../api/tablets.ts";
+import type { tabletRoutes, TransactionJson } from "../../api/tablets.ts";
 import { type TabletJson } from "../../api/tablets.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { nodeId } from "../../base/ids.ts";
-import type { KeyspaceAdmin, TabletInfo } from "../../node/tablets/keyspace-admin.ts";
+import type { KeyspaceAdmin, TabletInfo, TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
 import type { ClusterSessions } from "../../services/cluster-sessions.ts";
 import type { Handlers } from "./route.ts";
-import { transactionsJson } from "./transaction-json.ts";
 
 /** The keyspace counts weights in thousandths. In the API the default weight is 1. */
 const DEFAULT_WEIGHT = 1_000;
@@ -104,4 +103,38 @@ function tabletJson({ tablet, range, epoch, replicas, pinned, change, leading }:
       change?.type === "split" ? { type: "split", at: keyToJson(change.at), child: change.child } : (change ?? null),
     leader: leading ?? null,
   };
+}
+
+// Waiting and undecided transactions as JSON, with the sessions, tables and rows of those that belong to SQL.
+
+/** Each node searches its catalogs for each key, so further keys stay unnamed. */
+const NAMED_KEYS_MAX = 200;
+
+/** `sessions` undefined: the node has no SQL. */
+async function transactionsJson(
+  transactions: readonly TransactionInfo[],
+  sessions: ClusterSessions | undefined,
+  signal: AbortSignal,
+): Promise<readonly TransactionJson[]> {
+  if (transactions.length === 0) return [];
+  const waits = transactions.flatMap(({ waitsFor }) => waitsFor);
+  const ids = new Set([...transactions, ...waits].map(({ transaction }) => transaction));
+  const named = [...waits.map(({ key }) => key), ...transactions.flatMap(({ keys }) => keys.slice(0, 1))];
+  const [owners, nameOf] = await Promise.all([
+    sessions?.ofTransactions(ids, signal),
+    sessions?.keyNames(named.slice(0, NAMED_KEYS_MAX), signal),
+  ]);
+  return transactions.map(({ anchor, keys, waitsFor, ...view }) => ({
+    ...view,
+    session: owners?.get(view.transaction),
+    anchor: anchor === undefined ? null : keyToJson(anchor),
+    keys: keys.map(keyToJson),
+    keyName: keys[0] && nameOf?.(keys[0]),
+    waitsFor: waitsFor.map(({ transaction, key }) => ({
+      transaction,
+      session: owners?.get(transaction),
+      key: keyToJson(key),
+      name: nameOf?.(key),
+    })),
+  }));
 }

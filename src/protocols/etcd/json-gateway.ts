@@ -34,7 +34,6 @@ import { readBody } from "../http/request-body.ts";
 import { respondJson, respondJsonChunks, respondText } from "../http/respond.ts";
 import { httpClientOf } from "../request-credentials.ts";
 import { statusOf } from "./etcd-status.ts";
-import { httpStatusOfGrpc } from "./http-status.ts";
 import { jsonInSlices, UNSLICED_BYTES_MAX } from "./json-response.ts";
 import { JsonSplitter, parseJson } from "./json-text.ts";
 import { fromJson, toJson } from "./proto-json.ts";
@@ -592,4 +591,29 @@ class HttpStream implements StreamCall {
       this.end(handlerFailure(this.#options.observer, this.#request.url ?? "", error));
     }
   }
+}
+
+/** The HTTP status for each gRPC code, as in the gateway of etcd 3.4. Newer gateways have 400 instead of 412. */
+const httpStatus: Readonly<Record<GrpcCode, number>> = {
+  0: 200,
+  1: 408,
+  2: 500,
+  3: 400,
+  4: 504,
+  5: 404,
+  6: 409,
+  7: 403,
+  8: 429,
+  9: 412,
+  10: 409,
+  11: 400,
+  12: 501,
+  13: 500,
+  14: 503,
+  15: 500,
+  16: 401,
+};
+
+function httpStatusOfGrpc(code: GrpcCode): number {
+  return httpStatus[code];
 }

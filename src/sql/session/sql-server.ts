@@ -4,10 +4,12 @@
  * Leaves  each session to `session.ts`.
  */
 
+import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { ChangeLogs } from "../../database/changes/change-logs.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { BackgroundTask } from "../../ports/background-task.ts";
+import { ownedDatabase } from "../catalog/acl.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
@@ -24,7 +26,7 @@ import { refreshSessions, respond } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
-import type { SharedServices } from "../execution/session-context.ts";
+import type { SessionContext, SharedServices } from "../execution/session-context.ts";
 import { sessionCounts } from "../execution/session-reports.ts";
 import { SqlClock } from "../execution/sql-clock.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
@@ -41,7 +43,6 @@ import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
 import { QueryThreads } from "../threads/query-threads.ts";
-import { checkAdmission } from "./admission.ts";
 import { LocalJobSession } from "./job-session.ts";
 import { Session } from "./session.ts";
 import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
@@ -214,4 +215,27 @@ export class LocalSqlServer implements SqlServer {
     while (this.#sessions.has(sessionId(node, this.#counter)));
     return sessionId(node, this.#counter);
   }
+}
+
+// The checks of a role when its session begins. The protocol has authenticated it, and checked `connect`.
+
+/** Fails with 28000, 42501 or 53300. `others`: the open sessions of this node. */
+function checkAdmission(session: SessionContext, others: Iterable<SessionContext>, requiresRole: boolean): void {
+  const { roles, database, isAccessCheck } = session;
+  const { login, catalog } = roles;
+  const authority = roles.authorityOf(login);
+  const { canLogin, connectionLimit, origin } = authority.role;
+  if (login === catalog.implicitUser) {
+    if (requiresRole && login !== BOOTSTRAP_ROLE) throw new SqlError("28000", `role "${login}" does not exist`);
+    return;
+  }
+  if (!canLogin) throw new SqlError("28000", `role "${login}" is not permitted to log in`);
+  if (authority.isSuperuser) return;
+  const isCounted = (other: SessionContext): boolean => other.roles.login === login && !other.isAccessCheck;
+  if (connectionLimit >= 0 && !isAccessCheck && [...others].filter(isCounted).length >= connectionLimit)
+    throw new SqlError("53300", `too many connections for role "${login}"`);
+  if (origin === "cluster" || authority.has(ownedDatabase(database), "c")) return;
+  throw new SqlError("42501", `permission denied for database "${database.name}"`, {
+    detail: "User does not have CONNECT privilege.",
+  });
 }

@@ -21,7 +21,6 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../../txn/transaction-service.ts";
-import { keyAfter, keyDistance } from "./key-distance.ts";
 
 /** In addition to the tablet that the scan is in. */
 const TABLETS_MAX = 4;
@@ -274,4 +273,25 @@ export class ScanPrefetcher {
     this.#requested.splice(this.#requested.indexOf(part) + 1, 0, next);
     return at;
   }
+}
+
+// Keys as numbers, for estimating where the next pages of a scan begin. Results are only hints.
+
+/** Keys that differ only after this many bytes have the distance 0. */
+const BYTES = 48;
+
+function numberOf(key: Uint8Array): bigint {
+  let number = 0n;
+  for (let i = 0; i < BYTES; i++) number = (number << 8n) | BigInt(key[i] ?? 0);
+  return number;
+}
+
+const keyDistance = (from: Uint8Array, to: Uint8Array): bigint => numberOf(to) - numberOf(from);
+
+/** Returns a key that is greater than `from` by about `distance`, or undefined if there is none. */
+function keyAfter(from: Uint8Array, distance: bigint): Uint8Array | undefined {
+  const key = new Uint8Array(BYTES);
+  let rest = numberOf(from) + distance;
+  for (let i = BYTES - 1; i >= 0; i--, rest >>= 8n) key[i] = Number(rest & 0xffn);
+  return rest === 0n && compareBytes(key, from) > 0 ? key : undefined;
 }

@@ -4,12 +4,12 @@
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
 
-import type { Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import type { ExplainStmt, Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import { currentParameters, isUserDefined } from "../execution/current-parameters.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
-import type { RunOptions, SessionContext } from "../execution/session-context.ts";
+import type { BoundParameters, RunOptions, SessionContext } from "../execution/session-context.ts";
 import { changeSetting, checkOutsideBlock, formatSetting, resetSetting } from "../execution/transaction-settings.ts";
 import { slotsOfSession } from "../feed/session-slots.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -27,12 +27,12 @@ import { defaultValueSettings } from "../values/value-environment.ts";
 import { analyzeTables } from "./analyze.ts";
 import { describeAsOf, runAsOf, setSnapshot } from "./as-of.ts";
 import { copy } from "./copy.ts";
-import { createTableAs, tableAsOf } from "./create-table-as.ts";
+import { createTableAs, type InnerQuery, tableAsOf, withTargetTable } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
 import { createDatabase, dropDatabase } from "./databases.ts";
-import { explainStatement } from "./explain-utility.ts";
+import { explainOptions, explainQuery } from "./explain-statement.ts";
 import { lockTables } from "./lock-table.ts";
-import { deallocate, execute, prepare } from "./prepared-statements.ts";
+import { deallocate, execute, innerQuery, prepare } from "./prepared-statements.ts";
 import { finishPrepared } from "./prepared-transactions.ts";
 import { refreshMaterializedView } from "./refresh.ts";
 
@@ -369,4 +369,21 @@ async function setConstraints(
   const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
   await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
   return "SET CONSTRAINTS";
+}
+
+/** The output lines of any EXPLAIN, also of EXECUTE and DECLARE. With ANALYZE, CREATE TABLE … AS fills its table. */
+async function explainStatement(
+  session: SessionContext,
+  { query, options = [] }: ExplainStmt,
+  enclosing: ParsedStatement,
+  outer: BoundParameters,
+): Promise<readonly string[]> {
+  if (query === undefined) throw notSupported("EXPLAIN of this statement");
+  const tableAs = tableAsOf(query);
+  const explain = ({ statement: { node, text, variables }, given }: InnerQuery): Promise<readonly string[]> =>
+    explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text, variables }, given);
+  if (tableAs !== undefined && explainOptions(options).isAnalyzed)
+    return (await withTargetTable(session, tableAs, enclosing, outer, explain)) ?? [];
+  const inner = (tableAs ?? as(query, "DeclareCursorStmt"))?.query ?? query;
+  return await explain(await innerQuery(session, inner, enclosing, outer));
 }

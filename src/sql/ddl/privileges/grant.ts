@@ -108,7 +108,7 @@ export function enrol(ddl: DdlContext, grantees: readonly string[], other?: SqlD
   }
 }
 
-/** The permission `connect` admits a user of the cluster, whatever the privilege CONNECT says (`admission.ts`). */
+/** The permission `connect` admits a user of the cluster, whatever the privilege CONNECT says (`sql-server.ts`). */
 function warnIfAdmitted(
   ddl: DdlContext,
   { privileges = "c", grantees, isGrant, isOption }: Request,
