@@ -247,8 +247,10 @@ export function rowCompletion(
     }
     return finish(row, execution);
   };
+  // `fill` is a call into V8's runtime, and takes four times as long as a copy.
+  const nulls: readonly SqlValue[] = table.columns.map(() => null);
   return (input, execution) => {
-    const row = new Array<SqlValue>(table.columns.length).fill(null);
+    const row = nulls.slice();
     let defaulted: number[] | undefined;
     for (let i = 0; i < positions.length; i++) {
       const position = positions[i] as number; // in bounds

@@ -79,7 +79,7 @@ interface Source {
   /** The end of the last draw, which can be returned. */
   last: { readonly receipt: Tickets["receipt"]; readonly run: Pick<Run, "ticket" | "end"> } | undefined;
   /** The row as it was last decoded. */
-  known: { readonly version: number; readonly block: SharedBlock | undefined } | undefined;
+  known: { readonly version: number; readonly block: KnownBlock | undefined } | undefined;
   /** The last block that this node has reserved. */
   reserved: { readonly atMs: number; readonly size: number } | undefined;
 }
@@ -205,12 +205,12 @@ export class SharedBlocks {
     if (block === undefined || ticket === undefined) return;
     source.last = { receipt, run: { ticket, end: block.count } };
     if (!hasSameParameters(block, sequence)) return;
-    const increment = BigInt(block.increment);
+    const increment = block.step;
     for (const size of sizes) {
       const call = ticket < block.count ? calls.shift() : undefined;
       if (call === undefined) return;
       const end = Math.min(ticket + size, block.count);
-      const run: Run = { next: BigInt(block.first) + BigInt(ticket) * increment, increment, ticket, end };
+      const run: Run = { next: block.start + BigInt(ticket) * increment, increment, ticket, end };
       source.taken.set(call.caller, (source.taken.get(call.caller) ?? 0) + end - ticket);
       source.last = { receipt, run };
       call.resolve(take(run));
@@ -273,9 +273,18 @@ export class SharedBlocks {
 
 const ignore = (): void => undefined;
 
-function blockOf(source: Source, { value, receipt }: Tickets): SharedBlock | undefined {
-  if (source.known?.version !== receipt.version)
-    source.known = { version: receipt.version, block: value && decodeCatalogValue<StoredValue>(value).shared };
+/** With its first value and its increment as numbers, so that no draw parses them. */
+interface KnownBlock extends SharedBlock {
+  readonly start: bigint;
+  readonly step: bigint;
+}
+
+function blockOf(source: Source, { value, receipt }: Tickets): KnownBlock | undefined {
+  if (source.known?.version !== receipt.version) {
+    const shared = value && decodeCatalogValue<StoredValue>(value).shared;
+    const block = shared && { ...shared, start: BigInt(shared.first), step: BigInt(shared.increment) };
+    source.known = { version: receipt.version, block };
+  }
   return source.known.block;
 }
 
@@ -285,7 +294,7 @@ function drawLocally(source: Source, sequence: Sequence, local: LocalTickets): b
   const tickets = local.draw({ type: "draw", key: source.key, count: 1, unused: undefined });
   const block = tickets && blockOf(source, tickets);
   if (block === undefined || tickets?.first === undefined || tickets.first >= block.count) return undefined;
-  if (hasSameParameters(block, sequence)) return BigInt(block.first) + BigInt(tickets.first) * BigInt(block.increment);
+  if (hasSameParameters(block, sequence)) return block.start + BigInt(tickets.first) * block.step;
   source.last = { receipt: tickets.receipt, run: { ticket: tickets.first, end: block.count } };
   return undefined;
 }
