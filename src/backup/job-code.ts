@@ -5,7 +5,7 @@ import type { BackupEnvironment } from "./backup-environment.ts";
 import { backupKind, prepareTarget } from "./create/backup-job.ts";
 import { doWork } from "./create/backup-worker.ts";
 import { isSameDirectory, nodeCodec, openTarget } from "./format/node-backends.ts";
-import type { JobKind } from "./jobs/job-run.ts";
+import type { JobKind } from "./jobs/job-execution.ts";
 import { restoreKind } from "./restore/restore-job.ts";
 
 export interface JobCode extends Awaited<ReturnType<BackupEnvironment["backends"]>> {

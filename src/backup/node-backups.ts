@@ -18,7 +18,7 @@ import { BackupJobs } from "./jobs/backup-jobs.ts";
 import { ClusterTime } from "./jobs/cluster-time.ts";
 import { HistoryHolds } from "./jobs/history-holds.ts";
 import { BACKUP_ROWS, BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
-import { isTransient, type JobKind, jobErrorOf } from "./jobs/job-run.ts";
+import { isTransient, type JobKind, jobErrorOf } from "./jobs/job-execution.ts";
 import { JobRunner } from "./jobs/job-runner.ts";
 import { ownerProblem } from "./jobs/schedule-owners.ts";
 

@@ -12,7 +12,7 @@ import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { BackupRows, jobKey } from "../../src/backup/jobs/job-rows.ts";
-import { PARKED } from "../../src/backup/jobs/job-run.ts";
+import { PARKED } from "../../src/backup/jobs/job-execution.ts";
 import { scheduleOwner } from "../../src/backup/jobs/schedule-owners.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";

@@ -25,7 +25,7 @@ import { blobIn, DataFileWriter } from "../format/data-file.ts";
 import type { DataFile, Manifest, RowsFile } from "../format/manifest.ts";
 import { backupError } from "../format/target.ts";
 import type { BackupRequest } from "../jobs/backup-jobs.ts";
-import type { JobKind, RunningJob } from "../jobs/job-run.ts";
+import type { JobKind, RunningJob } from "../jobs/job-execution.ts";
 import { accessOf } from "./backup-worker.ts";
 import { copyRows } from "./copy-rows.ts";
 import { MissingBlobs } from "./missing-blobs.ts";

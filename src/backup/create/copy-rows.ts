@@ -19,7 +19,7 @@ import { spanOf } from "../format/backup-chain.ts";
 import type { VersionSpan } from "../format/data-file.ts";
 import { positionJson, positionOf, type RowsFile } from "../format/manifest.ts";
 import { BACKUP_ROWS } from "../jobs/job-rows.ts";
-import type { RunningJob } from "../jobs/job-run.ts";
+import type { RunningJob } from "../jobs/job-execution.ts";
 import { WorkerPool } from "./worker-pool.ts";
 
 /** backup-rows/sealed-secrets. Holds would only delay the garbage collection of a restored cluster. */

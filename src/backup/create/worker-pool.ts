@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
-import { isTransient, type RunningJob } from "../jobs/job-run.ts";
+import { isTransient, type RunningJob } from "../jobs/job-execution.ts";
 import type { WorkRequest, WorkResult } from "./backup-worker.ts";
 import { workCall } from "./work-call.ts";
 

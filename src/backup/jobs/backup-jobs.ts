@@ -34,7 +34,7 @@ import {
   scheduleKey,
   scheduleSchema,
 } from "./job-rows.ts";
-import { PARKED } from "./job-run.ts";
+import { PARKED } from "./job-execution.ts";
 import type { ScheduleOwner } from "./schedule-owners.ts";
 
 export interface BackupRequest {

@@ -22,7 +22,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ClusterTime } from "./cluster-time.ts";
 import { type BackupRows, type HoldRow, holdKey, isActive, type JobRow, type ScheduleRow } from "./job-rows.ts";
-import type { RunningJob } from "./job-run.ts";
+import type { RunningJob } from "./job-execution.ts";
 
 type Chain = Pick<HoldRow, "target" | "schedule">;
 type Attempt = Chain & Pick<RunningJob, "id" | "transaction">;

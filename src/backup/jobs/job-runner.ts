@@ -1,7 +1,7 @@
 /**
  * Runs backup and restore jobs on the leader of the meta group, starts the backups of schedules, and maintains the held
  * history. All state is in rows, so a new leader continues where the previous one stopped.
- * Leaves  one job to `job-run.ts`.
+ * Leaves  one job to `job-execution.ts`.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
@@ -20,7 +20,7 @@ import {
   rowOf,
   type ScheduleRow,
 } from "./job-rows.ts";
-import { deleteCheckpoints, type JobKind, JobRun } from "./job-run.ts";
+import { deleteCheckpoints, type JobKind, JobExecution } from "./job-execution.ts";
 
 export interface JobRunnerOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "tasks">;
@@ -52,7 +52,7 @@ export class JobRunner {
   state: RunnerState | undefined;
   readonly #options: JobRunnerOptions;
   readonly #task: BackgroundTask;
-  readonly #runs = new Map<string, JobRun>();
+  readonly #executions = new Map<string, JobExecution>();
   readonly #stopListening: () => void;
 
   constructor(options: JobRunnerOptions) {
@@ -62,7 +62,7 @@ export class JobRunner {
       name: "backup-jobs",
       step: () => this.#step(),
       intervalMs: () => this.#intervalMs(),
-      backlog: () => this.#runs.size,
+      backlog: () => this.#executions.size,
     });
     let wasLeader = false;
     const onChange = (): void => {
@@ -92,8 +92,8 @@ export class JobRunner {
 
   #abandon(): void {
     this.state = undefined;
-    for (const run of this.#runs.values()) run.abandon();
-    this.#runs.clear();
+    for (const execution of this.#executions.values()) execution.abandon();
+    this.#executions.clear();
   }
 
   #intervalMs(): number | undefined {
@@ -108,7 +108,7 @@ export class JobRunner {
   async #step(): Promise<StepResult> {
     const { rows, jobs: store, holds, hasKeyspace, time } = this.#options;
     if (!this.#isLeader || !hasKeyspace()) return "idle";
-    const running = [...this.#runs];
+    const running = [...this.#executions];
     // One snapshot: a hold from before its deadline was set, with its job already ended, would count as abandoned.
     const [held, jobs, schedules] = await rows.db.snapshot(
       async (reader) => [await rows.holds(reader), await rows.jobs(reader), await rows.schedules(reader)] as const,
@@ -121,7 +121,7 @@ export class JobRunner {
       return held; // a full disk rejects heartbeats, but the restore that has filled it must be able to stop
     });
     if (this.#isLeader) this.state = { jobs, schedules, holds: kept };
-    for (const [id, run] of running) await run.sync(jobs.find((job) => job.id === id));
+    for (const [id, execution] of running) await execution.sync(jobs.find((job) => job.id === id));
     for (const job of jobs) if (isActive(job) && !running.some(([id]) => id === job.id)) await this.#takeOver(job.id);
     const ended = jobs.filter((job) => !isActive(job));
     for (const { id } of ended.slice(0, Math.max(0, ended.length - ENDED_JOBS_KEPT))) {
@@ -151,23 +151,23 @@ export class JobRunner {
     });
     if (row === undefined) return;
     const kind = async (): Promise<JobKind> => (await kindOf(row.kind)) ?? unknownKind;
-    const run = new JobRun({ ports, time, rows, retryMs, kind }, row);
-    if (!this.#isLeader) return run.abandon();
-    this.#runs.set(id, run);
-    void this.#follow(row, run);
+    const execution = new JobExecution({ ports, time, rows, retryMs, kind }, row);
+    if (!this.#isLeader) return execution.abandon();
+    this.#executions.set(id, execution);
+    void this.#follow(row, execution);
   }
 
-  async #follow({ id, kind }: JobRow, run: JobRun): Promise<void> {
+  async #follow({ id, kind }: JobRow, execution: JobExecution): Promise<void> {
     let delayMs = 0;
     try {
-      const state = await run.run();
+      const state = await execution.run();
       if (state !== undefined) this.ended.set(`${kind} ${state}`, (this.ended.get(`${kind} ${state}`) ?? 0) + 1);
     } catch (error) {
       this.#task.reportError(error, { job: id }); // its end could not be stored, so it is taken over again
-      run.abandon();
+      execution.abandon();
       delayMs = ACTIVE_MS;
     }
-    if (this.#runs.get(id) === run) this.#runs.delete(id);
+    if (this.#executions.get(id) === execution) this.#executions.delete(id);
     this.#task.wake(delayMs);
   }
 }

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
-import type { RunningJob } from "../jobs/job-run.ts";
+import type { RunningJob } from "../jobs/job-execution.ts";
 import { restoreKind } from "./restore-job.ts";
 
 test("restore-job/no-leak: the cleanup is retried after an error, however long it has taken", async () => {

@@ -19,7 +19,7 @@ import type { SqlRestoreRequest } from "../../sql/contract/sql-restore.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
 import { accessOf } from "../create/backup-worker.ts";
 import { BackupCollection } from "../format/backup-collection.ts";
-import { isTransient, type JobKind, type RunningJob } from "../jobs/job-run.ts";
+import { isTransient, type JobKind, type RunningJob } from "../jobs/job-execution.ts";
 import { ChainRows } from "./chain-rows.ts";
 
 export type RestoredObject = SqlRestoreRequest | { readonly bucket: string; readonly newName?: string | undefined };

@@ -70,7 +70,7 @@ export interface JobKind {
   cleanUp(job: RunningJob): Promise<JsonCompatible | undefined>;
 }
 
-export interface JobRunOptions {
+export interface JobExecutionOptions {
   readonly ports: Pick<Ports, "clock" | "observer">;
   readonly time: ClusterTime;
   readonly rows: BackupRows;
@@ -103,8 +103,8 @@ export function jobErrorOf(error: unknown): JobError {
   return { code: error.code, message: error.message, next: typeof next === "string" ? next : null };
 }
 
-export class JobRun {
-  readonly #options: JobRunOptions;
+export class JobExecution {
+  readonly #options: JobExecutionOptions;
   readonly #row: JobRow;
   /** This node no longer runs the job. */
   readonly #abandoned = new AbortController();
@@ -122,7 +122,7 @@ export class JobRun {
   #hasExactProgress = false;
 
   /** `row` has this node's attempt. */
-  constructor(options: JobRunOptions, row: JobRow) {
+  constructor(options: JobExecutionOptions, row: JobRow) {
     this.#options = options;
     this.#row = row;
   }
