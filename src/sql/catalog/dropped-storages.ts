@@ -19,7 +19,7 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { chunkRange, storageRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { inOwnTransaction } from "../storage/sql-transaction.ts";
 import { outcomeError } from "../storage/storage-errors.ts";
 import {
   databaseRange,
@@ -31,7 +31,6 @@ import {
 } from "./catalog-store.ts";
 import type { StorageOwner } from "./temporary-objects.ts";
 
-const options = { level: "read-committed", lockTimeoutMs: 30_000 } as const;
 const NO_OWNER: Partial<StorageOwner> = {};
 /** Between two ranges, so that a dropped database does not compete with queries. */
 const PAUSE_MS = 5;
@@ -164,16 +163,8 @@ export class StorageCleaner {
     return true;
   }
 
-  async #write(write: (statement: SqlStatement) => unknown): Promise<void> {
-    const transaction = new SqlTransaction(this.#service, options);
-    try {
-      const statement = transaction.statement();
-      write(statement);
-      await statement.finish();
-      await transaction.commit();
-    } finally {
-      transaction.rollBack();
-    }
+  #write(write: (statement: SqlStatement) => void): Promise<void> {
+    return inOwnTransaction(this.#service, 30_000, write);
   }
 }
 

@@ -14,7 +14,7 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
 import { readAtOnce } from "../storage/read-at-once.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { inOwnTransaction } from "../storage/sql-transaction.ts";
 import { decodeCatalogValue, encodeCatalogValue, headerKey, objectKey } from "./catalog-store.ts";
 import type { Oid } from "./relation.ts";
 
@@ -115,17 +115,8 @@ export class LeaseRows {
     return concatBytes([this.#prefix, Uint8Array.of(node >>> 24, node >>> 16, node >>> 8, node)]);
   }
 
-  async #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {
-    const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
-    try {
-      const statement = transaction.statement();
-      const result = await work(statement);
-      await statement.finish();
-      await transaction.commit();
-      return result;
-    } finally {
-      transaction.rollBack();
-    }
+  #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {
+    return inOwnTransaction(this.#service, LOCK_MS, work);
   }
 }
 

@@ -24,7 +24,7 @@ import {
 import type { DatabaseStatistics, Oid, TableStatistics } from "../catalog/relation.ts";
 import type { ChangedRows } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { inOwnTransaction } from "../storage/sql-transaction.ts";
 
 export interface AnalyzeHistory {
   readonly count: number;
@@ -175,16 +175,7 @@ export class StatisticsStore {
     return getOrAdd(this.#cache, database, () => ({ statistics: NONE, activity: new Map(), writes: 0 }));
   }
 
-  async #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {
-    const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 30_000 });
-    try {
-      const statement = transaction.statement();
-      const result = await work(statement);
-      await statement.finish();
-      await transaction.commit();
-      return result;
-    } finally {
-      transaction.rollBack();
-    }
+  #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {
+    return inOwnTransaction(this.#service, 30_000, work);
   }
 }

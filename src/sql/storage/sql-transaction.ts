@@ -545,3 +545,21 @@ function successOf(result: StepResult): StepSuccess {
 function throwAsSql(error: unknown): never {
   throw isCoreError(error) ? storageError(error) : error;
 }
+
+/** Runs `work` as the only statement of a new transaction at READ COMMITTED, and commits it. */
+export async function inOwnTransaction<T>(
+  service: TransactionService,
+  lockTimeoutMs: number,
+  work: (statement: SqlStatement) => MaybePromise<T>,
+): Promise<T> {
+  const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs });
+  try {
+    const statement = transaction.statement();
+    const result = await work(statement);
+    await statement.finish();
+    await transaction.commit();
+    return result;
+  } finally {
+    transaction.rollBack();
+  }
+}
