@@ -70,7 +70,7 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record" 
   },
   enum: {
     compare: (a: EnumValue, b: EnumValue) => a.order - b.order,
-    keyOf: (value: EnumValue) => value.label,
+    keyOf: (value: EnumValue) => value.order,
   },
 };
 

@@ -69,6 +69,11 @@ export function enumType(definition: EnumDefinition): EnumType {
     if (value === undefined) throw new SqlError("22P02", `invalid input value for enum ${name}: "${text}"`);
     return value;
   };
+  /** A variable can outlive the name of its label. */
+  const labelOf = (value: EnumValue): string => {
+    const current = byOrder.get(value.order);
+    return current !== undefined && isSameLabel(value, current) ? current.label : value.label;
+  };
   const type = defineType({
     oid,
     name,
@@ -78,9 +83,9 @@ export function enumType(definition: EnumDefinition): EnumType {
     category: "E",
     length: 4,
     arrayOid: definition.arrayOid,
-    textOf: (value: EnumValue) => value.label,
+    textOf: labelOf,
     parse,
-    binaryOf: (value: EnumValue) => utf8(value.label),
+    binaryOf: (value: EnumValue) => utf8(labelOf(value)),
     readBinary: (bytes) => parse(textOfBytes(bytes)),
   });
   return { ...type, values, byOrder: (order) => byOrder.get(order) };

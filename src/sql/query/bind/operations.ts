@@ -269,17 +269,22 @@ export function quantified(
   };
 }
 
-/** Whether it reads no column of this query: it has only constants, outer references and uncorrelated subqueries. */
+/**
+ * Whether it reads no column of this query, not even through an aggregate or a window function. The arguments of an
+ * inlined function are no columns of its body's scope.
+ */
 function isFixedIn(scope: NameScope, item: Expression): boolean {
-  const isOuter = (id: number, at: NameScope | undefined): boolean =>
-    at !== undefined && (at.owns(id) || isOuter(id, at.parent));
-  return !some(
-    item,
-    (e) =>
-      e.type === "row" ||
-      (e.type === "variable" && (scope.owns(e.variable.id) || !isOuter(e.variable.id, scope.parent))) ||
-      (e.type === "subquery" && [...variablesIn(e)].some((id) => scope.owns(id))),
-  );
+  if (some(item, ({ type }) => type === "row")) return false;
+  const calls = [...scope.aggregates, ...scope.windows.flatMap((window) => window.calls)];
+  const readsColumn = (e: Expression): boolean =>
+    [...variablesIn(e)].some((id) => {
+      spend(1 + (calls.length >> 3));
+      const call = calls.find(({ variable }) => variable.id === id);
+      if (call === undefined) return scope.owns(id) || scope.groupings.some(({ variable }) => variable.id === id);
+      const more = "order" in call ? [...call.directArgs, ...call.order.map((key) => key.expression)] : [];
+      return [...call.args, ...more, call.filter ?? []].flat().some(readsColumn);
+    });
+  return !readsColumn(item);
 }
 
 /** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */

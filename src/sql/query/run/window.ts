@@ -89,13 +89,15 @@ class WindowAggregate {
       result: null as SqlValue,
       hasResult: false,
     }));
+    // As in PostgreSQL, a frame never moves backward. With days or months as the offset of RANGE, its limits can.
+    let [frameStart, frameEnd] = [0, 0];
     for (let row = 0; row < count; row++) {
       const moved = row === rows.peerEnd ? rows.nextPeers() : undefined;
       if (moved !== undefined) await moved;
       const from = rows.read(() => this.#frames.boundary(rows, row, start, startOffset, false, runtime));
-      const frameStart = from instanceof Promise ? await from : from;
+      frameStart = Math.max(frameStart, from instanceof Promise ? await from : from);
       const to = rows.read(() => this.#frames.boundary(rows, row, end, endOffset, true, runtime));
-      const frameEnd = Math.max(frameStart, to instanceof Promise ? await to : to);
+      frameEnd = Math.max(frameStart, frameEnd, to instanceof Promise ? await to : to);
       const out = (rows.rows.loaded(row) ?? (await rows.load(row))).slice(0, this.#width);
       for (const [i, one] of calls.entries()) {
         const { type, call } = one.call.call;
