@@ -485,6 +485,18 @@ test("a Parquet integer is not read as an interval, because its unit is unknown"
   for (const column of ["i interval", "n span", "l interval[]", "l span[]"])
     expect(await failure(`select * from ${spans} t(${column})`), column).toMatchObject({ code: "42846" });
   expect(await rowsOf(`select n * interval '1 ms' from ${spans}`)).toEqual(["(00:00:01.5)"]);
+
+  const struct = { type: "struct", fields: [{ name: "n", type: { type: "int64" } }] } as const;
+  const columns = [
+    { name: "s", type: struct },
+    { name: "l", type: { type: "list", element: struct } },
+  ] as const;
+  await put("laps.parquet", fileOf(columns, [[{ n: 1500 }, [{ n: 1500 }]]]));
+  await sql.query("create type lap as (n span); create type counted as (n int, other interval)");
+  const laps = "read_parquet('s3://lake/laps.parquet')";
+  for (const column of ["s lap", "l lap[]"])
+    expect(await failure(`select * from ${laps} t(${column})`), column).toMatchObject({ code: "42846" });
+  expect(await rowsOf(`select (s).n from ${laps} t(s counted)`)).toEqual(["(1500)"]);
 });
 
 test("COPY loads the hstore values and the arrays of array domains that it has written", async () => {

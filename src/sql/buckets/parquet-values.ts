@@ -9,6 +9,7 @@ import { jsonType } from "../values/json-types.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import { float4Type } from "../values/number-types.ts";
 import { precisionAndScale } from "../values/numeric-text.ts";
+import { isComposite } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
@@ -61,7 +62,14 @@ export function sqlTypeText(type: ColumnType): string {
 
 /** pandas and Polars store a duration as an integer of any unit, whose text would be parsed as seconds. */
 function isIntegerAsInterval(from: ColumnType, to: SqlType): boolean {
-  const { schema, name, element } = to.base ?? to;
+  const base = to.base ?? to;
+  const { schema, name, element } = base;
+  const fields = isComposite(base) ? base.fields : [];
+  if (from.type === "map") return fields.some(({ type }) => isIntegerAsInterval(from.value, type));
+  if (from.type === "struct")
+    return from.fields.some((own) =>
+      fields.some((one) => one.name === own.name && isIntegerAsInterval(own.type, one.type)),
+    );
   if (from.type === "list") return element !== undefined && isIntegerAsInterval(from.element, element);
   return from.type.startsWith("int") && schema === "pg_catalog" && name === "interval";
 }
