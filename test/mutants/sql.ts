@@ -418,8 +418,9 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/tablet/lock-table.ts",
-        find: "      lock.waiters[first] = waiter;\n",
-        replace: "      lock.waiters.splice(first, 1);\n      lock.waiters.push(waiter);\n",
+        find: "before.id = request.id;",
+        replace:
+          "before.id = request.id; const all = before.lock.waiters; all.push(...all.splice(all.indexOf(before), 1));",
       },
     ],
     why: "a transaction that requests a lock again goes to the end of the queue, behind those who wait for it",

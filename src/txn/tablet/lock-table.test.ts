@@ -330,3 +330,28 @@ describe("LockTable", () => {
     expect(waited).toBeGreaterThan(500);
   });
 });
+
+test.each<readonly [LockStrength, LockStrength]>([
+  ["no-key-update", "no-key-update"],
+  ["update", "share"],
+])("lock-table/short-scans: behind %s, each of many requests for %s costs a few steps", (first, strength) => {
+  const [table, count] = [new LockTable({ entriesMax: 100_000 }), 2_000];
+  let steps = 0;
+  /** The table compares ids to find a transaction's requests, and reads one for each request that it checks. */
+  const acquire = (id: number, strength: LockStrength): void => {
+    const transaction = transactionOf(id);
+    table.acquire({ id, transaction, name: "k", strength, sinceMs: 0, untilMs: 100 });
+    const get = (): TransactionId => {
+      steps++;
+      return transaction;
+    };
+    for (const waiter of table.waitingOf(transaction)) Object.defineProperty(waiter, "transaction", { get });
+    table.blockers(id, 8);
+  };
+  for (let id = 0; id <= count; id++) acquire(id, id === 0 ? first : strength);
+  for (let id = 2; id <= count; id += 2) table.cancel(id);
+  const granted = [...table.release(transactionOf(0), "k")];
+  for (let id = 1; id <= count; id += 2) granted.push(...table.release(transactionOf(id), "k"));
+  expect([granted.length, table.size]).toEqual([count / 2, 0]);
+  expect(steps).toBeLessThan(30 * count);
+});

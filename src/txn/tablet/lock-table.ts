@@ -30,6 +30,8 @@
  *     transactions of a user at the limit flush or wait (statement/flush-when-full), and those of others do not.
  * lock-table/unlock-epoch. A partial unlock does not affect a lock that its transaction has requested after sending it,
  *     in whatever order and however often the two messages arrive.
+ * lock-table/short-scans. A grant, a release and a new request read a queue only as far as they can affect it, so
+ *     thousands of transactions that wait for one key do not slow the leader down.
  *
  * Example for lock-table/fifo: T1 holds `share` of a, T2 waits for `update`. T3 requests `share`, which T1's lock would
  * allow. T3 waits behind T2: otherwise a stream of readers could starve T2. T1 requests `update`: it goes before
@@ -112,6 +114,9 @@ interface Holder {
 }
 
 interface Waiter extends LockRequest {
+  /** Those of the latest retry. */
+  id: number;
+  epoch?: LockEpoch;
   readonly rank: StrengthRank;
   readonly lock: Lock;
   /** lock-table/yields: the blockers on arrival. undefined: the request does not yield, or its turn has begun. */
@@ -126,6 +131,10 @@ interface Lock {
   holders: Holder[];
   /** In the order in which they will be served. */
   readonly waiters: Waiter[];
+  /** lock-table/short-scans: their number for each rank that occurs. Created by the first one. */
+  ranks: Map<StrengthRank, number> | undefined;
+  /** The number of those with `turnMs`. */
+  turns: number;
 }
 
 /** lock-table/user-share */
@@ -174,6 +183,8 @@ export class LockTable {
   /** Only of users who hold a key. */
   readonly #balances = new RenewedMap<Account, Balance>();
   readonly #waiters = new RenewedMap<number, Waiter>();
+  /** The same requests, by transaction. */
+  readonly #waits = new RenewedMap<TransactionId, readonly Waiter[]>();
   #hints = 0;
   #nextGrant: number;
 
@@ -207,16 +218,13 @@ export class LockTable {
       own.epoch = Math.max(own.epoch, epoch);
       return "granted";
     }
-    const first = lock?.waiters.findIndex(
-      (waiter) => waiter.transaction === request.transaction && waiter.rank === rank,
-    );
-    const before = first === undefined ? undefined : lock?.waiters[first];
-    if (lock !== undefined && first !== undefined && before !== undefined) {
-      const waiter: Waiter = { ...before, id: request.id, epoch: Math.max(epoch, before.epoch ?? 0) };
-      lock.waiters[first] = waiter;
-      this.#waiters.delete(before.id);
-      this.#waiters.set(request.id, waiter);
+    const before = this.#waitersOf(request.transaction, lock).find((waiter) => waiter.rank === rank);
+    if (before !== undefined) {
       replaced.push(before.id);
+      this.#waiters.delete(before.id);
+      this.#waiters.set(request.id, before);
+      before.id = request.id;
+      before.epoch = Math.max(epoch, before.epoch ?? 0);
       return "waiting";
     }
     if (this.isFull(request.transaction, request.account) && (own === undefined || own.hint < 0)) return "full";
@@ -248,6 +256,8 @@ export class LockTable {
     const waiter: Waiter = { ...request, rank, lock };
     lock.waiters.splice(position, 0, waiter);
     this.#waiters.set(request.id, waiter);
+    this.#waits.set(waiter.transaction, [...(this.#waits.get(waiter.transaction) ?? []), waiter]);
+    count(waiter, 1);
     if (request.turnMs !== undefined) waiter.yieldsTo = new Set(this.blockers(request.id));
     return "waiting";
   }
@@ -298,7 +308,8 @@ export class LockTable {
       // The lock to keep was lost. The hint comes from a later request, and blocks others that the gateway would not.
       else if (!rankCovers(rankOf(partial.keep), own.hint)) this.#dropHint(lock, transaction);
     }
-    for (const waiter of lock.waiters.filter((each) => each.transaction === transaction && isEarlier(each.epoch))) {
+    for (const waiter of this.#waitersOf(transaction, lock)) {
+      if (!isEarlier(waiter.epoch)) continue;
       this.#removeWaiter(waiter);
       dropped.push(waiter.id);
     }
@@ -307,7 +318,7 @@ export class LockTable {
 
   /** Grants the transaction's waiting request out of order, unless a holder conflicts. Returns the request. */
   overtake(transaction: TransactionId, name: string): readonly number[] {
-    const waiter = this.#locks.get(name)?.waiters.find((each) => each.transaction === transaction);
+    const [waiter] = this.#waitersOf(transaction, this.#locks.get(name));
     if (waiter === undefined || !this.#isFree(waiter.lock, transaction, waiter.rank, 0)) return NONE;
     this.#removeWaiter(waiter);
     this.#hold(waiter.lock, transaction, waiter.rank, waiter.epoch, waiter.account);
@@ -413,7 +424,7 @@ export class LockTable {
 
   /** The id of the transaction's first waiting request for the key. */
   waiterOn(transaction: TransactionId, name: string): number | undefined {
-    return this.#locks.get(name)?.waiters.find((waiter) => waiter.transaction === transaction)?.id;
+    return this.#waitersOf(transaction, this.#locks.get(name))[0]?.id;
   }
 
   /** The ids of all waiting requests, from the end of each queue to its head. */
@@ -423,7 +434,14 @@ export class LockTable {
   }
 
   waitingOf(transaction: TransactionId): readonly LockRequest[] {
-    return [...this.#waiters.values()].filter((waiter) => waiter.transaction === transaction);
+    return this.#waits.get(transaction) ?? NO_WAITERS;
+  }
+
+  /** In the order of the queue. */
+  #waitersOf(transaction: TransactionId, lock: Lock | undefined): readonly Waiter[] {
+    if (lock === undefined || lock.waiters.length === 0) return NO_WAITERS;
+    const own = this.#waits.get(transaction)?.filter((waiter) => waiter.lock === lock);
+    return own?.sort((a, b) => lock.waiters.indexOf(a) - lock.waiters.indexOf(b)) ?? NO_WAITERS;
   }
 
   /** The keys that the transaction holds. */
@@ -491,8 +509,10 @@ export class LockTable {
     const { lock, rank, transaction } = waiter;
     const found = new Set(this.#conflictingRuns(lock.name, transaction, rank));
     for (const holder of lock.holders) if (excludes(holder, transaction, rank)) found.add(holder.transaction);
+    let unseen = conflicting(lock, rank);
     for (const before of lock.waiters) {
-      if (before === waiter || found.size >= max) break;
+      if (before === waiter || found.size >= max || unseen === 0) break;
+      if (ranksConflict(before.rank, rank)) unseen--;
       if (blocks(before, rank)) found.add(before.transaction);
     }
     found.delete(transaction);
@@ -589,7 +609,7 @@ export class LockTable {
 
   #serve(lock: Lock): readonly number[] {
     let granted: number[] | undefined;
-    for (let i = 0; i < lock.waiters.length; ) {
+    for (let i = 0; i < lock.waiters.length && !this.#isBlockedFrom(lock, i); ) {
       const waiter = lock.waiters[i];
       const yieldsTo = waiter?.yieldsTo;
       if (waiter !== undefined && yieldsTo !== undefined && !this.blockers(waiter.id).some((id) => yieldsTo.has(id)))
@@ -607,10 +627,23 @@ export class LockTable {
     return granted ?? NONE;
   }
 
+  /**
+   * lock-table/short-scans: true if the first holder, or the request before `position`, blocks every request from there
+   * on. A transaction does not block its own requests, and the turn of one that yields may begin.
+   */
+  #isBlockedFrom(lock: Lock, position: number): boolean {
+    if (lock.turns > 0) return false;
+    const [holder] = lock.holders;
+    const before = lock.waiters[position - 1];
+    const holds = holder === undefined || this.#waitersOf(holder.transaction, lock).length > 0 ? -1 : held(holder);
+    const waits = before === undefined || this.#waitersOf(before.transaction, lock).length > 1 ? -1 : before.rank;
+    return conflicting(lock, combineRanks(holds, waits)) === lock.waiters.length;
+  }
+
   #lock(name: string): Lock {
     let lock = this.#locks.get(name);
     if (lock === undefined) {
-      lock = { name, holders: [], waiters: [] };
+      lock = { name, holders: [], waiters: [], ranks: undefined, turns: 0 };
       this.#locks.set(name, lock);
     }
     return lock;
@@ -674,6 +707,10 @@ export class LockTable {
     assert(at >= 0, "a waiting request is in its queue", { id: waiter.id });
     waiters.splice(at, 1);
     this.#waiters.delete(waiter.id);
+    const others = this.#waits.get(waiter.transaction)?.filter((each) => each !== waiter) ?? [];
+    if (others.length > 0) this.#waits.set(waiter.transaction, others);
+    else this.#waits.delete(waiter.transaction);
+    count(waiter, -1);
   }
 
   #removeIfUnused(lock: Lock): void {
@@ -685,6 +722,20 @@ const NONE: readonly number[] = [];
 const NO_RUNS: readonly RunHolder[] = [];
 const NO_TRANSACTIONS: readonly TransactionId[] = [];
 const NO_NAMES: readonly string[] = [];
+const NO_WAITERS: readonly Waiter[] = [];
+
+function count({ lock, rank, turnMs }: Waiter, change: 1 | -1): void {
+  lock.ranks ??= new Map();
+  lock.ranks.set(rank, (lock.ranks.get(rank) ?? 0) + change);
+  if (turnMs !== undefined) lock.turns += change;
+}
+
+/** The number of waiting requests that conflict with `rank`. */
+function conflicting({ ranks }: Lock, rank: MaybeRank): number {
+  let sum = 0;
+  for (const [other, requests] of ranks ?? []) if (ranksConflict(rank, other)) sum += requests;
+  return sum;
+}
 
 /** The position of an upgrade in the queue: behind the upgrades that are already queued. */
 function firstWithoutHold(lock: Lock): number {
