@@ -249,6 +249,29 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
   }),
 );
 
+test.for(["raft", "paxos"] as const)("%s, replicas/other-verified: two damaged replicas are both kept", (consensus) =>
+  play(
+    consensus,
+    async (client, disks) => {
+      const { tablet } = (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+      await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [2, 3].map(nodeId)));
+      await client.sleep(3_000);
+      await lead(client, tablet, 2);
+      expect([disks.damage(2, "checksum", "y"), disks.damage(3, "checksum", "y")]).toEqual([true, true]);
+      await call(client, 3, async ({ keyspace }) => {
+        [...keyspace.replicas].find((one) => one.tablet === tablet)?.contains(badChecksum);
+      });
+      await client.sleep(15_000 - client.nowMs);
+      expect([disks.remaining, await rebuilt(client)]).toEqual([2, ["", "checksum,1", "checksum,1"]]);
+      expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("x")))).toBe("row x");
+      disks.heal();
+      await client.sleep(28_000 - client.nowMs);
+      expect(await call(client, 1, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+    },
+    { faults: [2, 3].map((node) => ({ type: "crash", atMs: 20_000, node, mode: "power", downMs: 300 })) },
+  ),
+);
+
 test("verify-replica/before-removal: a corrupt replica is rebuilt before it becomes the only one", () =>
   play("raft", async (client, disks) => {
     const tabletOf = async () =>

@@ -17,13 +17,17 @@ import { digestSteps, type TabletDigest } from "../../keyspace/tablet-statistics
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletEngine } from "../tablets/tablet-engine.ts";
-import type { TabletReplica, TabletReplicas } from "../tablets/tablet-replicas.ts";
+import type { CopyState, TabletReplica, TabletReplicas } from "../tablets/tablet-replicas.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
+import { verifyReplica } from "../tablets/verify-replica.ts";
 import type { CheckResult } from "./scrub-verdict.ts";
 
-/** `start` makes the tablet's leader log the command, and does nothing on a follower. */
+/**
+ * `start` makes the tablet's leader log the command, and does nothing on a follower. `verify` is no part of a scrub: it
+ * reads the replica once for each `check`, and is repeated until that has ended (replicas/other-verified).
+ */
 export interface CheckRequest {
-  readonly type: "announce" | "start" | "poll" | "rebuild";
+  readonly type: "announce" | "start" | "poll" | "rebuild" | "verify";
   readonly tablet: GroupId;
   readonly check: number;
 }
@@ -38,6 +42,8 @@ export interface CheckedTablet {
 export interface CheckResponse {
   readonly result: CheckResult;
   readonly checked?: CheckedTablet;
+  /** For `verify`. Absent: the node has no such replica, or its release lacks that request. */
+  readonly copy?: CopyState;
 }
 
 export const scrubCall: TypedCall<CheckRequest, CheckResponse> = defineCall(
@@ -68,6 +74,7 @@ export class ReplicaChecker {
   readonly #options: ReplicaCheckerOptions;
   readonly #task: BackgroundTask;
   #check: Check | undefined;
+  readonly #verifications = new WeakMap<TabletReplica, { readonly id: number; copy: CopyState }>();
   #readBytes = 0;
 
   constructor(options: ReplicaCheckerOptions) {
@@ -88,6 +95,7 @@ export class ReplicaChecker {
     const service = replicas.get(tablet);
     if (service === undefined || this.#task.signal.aborted) return UNKNOWN;
     const { replica, server } = service;
+    if (type === "verify") return { ...UNKNOWN, copy: this.#verify(replica, id) };
     if (type === "announce") {
       this.#end(UNKNOWN.result);
       const check: Check = { id, replica, response: { result: { type: "pending" } } };
@@ -103,6 +111,26 @@ export class ReplicaChecker {
     if (type === "rebuild")
       replicas.rebuild(tablet, check.response.result.type === "corrupt" ? "checksum" : "mismatch");
     return check.response;
+  }
+
+  #verify(replica: TabletReplica, id: number): CopyState {
+    if (replica.isDamaged()) return "damaged";
+    const known = this.#verifications.get(replica);
+    if (known?.id === id) return known.copy;
+    if (!replica.store.isReady) return "unverified";
+    const own: { readonly id: number; copy: CopyState } = { id, copy: "unverified" };
+    const isStopped = (): boolean =>
+      this.#task.signal.aborted || !replica.store.isReady || this.#verifications.get(replica) !== own;
+    this.#verifications.set(replica, own);
+    const end = (isIntact: boolean): void => {
+      if (isIntact) own.copy = "intact";
+      else if (this.#verifications.get(replica) === own) this.#verifications.delete(replica);
+    };
+    verifyReplica(this.#options.ports, replica, isStopped).then(end, (error: unknown) => {
+      end(false);
+      this.#task.reportError(error, { tablet: replica.tablet });
+    });
+    return own.copy;
   }
 
   #freeze(check: Check): void {

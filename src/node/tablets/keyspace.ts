@@ -43,6 +43,7 @@ import { defaultTxnLimits, tabletTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { eligibleNodes, expectNodeRecord } from "../placement/node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "../placement/placement.ts";
+import { scrubCall } from "../scrub/replica-checker.ts";
 import { AdminService, type AdminServiceOptions } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
@@ -256,6 +257,10 @@ export class Keyspace {
       map,
       isMergedAway: (tablet) => this.#isMergedAway(tablet),
       serve: (replica) => new TabletService(replica, shared),
+      verify: async (node, tablet, check) => {
+        const [result] = await scrubCall.each(calls, [node], { type: "verify", tablet, check }, { timeoutMs: 500 });
+        return result?.response === undefined ? "unverified" : result.response.copy;
+      },
       fail,
     });
     scope.own(this.#replicas);

@@ -18,6 +18,8 @@
  * replicas/demoted-first. Of two voters, neither can be elected without the other's vote. So a damaged one, whose log
  *     is intact, is destroyed only when the other one leads and has made it a learner. Otherwise any loss of the
  *     leadership during the rebuild would be permanent.
+ * replicas/other-verified. Of two voters, a damaged one becomes a learner only when the other has read all its rows. If
+ *     both are damaged, both are kept, because each may have rows that the other has lost.
  * replicas/one-at-a-time. One replica is created or destroyed at a time; only the children of splits are opened
  *     together. A failure for one tablet is retried later and does not delay the others.
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
@@ -65,6 +67,8 @@ export interface TabletReplica {
 /** `checksum`: a row or a segment is corrupt. `mismatch`: the replica differs from the majority. */
 export type RebuildReason = "checksum" | "mismatch";
 
+export type CopyState = "unverified" | "intact" | "damaged";
+
 export interface ReplicaService {
   /** Called when the directory has changed. Changes of other tablets may be reported late, and coalesced. */
   directoryChanged(): void;
@@ -85,6 +89,8 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
   /** Whether the tablet was merged into its neighbour, according to the directory as this node knows it. */
   readonly isMergedAway: (tablet: GroupId) => boolean;
   readonly serve: (replica: TabletReplica) => Service;
+  /** replicas/other-verified. Calls with equal `check` share one reading. Undefined: that node cannot tell. */
+  readonly verify: (node: NodeId, tablet: GroupId, check: number) => Promise<CopyState | undefined>;
   readonly fail: (error: unknown) => void;
 }
 
@@ -112,8 +118,8 @@ export class TabletReplicas<Service extends ReplicaService> {
   readonly #leftovers = new Set<GroupId>();
   /** Replicas being destroyed. They are not opened again before they are deleted, whatever the directory says. */
   readonly #destroying = new Set<GroupId>();
-  /** Those of them that are to be rebuilt. */
-  readonly #damaged = new Set<GroupId>();
+  /** Those of them that are to be rebuilt, with the wall time of that decision. */
+  readonly #damaged = new Map<GroupId, number>();
   /** replicas/bounded-work */
   readonly #unsettled = new Set<GroupId>();
   /** The tablets that have not been notified of a directory change yet, and whether there was another one since. */
@@ -158,7 +164,7 @@ export class TabletReplicas<Service extends ReplicaService> {
     if (isOnlyVoter(open.replica.group)) return false;
     ports.observer.observe({ type: "replica-damaged", level: "warn", tablet, reason, why });
     this.rebuilt[reason]++;
-    this.#damaged.add(tablet);
+    this.#damaged.set(tablet, ports.clock.wallMs());
     this.#destroying.add(tablet);
     this.#unsettled.add(tablet);
     this.scheduleReconcile();
@@ -442,10 +448,11 @@ export class TabletReplicas<Service extends ReplicaService> {
     if (open === undefined) return;
     this.#destroying.add(tablet);
     await open.service.close();
-    if (this.#damaged.has(tablet)) {
+    const damagedMs = this.#damaged.get(tablet);
+    if (damagedMs !== undefined) {
       const { group } = open.replica;
       if (isVoteNeeded(group) && !this.#isObsolete(open.replica, this.#options.map())) {
-        await becomeLearner(group);
+        await this.#becomeLearner(open.replica, damagedMs);
         if (isVoteNeeded(group)) return this.#task.wake(RETRY_MS);
       }
       await group.close(); // replicas/damage-is-local: the members can change until then
@@ -457,6 +464,18 @@ export class TabletReplicas<Service extends ReplicaService> {
     this.#destroying.delete(tablet);
     this.#damaged.delete(tablet);
     this.#task.wake(); // the directory may list this node again by now
+  }
+
+  /** replicas/demoted-first. One attempt. The leader's controller allows the promotion after the rebuild. */
+  async #becomeLearner({ tablet, group }: TabletReplica, check: number): Promise<void> {
+    const other = group.members.find(({ id, role }) => role === "voter" && id !== group.nodeId);
+    const copy = other && (await this.#options.verify(other.id, tablet, check)); // replicas/other-verified
+    if (copy === "damaged") return;
+    await group.handOver({ wakes: true });
+    if (group.isLeader || copy === "unverified") return;
+    const demote = (member: Member): Member =>
+      member.id === group.nodeId ? { ...member, role: "learner", promote: false } : member;
+    await group.changeMembers((members) => members.map(demote), { timeoutMs: RETRY_MS }).catch(ignoreOperatingError);
   }
 }
 
@@ -475,15 +494,6 @@ function isVoteNeeded(group: TabletGroup): boolean {
   const incoming = incomingVoters(configuration);
   if (configurationIndex > commit && incoming.length === 1 && !incoming.includes(group.nodeId)) return true;
   return [incoming, configuration.outgoing].some((voters) => voters.length === 2 && voters.includes(group.nodeId));
-}
-
-/** replicas/demoted-first. One attempt. The leader's controller allows the promotion after the rebuild. */
-async function becomeLearner(group: TabletGroup): Promise<void> {
-  await group.handOver({ wakes: true });
-  if (group.isLeader) return;
-  const demote = (member: Member): Member =>
-    member.id === group.nodeId ? { ...member, role: "learner", promote: false } : member;
-  await group.changeMembers((members) => members.map(demote), { timeoutMs: RETRY_MS }).catch(ignoreOperatingError);
 }
 
 function onlyCopyError(tablet: GroupId): AlthingError {

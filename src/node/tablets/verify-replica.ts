@@ -6,7 +6,7 @@
  */
 import { hasCode } from "../../base/errors.ts";
 import { digestSteps } from "../../keyspace/tablet-statistics.ts";
-import { sleep } from "../../ports/clock.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
@@ -14,7 +14,7 @@ const PAUSE_MS = 1;
 
 /** False: it was stopped, or the replica is corrupt and is being rebuilt. Fails with GROUP_OVERLOADED, DATA_CORRUPT. */
 export async function verifyReplica(
-  { clock, kernels }: Pick<Ports, "clock" | "kernels">,
+  { clock, kernels }: Pick<Ports, "kernels"> & { readonly clock: Pick<Clock, "timer"> },
   replica: TabletReplica,
   isStopped: () => boolean,
 ): Promise<boolean> {
