@@ -36,6 +36,8 @@ export type Entry =
       readonly child?: true;
       /** The child is a MapReduce job. */
       readonly job?: true;
+      /** The id of the job depends on the namespace (saga-job/derived-id). */
+      readonly scoped?: true;
       /** The step is `ctx.lock`. Its path does not show that, because any step may have such a name. */
       readonly lock?: true;
       /** The limit of the step's retry policy, if any. Crash recovery needs it before the replay. */
@@ -134,6 +136,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
     pivot: flag,
     child: flag,
     job: flag,
+    scoped: flag,
     lock: flag,
     maxAttempts: optional(isNumber),
   },

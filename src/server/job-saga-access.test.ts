@@ -22,6 +22,7 @@ import { containsKey } from "../keyspace/key-range.ts";
 import type { JobHeader } from "../mapreduce/cluster/job-rows.ts";
 import { ABANDONED_MS, JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
+import { jobIdOf } from "../saga/job-ids.ts";
 import { type EngineOptions, openEngine, saga } from "../saga.ts";
 import { taskPermissions } from "../services/job-permissions.ts";
 import { TableAccess } from "../services/table-access.ts";
@@ -149,6 +150,24 @@ describe("jobs", () => {
     const reader = jobsOf(await node.addUser("run-reader", ...grants, "read saga:billing/*"));
     await expect(reader.submit(header, undefined)).rejects.toMatchObject(DENIED);
     await submit(await node.addUser("run-worker", ...grants, "work saga:billing/*"), header);
+  });
+
+  test("job-access/saga-ids the worker of another namespace cannot take the id", async () => {
+    const grants = ["submit queue:default", "all bucket:aaa"];
+    const [own, other] = [
+      await node.addUser("payroll-worker", ...grants, "work saga:payroll/*"),
+      await node.addUser("other-worker", ...grants, "work saga:other/*", "read saga:payroll/*"),
+    ];
+    await using engine = await openEngine(await clientOf(own), { namespace: "payroll", sagas: [] });
+    await engine.start(
+      saga("report", () => Promise.resolve()),
+      undefined,
+    );
+    const header = headerOf({}, jobIdOf("run/instance/count", "payroll"));
+    await expect(jobsOf(other).beginUpload(header)).rejects.toMatchObject(DENIED);
+    await jobsOf(own).beginUpload(header);
+    await expect(jobsOf(other).submit(header, undefined)).rejects.toMatchObject(DENIED);
+    await jobsOf(own).submit(header, undefined);
   });
 
   test("s3-access/private-staging a bucket's reader cannot read what a job has staged", async () => {

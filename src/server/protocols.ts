@@ -13,7 +13,6 @@ import type { NodeInodes } from "../fs/sessions/node-inodes.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { NodeEvents } from "../node/events/node-events.ts";
 import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
@@ -291,7 +290,7 @@ export function jsonApi(port: Port, parts: ApiParts, handlers: Partial<ApiHandle
 function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAccess {
   const { access, guestAccess } = authenticator;
   const hasGuestAccess = guestAccess !== "none";
-  return new JobAccess({ store: new JobStore(db), access, confinement: jobConfinement, hasGuestAccess });
+  return new JobAccess({ db, access, confinement: jobConfinement, hasGuestAccess });
 }
 
 export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {

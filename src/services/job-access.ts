@@ -5,8 +5,9 @@
  * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.
  * job-access/by-queue. Reading and canceling a job need that permission on its queue. A user who may submit to the
  *     queue can read and cancel their own jobs.
- * job-access/saga-ids. Only a worker of sagas can submit a job with an id of the form that `ctx.job` uses. A reader of
- *     a run can compute the ids of its jobs, and the run would take the result of that reader's job for its own.
+ * job-access/saga-ids. Only a worker of a namespace can upload or submit a job with an id that `ctx.job` uses there. A
+ *     reader of a run can compute the ids of its jobs, and the run would take the result of that reader's job for its
+ *     own. The ids of release 0.1.0 name no namespace, so any worker can use them.
  * job-access/bounded-uploads. A user has a limited number of uploads, and only in directories that this user may
  *     delete, also under the bucket's policy. An upload needs no queue, because local jobs have one too.
  */
@@ -14,15 +15,19 @@ import type { Authorizer } from "../access/authorizer.ts";
 import { CLUSTER, type Principal } from "../access/principal.ts";
 import { toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
+import type { Database } from "../database/database.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { type JobHeader, type JobView, outputOf, queueOf } from "../mapreduce/cluster/job-rows.ts";
-import { ABANDONED_MS, type JobStore, unknownJob } from "../mapreduce/cluster/job-store.ts";
+import { ABANDONED_MS, JobStore, unknownJob } from "../mapreduce/cluster/job-store.ts";
 import { isStagingOf } from "../mapreduce/cluster/row-schemas.ts";
+import { jobIdSuffixOf, suffixOfJobId } from "../saga/job-ids.ts";
+import { namespacesIn } from "../saga/journals/journal-rows.ts";
 import { denialOf, missingOf, needsNetwork, stagingPermission, taskPermissions } from "./job-permissions.ts";
+import { allowsNamespace } from "./saga-access.ts";
 import { UserQuota } from "./user-quota.ts";
 
 export interface JobAccessOptions {
-  readonly store: JobStore;
+  readonly db: Database;
   readonly access: Authorizer;
   /** Absent if this node runs no jobs. */
   readonly confinement?: (() => Promise<Confinement>) | undefined;
@@ -34,21 +39,21 @@ export interface JobAccessOptions {
 const UPLOADS_MAX = 100;
 /** The headers of a request have at most 16 KiB. */
 const TOKEN_CHARS_MAX = 12_000;
-/** job-access/saga-ids, saga-job/derived-id */
-const SAGA_JOB_ID = /^[\da-f]{24}$/;
 const SUBMIT = "submit the job";
 
 /** Methods fail as those of `JobStore` do, and with ACCESS_DENIED. */
 export class JobAccess {
   readonly store: JobStore;
+  readonly #db: Database;
   readonly #access: Authorizer;
   readonly #confinement: JobAccessOptions["confinement"];
   readonly #hasGuestAccess: boolean;
   readonly #uploads: UserQuota;
 
-  constructor({ store, access, confinement, hasGuestAccess }: JobAccessOptions) {
+  constructor({ db, access, confinement, hasGuestAccess }: JobAccessOptions) {
     this.#uploads = new UserQuota(UPLOADS_MAX);
-    this.store = store;
+    this.store = new JobStore(db);
+    this.#db = db;
     this.#access = access;
     this.#confinement = confinement;
     this.#hasGuestAccess = hasGuestAccess;
@@ -62,6 +67,7 @@ export class JobAccess {
   ): Promise<void> {
     checkStaging(id, staging);
     await this.#requireStaging(principal, staging);
+    await this.#requireId(principal, id);
     await this.requireUpload(principal, id);
     await checkPolicy();
     const { user } = principal;
@@ -98,8 +104,7 @@ export class JobAccess {
     const site = { confinement, hasGuestAccess: this.#hasGuestAccess, operation: SUBMIT };
     const denial = await denialOf(access, principal, given, site);
     if (denial !== undefined) throw denial;
-    if (SAGA_JOB_ID.test(given.id) && !access.allowPart(principal, "saga", { action: "work" }))
-      throw access.denial(principal, SUBMIT, "ids of 24 hexadecimal digits are reserved for the workers of sagas");
+    await this.#requireId(principal, given.id);
     if (access.issueToken(principal, { ttlMs: 0, permissions: taskPermissions(given) }).length > TOKEN_CHARS_MAX) {
       const reason = "it reads too many buckets or key ranges; name fewer inputs";
       throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${SUBMIT}: ${reason}`);
@@ -158,6 +163,18 @@ export class JobAccess {
     const queue = { type: "queue", name: queueOf(header) } as const;
     if (this.#access.allow(principal, action, queue)) return true;
     return header.submitterId === this.#access.ownerOf(principal) && this.#access.allow(principal, "submit", queue);
+  }
+
+  /** job-access/saga-ids */
+  async #requireId(principal: Principal, id: string): Promise<void> {
+    const [access, suffix] = [this.#access, suffixOfJobId(id)];
+    if (suffix === undefined || access.isAdministrator(principal)) return;
+    if (access.allowPart(principal, "saga", { action: "work" })) {
+      if (suffix === "") return;
+      for await (const namespace of namespacesIn(this.#db))
+        if (jobIdSuffixOf(namespace) === suffix && allowsNamespace(access, principal, "work", namespace)) return;
+    }
+    throw access.denial(principal, SUBMIT, "its id is reserved for the workers of a namespace of sagas");
   }
 
   async #requireStaging(principal: Principal, staging: string): Promise<void> {

@@ -18,7 +18,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
         ...(owes ? { owes } : {}),
         ...(pivot ? { pivot } : {}),
         ...(child ? { child } : {}),
-        ...(job ? { job } : {}),
+        ...(job ? { job, scoped: job } : {}),
         ...(lock ? { lock } : {}),
         ...(Number.isFinite(maxAttempts) ? { maxAttempts } : {}),
       };

@@ -250,3 +250,32 @@ test("saga-child/expired: if that run is cancelled instead, the compensation of 
   await rig.when(async () => (await run.status()).status === "aborted");
   expect([submitted.length, undone]).toEqual([1, [undefined]]);
 });
+
+test.each([
+  ["this release", "", /^[\da-f]{24}ns[\da-f]{16}$/],
+  ["release 0.1.0", '"scoped":true,', /^[\da-f]{24}$/],
+])("saga-job/derived-id: a step that %s has begun keeps its form of id", async (_, missing, form) => {
+  const rig = new SagaRig();
+  const ids: string[] = [];
+  const none = (): Promise<void> => Promise.resolve();
+  const find: JobRunner["find"] = (id) => {
+    ids.push(id);
+    return Promise.resolve({ type: "running" });
+  };
+  rig.services = { jobs: { find, submit: none, abandon: none, cancel: none } };
+  const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
+  const first = await rig.engine([report]);
+  await rig.until(first.start(report, undefined));
+  await rig.when(() => ids.length > 0);
+  first.kill();
+  ids.length = 0;
+  const asWritten = intercepted(async (_name, call) => {
+    const result: unknown = await call();
+    const strip = (_key: string, value: unknown): unknown =>
+      typeof value === "string" ? value.replace(missing, "") : value;
+    return Array.isArray(result) ? JSON.parse(JSON.stringify(result, strip)) : result;
+  });
+  await rig.until(rig.newEngine([report], rig.clock, asWritten).open());
+  await rig.when(() => ids.length > 0);
+  expect(ids[0]).toMatch(form);
+});

@@ -2,15 +2,11 @@
  * `ctx.job`: a MapReduce job on the nodes of a cluster, as a step.
  * Leaves  submitting and waiting to a `JobRunner`, and when a job is cancelled to `run-machine.ts` (saga/await-child).
  *
- * saga-job/derived-id. The id of a job is derived from the idempotency key of its step. So every attempt, in any
- *     process, finds the job of an earlier one instead of submitting another, and a cancellation needs no record of it.
  * saga-job/fenced. No job is submitted after its step was withdrawn. A submission is announced, then its worker
  *     confirms that it owns the run, and then it is completed. A withdrawal first abandons an announced submission.
  *     So a worker that was suspended fails at the confirmation, or at the completion.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
-import { sha256 } from "../../base/sha256.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import type { Attempt } from "../context.ts";
@@ -58,9 +54,6 @@ const mistakes: readonly ErrorCode[] = [
   "CONFIG_INVALID",
 ];
 
-/** saga-job/derived-id */
-const jobIdOf = (key: string): string => hexOf(sha256(utf8(key))).slice(0, 24);
-
 /** Checks a call of `ctx.job`. Fails with AlthingError REQUEST_INVALID. */
 export function jobFileOf(name: string, file: unknown, hasPivoted: boolean): string {
   const doing = `run the job ${name}`;
@@ -81,6 +74,8 @@ export const jobHoldRow = (job: string): string => `job/${job}`;
 
 /** The step of an attempt. `sinceMs` is from `childTimesOf`. */
 export interface JobStep {
+  /** saga-job/derived-id */
+  readonly id: string;
   readonly sinceMs?: number | undefined;
   /** Writes the row `jobHoldRow(job)`. */
   hold(job: string): Promise<void>;
@@ -103,8 +98,8 @@ export class JobSteps {
   }
 
   /** One attempt of the step. Its signal ends the wait, and not the job. */
-  async run(file: string, settings: JobSettings, { key, signal }: Attempt, step: JobStep): Promise<JobStepResult> {
-    const id = jobIdOf(key);
+  async run(file: string, settings: JobSettings, { signal }: Attempt, step: JobStep): Promise<JobStepResult> {
+    const { id } = step;
     if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, step);
     for (;;) {
       signal.throwIfAborted();
@@ -121,8 +116,8 @@ export class JobSteps {
   }
 
   /** As `ConfirmWait`. A job sends no message when it ends, so an evicted run wakes up to poll. */
-  async confirm(key: string): Promise<number | undefined> {
-    const found = await this.#runner.find(jobIdOf(key));
+  async confirm(id: string): Promise<number | undefined> {
+    const found = await this.#runner.find(id);
     return found?.type === "running" ? this.#clock.wallMs() + EVICTED_POLL_MS : undefined;
   }
 
@@ -153,8 +148,7 @@ export class JobSteps {
    * Cancels the job of a step, and waits for its end. Undefined: it has no result, or `isNeeded` became false. A job
    * with `mayHaveOutput` does not park the run, because the run would find the same job whenever it is resumed.
    */
-  async withdraw(key: string, isNeeded: () => boolean): Promise<CallOutcome | undefined> {
-    const id = jobIdOf(key);
+  async withdraw(id: string, isNeeded: () => boolean): Promise<CallOutcome | undefined> {
     for (let isCancelled = false; isNeeded(); await sleep(this.#clock, POLL_MS)) {
       try {
         if (!isCancelled) await this.#runner.abandon(id); // saga-job/fenced

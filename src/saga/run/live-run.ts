@@ -20,6 +20,7 @@ import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
 import { cut, errorOf, type Failure, failureOfProgram, UsageError } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
+import { jobIdOf } from "../job-ids.ts";
 import {
   type Eviction,
   instanceOf,
@@ -31,6 +32,7 @@ import {
   UNDO_SUFFIX,
 } from "../journal.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
+import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
 import { RunTrace } from "../tracing.ts";
@@ -431,7 +433,7 @@ export class LiveRun implements ProgramHost {
   }
 
   async confirmJob(path: string): Promise<number | undefined> {
-    return await this.jobs().confirm(stepKey(this.#start, path));
+    return await this.jobs().confirm(this.#jobId(path));
   }
 
   async confirmChild(path: string): Promise<number | undefined> {
@@ -480,9 +482,17 @@ export class LiveRun implements ProgramHost {
     const hold: JobHold = { run: this.run, instance: this.instance, path };
     const { share } = this.#host.services;
     return {
+      id: this.#jobId(path),
       sinceMs: this.#sinceMs(path),
       hold: async (job) => await share?.((rows) => Promise.resolve(rows.put(jobHoldRow(job), JSON.stringify(hold)))),
     };
+  }
+
+  /** saga-job/derived-id */
+  #jobId(path: string): string {
+    const isOld = this.#beginning.entries.some((one) => one.type === "step" && one.path === path && !one.scoped);
+    const namespace = this.#host.services.cluster?.namespace ?? DEFAULT_NAMESPACE;
+    return jobIdOf(stepKey(this.#start, path), isOld ? undefined : namespace);
   }
 
   /** The run has ended or has made a checkpoint, and that is durable. */
@@ -661,7 +671,7 @@ export class LiveRun implements ProgramHost {
     try {
       // Without a runner the step has parked the run, and has submitted nothing.
       const jobs = this.#host.services.jobs && this.jobs();
-      const outcome = await jobs?.withdraw(stepKey(this.#start, path), () => !this.#isDropped);
+      const outcome = await jobs?.withdraw(this.#jobId(path), () => !this.#isDropped);
       this.dispatch({ type: "withdrawn", path, outcome });
     } catch (error) {
       this.park(`the job of the step ${quote(path)} cannot be cancelled: ${failureOfProgram(error).message}`);
