@@ -66,6 +66,8 @@ export type Entry =
       readonly path: string;
       readonly message?: string;
       readonly user?: string;
+      /** saga-lock/recorded */
+      readonly locks?: readonly string[];
       readonly data?: JsonValue;
     }
   | { readonly type: "failed"; readonly path: string; readonly failure: Failure; readonly stack?: string }
@@ -89,6 +91,8 @@ export type Entry =
       readonly asked?: readonly string[];
       /** saga-checkpoint/keeps-pivot */
       readonly pivoted?: true;
+      /** saga-lock/recorded */
+      readonly locks?: readonly string[];
       /** The id of the last update that the run has published. */
       readonly updates?: number;
       readonly data: JsonValue;
@@ -127,6 +131,7 @@ const isFailure = objectOf({
 });
 const flag = optional(oneOf(true));
 const stack = optional(isString);
+const locks = optional(arrayOf(isString));
 const isEntryNumber: Check = (number) => isCount(number) && Number(number) < 2 ** 30;
 const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString, stack };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
@@ -145,7 +150,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   value: { path: isString },
   choice: { path: isString, branch: isString, undoes: isBoolean },
   retry,
-  done: { path: isString, message: optional(isString), user: optional(isString) },
+  done: { path: isString, message: optional(isString), user: optional(isString), locks },
   failed: { path: isString, failure: isFailure, stack },
   cancelled: { path: isString, notStarted: flag },
   published: { call: optional(isString), update: optional(isEntryNumber) },
@@ -157,6 +162,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
     received: arrayOf(isString),
     asked: optional(arrayOf(isString)),
     pivoted: flag,
+    locks,
     updates: optional(isEntryNumber),
   },
   parked: { reason: isString, stack },

@@ -5,9 +5,11 @@
 import { utf8 } from "../../base/bytes.ts";
 import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
+import { decodeEntries } from "../entry.ts";
 import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import { type ChildId, EXPIRED_CHILD, EXPIRED_NEXT } from "../run/child-runs.ts";
+import { HeldLocks } from "../run/held-locks.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";
@@ -66,6 +68,10 @@ export class Children {
       if (cause instanceof SagaAbort) throw Object.assign(cause, { message });
       throw new SagaAbort(message, undefined, { cause, code: cause instanceof StepFailed ? cause.code : undefined });
     }
+  }
+
+  async locksOf(id: string): Promise<readonly string[]> {
+    return [...new HeldLocks((await this.#ports.journal.entries(id)).flatMap(decodeEntries)).names];
   }
 
   async isPending(id: string): Promise<boolean> {

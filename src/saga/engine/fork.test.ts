@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
+import { RECORDED_LOCKS_MAX } from "../run/held-locks.ts";
 import { saga } from "../saga.ts";
 import { endedBefore } from "../testing/ended-before.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
@@ -220,4 +221,51 @@ it("saga-fork/locks: a fork executes no step until it holds the locks that it ha
   await rig.clock.advance(5_000);
   expect(done).toEqual(["a", "holder", "fork"]);
   await rig.until(Promise.all([fork.result(), next.result()]));
+});
+
+describe("saga-lock/recorded", () => {
+  const inner = saga("inner", (ctx) => ctx.lock("customer"));
+  const outer = saga("outer", (ctx) => ctx.child("inner", inner, undefined));
+  const holder = saga("holder", async (ctx) => {
+    await ctx.lock("customer");
+    await ctx.signal("end");
+  });
+
+  it.each([
+    ["in a grandchild", true, 0],
+    ["before two checkpoints", false, 2],
+    ["in a grandchild before a checkpoint", true, 1],
+  ])("a fork waits for a lock that the original has acquired %s", async (_, isInChild, checkpoints) => {
+    const rig = new SagaRig();
+    const done: string[] = [];
+    const order = saga("order", async (ctx, round: number) => {
+      if (round === 0) await (isInChild ? ctx.child("outer", outer, undefined) : ctx.lock("customer"));
+      if (round < checkpoints) await ctx.checkpoint(round + 1);
+      await ctx.step("ship", () => {
+        if (ctx.run === "a") throw new SagaAbort("sold out");
+        done.push(ctx.run);
+      });
+    });
+    const engine = await rig.engine([order, outer, inner, holder]);
+    await rig.failureOf((await rig.until(engine.start(order, 0, { id: "a" }))).result());
+    const other = await rig.until(engine.start(holder, undefined));
+    await rig.clock.advance(1_000);
+    const fork = await rig.until(engine.fork("a", { id: "fork" }));
+    await rig.clock.advance(5_000);
+    expect(done).toEqual([]);
+    await rig.until(other.signal("end"));
+    await rig.until(fork.result());
+    expect(done).toEqual(["fork"]);
+  });
+
+  it("a run with more locks than a checkpoint names cannot be forked", async () => {
+    const rig = new SagaRig();
+    const many = saga("many", async (ctx, count: number) => {
+      for (let i = 0; i < count; i++) await ctx.lock(`item ${i}`);
+      if (count > 0) await ctx.checkpoint(0);
+    });
+    const engine = await rig.engine([many]);
+    await rig.until((await rig.until(engine.start(many, RECORDED_LOCKS_MAX + 1, { id: "a" }))).result());
+    expect(await rig.failureOf(engine.fork("a", {}))).toMatchObject({ code: "CONFLICT" });
+  });
 });

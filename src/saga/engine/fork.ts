@@ -8,8 +8,8 @@
  *     and has not compensated yet. Otherwise it might ship an order whose charge is being refunded.
  * saga-fork/no-compensation. Steps that had ended at the fork point belong to the original run. The fork does not
  *     compensate them. It executes those that were in progress, and so owes their compensation.
- * saga-fork/locks. A fork acquires the locks of the steps that it has copied before it begins an attempt
- *     (`live-run.ts`).
+ * saga-fork/locks. Before it begins an attempt, a fork acquires the locks that the original held at the fork point
+ *     (`live-run.ts`). It is rejected if the journal does not name them all.
  * saga-fork/entry-numbers. Entries keep the numbers that a copied checkpoint relies on: entry numbers have no gaps.
  * saga-fork/whole-history. The original run must still exist after its entries were read. Otherwise a purge may have
  *     deleted some of them, and the fork would execute completed steps again.
@@ -20,6 +20,7 @@ import type { WaitOptions } from "../../ports/deadline.ts";
 import { decodeEntries, encodeEntry, joinEntries, type RecordedEntry } from "../entry.ts";
 import { type Journal, type JournalChange, type RunHeader, randomPartOf, SEED_MARK } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
+import { RECORDED_LOCKS_MAX } from "../run/held-locks.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { batchSizes } from "./engine-options.ts";
 
@@ -60,6 +61,10 @@ export async function forkRun(
   if (pending !== undefined) {
     const next = `resume it and wait for the compensation, or fork before ${pending}`;
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it has yet to compensate ${pending}; ${next}`);
+  }
+  if (entries.some((entry) => "locks" in entry && (entry.locks?.length ?? 0) > RECORDED_LOCKS_MAX)) {
+    const reason = `it has acquired over ${RECORDED_LOCKS_MAX} locks in one child or before a checkpoint`;
+    throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: ${reason}; start a new run instead`);
   }
   const { saga, version, input, isUnchecked } = source;
   // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.

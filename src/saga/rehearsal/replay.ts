@@ -84,7 +84,12 @@ class ReplayHost implements RunHost {
 
   mayBegin = (): Promise<never> => new Promise(() => undefined);
   once = (): Promise<never> => this.mayBegin();
-  readonly children = { child: this.mayBegin, isPending: this.mayBegin, withdraw: this.mayBegin };
+  readonly children = {
+    child: this.mayBegin,
+    locksOf: this.mayBegin,
+    isPending: this.mayBegin,
+    withdraw: this.mayBegin,
+  };
 
   attempting(): void {
     // no attempt starts

@@ -20,6 +20,8 @@ export interface ChildId {
 export interface ChildRuns {
   /** Runs another saga under this id, or waits for it if it is already running. `sinceMs` is from `childTimesOf`. */
   child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal, sinceMs?: number): Promise<unknown>;
+  /** The locks that a completed run has acquired, with those of its children (saga-lock/recorded). */
+  locksOf(id: string): Promise<readonly string[]>;
   /** Whether that run exists, and has neither ended nor been parked. */
   isPending(id: string): Promise<boolean>;
   /** Cancels that run and waits for its end. Undefined: there is none, or `isNeeded` has become false. */

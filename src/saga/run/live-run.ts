@@ -43,6 +43,7 @@ import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { FailureStacks } from "./failure-stacks.ts";
+import { HeldLocks } from "./held-locks.ts";
 import { type JobHold, type JobStep, JobSteps, jobHoldRow } from "./job-step.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, type ProgramHost, type StepWork } from "./program.ts";
@@ -153,7 +154,9 @@ export class LiveRun implements ProgramHost {
   #polling: Set<string> | undefined;
   /** By the path of their step. */
   #releases: Map<string, (key: string) => void> | undefined;
-  /** In a fork: the paths of the lock steps that are done, until this process has confirmed their locks. */
+  /** Created by the first lock or child. */
+  #locks: HeldLocks | undefined;
+  /** In a fork: the locks that its journal shows, until this process has confirmed them. */
   #copiedLocks: readonly string[] | undefined;
   /** Created by the first failure. */
   #stacks: FailureStacks | undefined;
@@ -162,7 +165,6 @@ export class LiveRun implements ProgramHost {
   #durable: number;
   #last: StatusChange;
   #isDropped = false;
-  #hasLocks = false;
   /** It ended with a checkpoint, and another `LiveRun` continues the run. */
   isReplaced = false;
 
@@ -191,12 +193,10 @@ export class LiveRun implements ProgramHost {
     this.#trace = host.services.tracing && new RunTrace(host.services.tracing, start);
     this.#attempts = new StepAttempts(host, this, this.#settlements, this.#trace);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
-    this.#hasLocks = before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock));
-    if (this.#hasLocks && start.seed.includes(SEED_MARK) && start.placement?.parent === undefined) {
-      const operations = [...this.#machine.record.operations.values()];
-      const held = operations.filter(({ request, outcome }) => request === "lock" && outcome?.type === "done");
-      if (held.length > 0) this.#copiedLocks = held.map(({ path }) => path);
-    }
+    if (before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock)))
+      this.#locks = new HeldLocks(start.entries ?? []);
+    const isFork = start.seed.includes(SEED_MARK) && start.placement?.parent === undefined;
+    if (isFork && this.#locks !== undefined && this.#locks.names.size > 0) this.#copiedLocks = [...this.#locks.names];
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 
@@ -222,7 +222,7 @@ export class LiveRun implements ProgramHost {
 
   /** Whether it, or one of its children, may have requested a lock. */
   get hasLocks(): boolean {
-    return this.#hasLocks;
+    return this.#locks !== undefined;
   }
 
   /** The number of entries so far, including those that are not durable. */
@@ -354,7 +354,7 @@ export class LiveRun implements ProgramHost {
   }
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
-    this.#hasLocks ||= call.type === "step" && call.role === "lock";
+    if (call.type === "step" && call.role === "lock") this.#locks ??= new HeldLocks([]);
     if (work?.release !== undefined) (this.#releases ??= new Map()).set(path, work.release);
     return new Promise((resolve, reject) => {
       const settle = (outcome: CallOutcome): void => {
@@ -473,9 +473,11 @@ export class LiveRun implements ProgramHost {
   }
 
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
-    this.#hasLocks = true; // its locks are ours
+    const locks = (this.#locks ??= new HeldLocks([])); // its locks are ours
     const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
-    return await this.#host.children.child(id, saga, input, signal, this.#sinceMs(path));
+    const output = await this.#host.children.child(id, saga, input, signal, this.#sinceMs(path));
+    locks.ofChildren.set(path, await this.#host.children.locksOf(id.id));
+    return output;
   }
 
   jobStep(path: string): JobStep {
@@ -503,15 +505,11 @@ export class LiveRun implements ProgramHost {
 
   /** saga-fork/locks. Undefined: an attempt need not wait. */
   copiedLocks(attempt: Pick<Attempt, "signal">): Promise<void> | undefined {
-    const paths = this.#copiedLocks;
-    if (paths === undefined) return undefined;
+    const names = this.#copiedLocks;
+    if (names === undefined) return undefined;
     const acquire = async (): Promise<void> => {
-      for (const path of paths)
-        await this.lock(
-          lockNameOf(path),
-          { key: stepKey(this.#start, path), number: 1, signal: attempt.signal },
-          undefined,
-        );
+      const key = stepKey(this.#start, "#copied");
+      for (const name of names) await this.lock(name, { key, number: 1, signal: attempt.signal }, undefined);
       this.#copiedLocks = undefined;
     };
     return acquire();
@@ -557,7 +555,7 @@ export class LiveRun implements ProgramHost {
     for (const effect of effects) {
       // saga-run/serialize-first
       if (effect.type === "write")
-        entries.push(encodeEntry(this.#publisher.completed(this.#stacks?.added(effect.entry) ?? effect.entry), atMs));
+        entries.push(encodeEntry(this.#completed(this.#stacks?.added(effect.entry) ?? effect.entry), atMs));
       if (effect.type === "write" && effect.message !== undefined) received.push(effect.message);
       if (effect.type === "drop") received.push(effect.message);
       if (effect.type === "status") status = { status: effect.status, data: effect.data, note: effect.note };
@@ -570,6 +568,10 @@ export class LiveRun implements ProgramHost {
       this.#host.append(this, { entries, received, ...changed, ...(update && { update }) });
     }
     for (const effect of effects) this.#act(effect);
+  }
+
+  #completed(entry: Entry): Entry {
+    return this.#publisher.completed(this.#locks?.completed(entry) ?? entry);
   }
 
   #act(effect: RunEffect): void {
@@ -619,7 +621,7 @@ export class LiveRun implements ProgramHost {
   #begin({ checkpoint, messages, cancelled }: Extract<RunEffect, { readonly type: "restart" }>): void {
     this.isReplaced = true;
     this.drop();
-    const entries = [this.#publisher.completed(checkpoint)];
+    const entries = [this.#completed(checkpoint)];
     const next = new LiveRun(this.#host, { ...this.#start, entries, status: "running", attributes: this.attributes });
     this.#host.restarted(this, next);
     next.begin(messages, true); // saga-checkpoint/yields
