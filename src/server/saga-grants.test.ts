@@ -86,3 +86,22 @@ test("a denied start names the queue and the GRANT that allows it", async () => 
   }
   await expect(sql.exec("grant execute on function althing.signal to app")).rejects.toThrow("only althing.start");
 });
+
+test("saga-access/schedule-ids: a starter cannot take the id of a schedule's run", async () => {
+  const digest = saga("digest", () => Promise.resolve());
+  await using engine = await openEngine(admin, { sagas: [digest] });
+  await engine.schedules.create({ id: "yearly", cron: "0 0 1 1 *", saga: digest, input: undefined });
+  await sql.exec("create role mailer login password 'secret-of-mailer'");
+  await sql.exec("grant execute on function althing.start to mailer");
+  const mailer = await login("mailer", "secret-of-mailer");
+  const { token } = await node.addUser("starter", "start saga:digest");
+  await using client = await connect(node.endpoint, { token });
+  await using starter = await openEngine(client, { sagas: [] });
+  const outcomes = async (name: string): Promise<readonly unknown[]> => [
+    await outcomeOf(mailer.query("select althing.start('digest', id => $1)", [`${name}@2100-01-01T00:00:00Z`])),
+    await outcomeOf(starter.start(digest, undefined, { id: `${name}@2101-01-01T00:00:00Z` })),
+  ];
+  expect(await outcomes("yearly")).toEqual(["42501", "ACCESS_DENIED"]);
+  expect(await outcomes("no-schedule")).toEqual(["ok", "ok"]);
+  await engine.start(digest, undefined, { id: "yearly@2102-01-01T00:00:00Z" });
+});

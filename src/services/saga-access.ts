@@ -11,6 +11,8 @@
  * saga-access/by-queue. The sagas of a namespace share its queues. So starting a run in a queue needs `start` on the
  *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
  * saga-access/schedules. Schedules belong to their namespace. Listing them needs `read` on it, and changing one `work`.
+ * saga-access/schedule-ids. Only a worker can start a run under an id of a schedule's runs. Otherwise any starter could
+ *     replace that occurrence with its own run.
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
  * saga-access/own-seed. A starter cannot choose or foresee the seed of its run. Otherwise it could predict the run's
  *     random numbers, or repeat the UUIDs and idempotency keys of another run.
@@ -18,6 +20,7 @@
  *     paused. The node catches up while the start reads, so that costs no round trip.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
+
 import type { Authorizer } from "../access/authorizer.ts";
 import type { ActionOn, Principal } from "../access/principal.ts";
 import { BoundedMap } from "../base/bounded-map.ts";
@@ -33,6 +36,7 @@ import { readInbox, readNewestEntries } from "../saga/journals/run-histories.ts"
 import { ALL_WORKERS } from "../saga/journals/work-notifier.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../saga/namespace.ts";
 import { isSamePayload } from "../saga/payload.ts";
+import { SCHEDULES } from "../saga/schedules/schedule-rows.ts";
 import type { StoredUpdate, UpdatesQuery } from "../saga/updates.ts";
 
 type SagaAction = ActionOn<"saga">;
@@ -110,8 +114,17 @@ export class PermittedRuns implements RunStore {
   /** Resolves with false if another run has the id. */
   async start(header: RunHeader): Promise<boolean> {
     const confirm = await this.beginStart(header);
+    await this.requireId(header.id);
     // saga-access/recorded-user
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user }, confirm);
+  }
+
+  /** saga-access/schedule-ids */
+  async requireId(run: string): Promise<void> {
+    const schedule = /^(.+)@\d{4}-\d\d-\d\dT/s.exec(run)?.[1];
+    if (schedule === undefined || (await this.#journal.share((rows) => rows.get(SCHEDULES + schedule))) === undefined)
+      return;
+    await this.forSchedules("work", `use an id of the schedule ${schedule}`);
   }
 
   /** saga-access/current-at-start. Checks the permissions. The caller awaits the result before it commits. */

@@ -97,6 +97,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       if (!this.#isGranted(call, namespace, header)) await begin();
     };
     const confirmations = this.#isGranted(call, namespace, header) ? [confirmGrant] : await begin();
+    for (const runs of permitted) await runs.requireId(id);
     const other = request.id === undefined ? undefined : await reserved(call, namespace, id);
     if (other !== undefined) {
       if (other.saga === saga && isSamePayload(other.input, header.input)) return id;
