@@ -7,50 +7,17 @@
  * scrub/bounded-steps. A node computes one digest at a time, in steps of about 1,000 rows, with a pause after each.
  */
 import { hexOf } from "../../base/bytes.ts";
-import * as c from "../../base/codec.ts";
 import { hasCode } from "../../base/errors.ts";
-import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
-import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
-import { defineCall, type TypedCall } from "../../group/peers/typed-call.ts";
+import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import { digestSteps, type TabletDigest } from "../../keyspace/tablet-statistics.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { type CheckRequest, type CheckResponse, type CheckResult, scrubCall } from "../tablets/scrub-call.ts";
 import type { TabletEngine } from "../tablets/tablet-engine.ts";
 import type { CopyState, TabletReplica, TabletReplicas } from "../tablets/tablet-replicas.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 import { verifyReplica } from "../tablets/verify-replica.ts";
-import type { CheckResult } from "./scrub-verdict.ts";
-
-/**
- * `start` makes the tablet's leader log the command, and does nothing on a follower. `verify` is no part of a scrub: it
- * reads the replica once for each `check`, and is repeated until that has ended (replicas/other-verified).
- */
-export interface CheckRequest {
-  readonly type: "announce" | "start" | "poll" | "rebuild" | "verify";
-  readonly tablet: GroupId;
-  readonly check: number;
-}
-
-/** The tablet at the position of the check. */
-export interface CheckedTablet {
-  readonly voters: readonly NodeId[];
-  /** The end of its range, in hexadecimal. null: it is the last tablet. */
-  readonly end: string | null;
-}
-
-export interface CheckResponse {
-  readonly result: CheckResult;
-  readonly checked?: CheckedTablet;
-  /** For `verify`. Absent: the node has no such replica, or its release lacks that request. */
-  readonly copy?: CopyState;
-}
-
-export const scrubCall: TypedCall<CheckRequest, CheckResponse> = defineCall(
-  CallService.scrub,
-  c.json<CheckRequest>(),
-  c.json<CheckResponse>(),
-);
 
 export interface ReplicaCheckerOptions {
   readonly ports: TaskPorts & Pick<Ports, "kernels">;

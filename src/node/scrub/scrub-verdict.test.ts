@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
-import { type CheckResult, verdictOf } from "./scrub-verdict.ts";
+import type { CheckResult } from "../tablets/scrub-call.ts";
+import { verdictOf } from "./scrub-verdict.ts";
 
 const resultOf = (letter: string): CheckResult =>
   letter === "!" ? { type: "corrupt" } : letter === "?" ? { type: "pending" } : { type: "digest", digest: letter };

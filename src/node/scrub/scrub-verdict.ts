@@ -6,12 +6,7 @@
  *     the others have lost.
  */
 import type { NodeId } from "../../base/ids.ts";
-
-/** `pending`: the replica has not reached the position. `running`: it is computing. `unknown`: it has no result. */
-export type CheckResult =
-  | { readonly type: "pending" | "running" | "unknown" }
-  | { readonly type: "digest"; readonly digest: string }
-  | { readonly type: "corrupt" };
+import type { CheckResult } from "../tablets/scrub-call.ts";
 
 export interface Verdict {
   /** Every voter has a result. */

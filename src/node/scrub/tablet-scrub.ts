@@ -22,7 +22,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { type CheckRequest, type CheckResponse, scrubCall } from "./replica-checker.ts";
+import { type CheckRequest, type CheckResponse, scrubCall } from "../tablets/scrub-call.ts";
 import { type Verdict, verdictOf } from "./scrub-verdict.ts";
 
 export interface ScrubPass {

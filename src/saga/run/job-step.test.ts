@@ -273,7 +273,7 @@ test.each([
     const result: unknown = await call();
     const strip = (_key: string, value: unknown): unknown =>
       typeof value === "string" ? value.replace(missing, "") : value;
-    return Array.isArray(result) ? JSON.parse(JSON.stringify(result, strip)) : result;
+    return Array.isArray(result) ? (JSON.parse(JSON.stringify(result, strip)) as unknown) : result;
   });
   await rig.until(rig.newEngine([report], rig.clock, asWritten).open());
   await rig.when(() => ids.length > 0);
