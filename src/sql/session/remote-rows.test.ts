@@ -32,6 +32,17 @@ describe("a point query on a node that does not lead", () => {
     expect(await server.until(read())).toBe("5");
   });
 
+  test("point/one-snapshot: returns no row of a table that another node has replaced", async () => {
+    const { server, link, read } = await setUp();
+    expect(await server.until(read())).toBe("5");
+    link.readsNow = true;
+    const other = await server.connect(server.newServer(2));
+    await other.run("alter table t rename to old; create table t (id int primary key, n int)");
+    await other.run("insert into t values (1, 7)");
+    link.readsNow = false;
+    expect(await server.until(read())).toBe("7");
+  });
+
   test("fails with the oracle's error", async () => {
     const { server, link, read } = await setUp();
     link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader responded in time");
