@@ -250,11 +250,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/routines routines/lazy-savepoint": ["src/sql/session/statements.test.ts"],
   "sql/execution/held-notices.ts": ["src/sql/routines/retries.test.ts"],
   "sql/execution/nested-effects.ts": ["src/sql/routines/retries.test.ts", "src/sql/session/statements.test.ts"],
-  "sql/ddl/stored-fields.ts": ["src/sql/session/stored-fields.test.ts"],
-  "sql/ddl/stored-references.ts": [
-    "src/protocols/pg/random-migrations.test.ts",
-    "src/sql/session/stored-fields.test.ts",
-  ],
+  "sql/ddl/keep-bindings.ts": ["src/sql/session/stored-fields.test.ts", "src/sql/session/statements.test.ts"],
   "sql/ddl/routines": ["src/sql/session/statements.test.ts"],
   "sql/query/bind/routine-calls.ts": ["src/sql/session/statements.test.ts"],
   "sql/statistics": ["src/sql/statistics/analyzer.test.ts"],

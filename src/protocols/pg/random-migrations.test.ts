@@ -24,6 +24,15 @@ const DEFINITIONS = 30;
 const MIGRATIONS = 30;
 const ALTERATIONS = 40;
 
+/** Statements that define the views, routines, defaults and policies again. */
+const PRINTED = `select format('create or replace view %s.%I as %s', relnamespace::regnamespace, relname, pg_get_viewdef(oid))
+    from pg_class where relkind = 'v' and oid >= 16384 and relnamespace::regnamespace::text !~ '^(pg_|information)'
+  union all select pg_get_functiondef(oid) from pg_proc where prosqlbody is not null and oid >= 16384
+  union all select format('alter table %s alter %I set default %s', adrelid::regclass, attname, pg_get_expr(adbin, adrelid))
+    from pg_attrdef join pg_attribute on (attrelid, attnum) = (adrelid, adnum) where attgenerated = ''
+  union all select format('alter policy %I on %s using (%s)', polname, polrelid::regclass, pg_get_expr(polqual, polrelid))
+    from pg_policy where polqual is not null`;
+
 /** The SQLSTATE, or the sorted rows with the values that `fixed.seen` has reported. */
 type Outcome = string | readonly string[];
 
@@ -60,7 +69,13 @@ async function connect(connectionString: string): Promise<pg.Client & AsyncDispo
   return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
 }
 
-async function compareMigrations(seed: number, ours: TestSession, theirs: pg.Client, reader: string): Promise<void> {
+async function compareMigrations(
+  seed: number,
+  ours: TestSession,
+  theirs: pg.Client,
+  reader: string,
+  upgrade: () => void,
+): Promise<void> {
   const script: string[] = [];
   const describe = async (): Promise<readonly Described[]> =>
     (await theirs.query<[string]>({ name: "describe", text: DESCRIBE, rowMode: "array" })).rows.map(
@@ -79,21 +94,35 @@ async function compareMigrations(seed: number, ours: TestSession, theirs: pg.Cli
     if (typeof found !== "string") script.push(sql);
     return typeof found !== "string";
   };
+  const probe = async (probes: readonly string[]): Promise<void> => {
+    for (const each of probes) {
+      const sql = `begin; ${each}; rollback`;
+      const [found, wanted] = [await ourOutcome(ours, sql), await theirOutcome(theirs, sql)];
+      compare(each, found, wanted);
+      if (typeof found === "string") await Promise.all([ours.rows("rollback"), theirs.query("rollback")]);
+    }
+  };
   for (const sql of MigrationGenerator.setup(reader)) await run(sql);
   const generator = new MigrationGenerator(new Prng(seed));
   let objects = await describe();
   for (let step = 1; step <= DEFINITIONS + MIGRATIONS; step++) {
+    if (step > DEFINITIONS) upgrade();
     if (!(await run(generator.next(objects, step > DEFINITIONS)))) continue;
     objects = await describe();
     if (step < DEFINITIONS) continue;
     const isDrop = /\bdrop\b/.test(script.at(-1) ?? "");
-    for (const probe of [...(isDrop ? [INVENTORY] : []), ...probesOf(objects, reader)]) {
-      const sql = `begin; ${probe}; rollback`;
-      const [found, wanted] = [await ourOutcome(ours, sql), await theirOutcome(theirs, sql)];
-      compare(probe, found, wanted);
-      if (typeof found === "string") await Promise.all([ours.rows("rollback"), theirs.query("rollback")]);
-    }
+    await probe([...(isDrop ? [INVENTORY] : []), ...probesOf(objects, reader)]);
   }
+  // What is printed must mean the same.
+  const printed = await ours.rows(PRINTED);
+  expect(printed).toBeInstanceOf(Array);
+  for (const [sql] of printed as readonly (readonly [string])[]) {
+    const outcome = await ourOutcome(ours, sql);
+    // As in PostgreSQL, a call may have become ambiguous, and a result type may have got a column.
+    if (outcome !== "42725" && outcome !== "42P13") compare(sql, outcome, []);
+    script.push(sql);
+  }
+  await probe(probesOf(objects, reader));
 }
 
 /** `name` is that of the new database, and of a role that `use` may create. */
@@ -112,10 +141,13 @@ async function withDatabase(name: string, use: (theirs: pg.Client) => Promise<vo
 }
 
 whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL, Debian: postgresql)", () => {
-  test.each(seedsOf(1))("stored-sql/same-references: seed %i", async (seed) => {
+  test.each(seedsOf(3))("bindings/same-meaning, bindings/before-change: seed %i", async (seed) => {
     const name = `migrations_${seed}`;
-    await withDatabase(name, async (theirs) =>
-      compareMigrations(seed, await new MemoryServer().connect(), theirs, name),
+    // Cluster version 3 is active from the start, from the first migration on, or never.
+    let isUpgraded = seed % 3 === 1;
+    const ours = await new MemoryServer([], { features: { isActive: () => isUpgraded } }).connect();
+    await withDatabase(name, (theirs) =>
+      compareMigrations(seed, ours, theirs, name, () => (isUpgraded = seed % 3 !== 0)),
     );
   });
 

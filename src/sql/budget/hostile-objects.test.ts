@@ -37,7 +37,7 @@ test.for<readonly [string, string, RegExp]>([
     `create function public.f() returns int language sql as 'select ${"1,".repeat(1_100_000)}1'`,
     /54000/,
   ],
-  ["a printed body", "select pg_get_functiondef('public.nested'::regproc)", /54001/],
+  ["a printed body", "select 1 / (length(pg_get_functiondef('public.nested'::regproc)) < 5000)::int", /^ok$/],
   ["a long name", "select pg_get_serial_sequence(repeat('a.', 3000000), 'a')", /42622/],
   ["a long search path", "select set_config('search_path', repeat('a,', 300000) || 'a', true)", /54000/],
 ])("%s", async ([, sql, states]) => {

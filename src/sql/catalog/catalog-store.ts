@@ -43,7 +43,7 @@ import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
-import { FIRST_OID, PUBLIC_SCHEMA } from "./descriptor-parts.ts";
+import { FIRST_OID, partsOf, PUBLIC_SCHEMA } from "./descriptor-parts.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
 import { changedOids } from "./version-log.ts";
 
@@ -119,6 +119,8 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 
 /** catalog/known-formats */
 export function encodeObject(object: CatalogObject): Uint8Array {
+  if (partsOf(object).texts.some(({ bindings }) => bindings !== undefined))
+    return encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] });
   const hasLog = object.kind === "table" && (object.changeLog ?? object.oldLogs) !== undefined;
   return encodeCatalogValue(hasLog ? { ...object, clusterVersion: featureVersions["change-log"] } : object);
 }

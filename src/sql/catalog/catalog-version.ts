@@ -139,6 +139,11 @@ export class CatalogVersion implements Catalog {
     return oids.values().map((oid) => this.#objects.get(oid) as CatalogObject);
   }
 
+  /** Whether `find` would return an object. */
+  has(index: CatalogIndex, term: string): boolean {
+    return this.#entriesOf(index).oids.get(term) !== undefined;
+  }
+
   /** catalog/incremental */
   #entriesOf(index: CatalogIndex): IndexEntries {
     const origin = this.#origin;

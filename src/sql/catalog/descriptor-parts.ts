@@ -1,5 +1,6 @@
 /** The OIDs and the SQL in a descriptor. They are found by the names of fields, so a new kind of object is covered. */
 import type { Oid, StoredExpression } from "./relation.ts";
+import { bodyTexts, type Routine } from "./routine.ts";
 
 /** As in PostgreSQL: lower OIDs belong to built-in objects. */
 export const FIRST_OID = 16_384;
@@ -14,7 +15,7 @@ export const ownOids: RegExp = /^(oid|rowType|rowArrayType|arrayOid)$/;
 interface Parts {
   /** Its own OID, and those of its types, indexes, constraints and other parts. */
   readonly defined: Oid[];
-  /** The user-defined objects and parts that it refers to by OID. */
+  /** The user-defined objects and parts that it refers to by OID, apart from those in bindings. */
   readonly referenced: Oid[];
   readonly texts: StoredExpression[];
 }
@@ -36,10 +37,14 @@ export function partsOf(descriptor: object): DescriptorParts {
   return parts;
 }
 
+type Body = NonNullable<Routine["standardBody"]>;
+
 function addParts(value: object, parts: Parts, isOwn = true): void {
-  const { sql, statements, searchPath } = value as Partial<StoredExpression> & { statements?: readonly string[] };
-  if (Array.isArray(searchPath))
-    for (const text of sql === undefined ? (statements ?? []) : [sql]) parts.texts.push({ sql: text, searchPath });
+  if ("searchPath" in value) {
+    // Nothing else has a search path.
+    parts.texts.push(...("sql" in value ? [value as StoredExpression] : bodyTexts({ standardBody: value as Body })));
+    return;
+  }
   for (const field in value) {
     const inner = (value as Readonly<Record<string, unknown>>)[field]; // a descriptor is plain data
     if (typeof inner === "object") {

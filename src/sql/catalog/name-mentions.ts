@@ -1,5 +1,6 @@
 /**
- * Which stored SQL may name which objects. It is decided from the words of the text, without binding it.
+ * Which stored SQL may name which objects. Text with bindings mentions the OIDs that it uses. For other text it is
+ * decided from the words, without binding it.
  *
  * name-mentions/superset. If a name in the text, also inside a literal, can resolve to an object, then the text has the
  *     mention of that object: the last word of its schema, and the first word of its name. Other matches only cost
@@ -9,6 +10,7 @@
  * `public.n` and so on.
  */
 import { asciiLower } from "../values/ascii.ts";
+import { usedOids } from "./bindings.ts";
 import type { Catalog, CatalogIndex } from "./catalog.ts";
 import { inOidOrder, referencingTables, referrersOf } from "./catalog-indexes.ts";
 import { partsOf } from "./descriptor-parts.ts";
@@ -57,12 +59,22 @@ export function namesOf(object: CatalogObject): readonly SchemaName[] {
 
 const lastWord = (name: string): string => wordsOf(name).at(-1) ?? ANY;
 
+const mentionOfOid = (oid: Oid): string => `#${oid}`;
+
 function mentionsOf(catalog: Catalog, object: CatalogObject): readonly string[] {
-  if (object.kind === "schema") return [lastWord(object.name)];
-  return namesOf(object).map(({ schema, name }) => mentionOf(catalog.schemaOf(schema)?.name ?? "pg_catalog", name));
+  const names = namesOf(object).map(({ schema, name }) =>
+    mentionOf(catalog.schemaOf(schema)?.name ?? "pg_catalog", name),
+  );
+  return [
+    ...(object.kind === "schema" ? [lastWord(object.name)] : names),
+    ...partsOf(object).defined.map(mentionOfOid),
+  ];
 }
 
-const byMention: CatalogIndex = (object) => partsOf(object).texts.flatMap((text) => [...mentionsIn(text)]);
+const byMention: CatalogIndex = (object) =>
+  partsOf(object).texts.flatMap((text) =>
+    text.bindings === undefined ? [...mentionsIn(text)] : usedOids(text.bindings).map(mentionOfOid),
+  );
 
 const byWord: CatalogIndex = (object) =>
   object.kind === "schema"

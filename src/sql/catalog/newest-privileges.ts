@@ -10,6 +10,7 @@
  * DEFINER routine, which would still act as its owner.
  */
 import { aclKindOf, aclOf } from "./acl.ts";
+import { usedOids } from "./bindings.ts";
 import type { ObjectChange } from "./catalog.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
 import { codeOf, mentions } from "./past-catalog.ts";
@@ -62,8 +63,13 @@ function withPrivilegesOf(old: CatalogObject, now: CatalogObject, changes: reado
   const known = new Set(object.policies?.map((it) => JSON.stringify(it)));
   const texts = (now.policies ?? [])
     .filter((it) => !known.has(JSON.stringify(it)))
-    .map(({ using, check }) => `${using?.sql ?? ""} ${check?.sql ?? ""}`);
-  const hasNewerPolicies = texts.some((sql) => changes.flatMap(changedNames).some((name) => mentions(sql, name)));
+    .flatMap(({ using, check }) => [using, check]);
+  const replaced = changes.flatMap(([was, is]) => (was && is && codeOf(was) !== codeOf(is) ? is.oid : []));
+  const hasNewerPolicies = texts.some(
+    (text) =>
+      usedOids(text?.bindings).some((oid) => replaced.includes(oid)) ||
+      changes.flatMap(changedNames).some((name) => mentions(text, name)),
+  );
   return { ...object, ...rowSecurityOf(now), ...(hasNewerPolicies && { policies: [], hasNewerPolicies }) };
 }
 

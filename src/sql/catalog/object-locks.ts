@@ -14,16 +14,17 @@
  *     stores an OID, or SQL that may name an object    that object, its types  key-share
  *     gives a name in a schema                         the name                update
  *                                                      its mention             table-share
- *     stores SQL                                       its mentions            key-share
+ *     stores SQL without bindings                      its mentions            key-share
  *     changes an extension, a slot, or a publication   the whole catalog       update; other changes take key-share,
  *     of all tables or of a schema                                             unless they change only privileges
  *
  * Without the mentions: T1 creates a view that reads `t`, with the search path `a, b`, and finds `b.t`. T2 creates
- * `a.t`, and finds no view that it would have to qualify. After both commits the view would read `a.t`.
+ * `a.t`, and finds no view that it would have to bind. After both commits the view would read `a.t`.
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { combineStrengths } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { usedOids } from "./bindings.ts";
 import type { Catalog, ObjectChange } from "./catalog.ts";
 import { holderOf } from "./catalog-indexes.ts";
 import { isSameObject, objectKey } from "./catalog-store.ts";
@@ -89,6 +90,8 @@ export class ObjectLocks {
     const known = new Set(old && partsOf(old).texts.map((text) => JSON.stringify(text)));
     for (const text of texts) {
       if (known.has(JSON.stringify(text))) continue;
+      for (const oid of usedOids(text.bindings)) this.#addUse(after, holderOf(after, oid));
+      if (text.bindings !== undefined) continue;
       for (const name of text.searchPath) this.#addUse(after, after.schema(name));
       for (const mention of mentionsIn(text)) {
         if (mention === "" || mention.includes(".")) this.#add(`mention ${mention}`, "key-share");

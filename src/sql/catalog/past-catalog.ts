@@ -16,6 +16,7 @@
  *     could create a function, drop it, and have it called in place of the one that a later policy names.
  */
 import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC, publicHas } from "./acl.ts";
+import { type StoredExpression, usedOids } from "./bindings.ts";
 import { CatalogVersion } from "./catalog-version.ts";
 import type { CatalogObject, Column, Oid, Policy, Schema, Table } from "./relation.ts";
 import type { RoleCatalog } from "./roles.ts";
@@ -143,16 +144,20 @@ function rowSecurityOf(
   const isRebound = policies.some(
     (policy) =>
       past.policies?.some((old) => textOf(old) === textOf(policy)) !== true &&
-      rebound().some(({ name, owner }) => owner !== today.owner && mentions(policy.using?.sql ?? "", name)),
+      rebound().some(
+        ({ oid, name, owner }) =>
+          owner !== today.owner && (mentions(policy.using, name) || usedOids(policy.using?.bindings).includes(oid)),
+      ),
   );
   return { hasRowSecurity, forcesRowSecurity, policies: isAmbiguous || isRebound ? [] : policies };
 }
 
 /** A transaction at a past time only reads, so WITH CHECK does not matter. */
-const textOf = ({ oid, using }: Policy): string => JSON.stringify([oid, using?.sql, using?.searchPath]);
+const textOf = ({ oid, using }: Policy): string => JSON.stringify([oid, using]);
 
 /** Also true if the name is only in a string. */
-export function mentions(sql: string, name: string): boolean {
+export function mentions(stored: StoredExpression | undefined, name: string): boolean {
+  if (stored?.bindings?.row?.columns.some(([, current]) => current === name) === true) return true;
   const pattern = name.replaceAll('"', '""').replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
-  return new RegExp(`(?<!\\w)${pattern}(?!\\w)`, "i").test(sql);
+  return new RegExp(`(?<!\\w)${pattern}(?!\\w)`, "i").test(stored?.sql ?? "");
 }

@@ -3,12 +3,12 @@
  * planners of all sessions.
  * The names follow PostgreSQL's where it has one (chapter 53 of its documentation).
  *
- * Expressions are stored as SQL text with their author's search path. This gives them a single, readable form, and
- * parsing is fast.
+ * Expressions are stored as SQL text, with what its names meant at that time (`bindings.ts`).
  */
 
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl, Ownership } from "./acl.ts";
+import type { StoredExpression } from "./bindings.ts";
 import type { Publication, Subscriber } from "./publication.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
@@ -211,12 +211,6 @@ export interface Materialized extends Pick<View, "query" | "reads"> {
 export const definitionOf = (object: CatalogObject): Pick<View, "query" | "reads"> | undefined =>
   object.kind === "view" ? object : object.kind === "table" ? object.materialized : undefined;
 
-export function withQuery(object: CatalogObject, query: StoredExpression): CatalogObject {
-  if (object.kind === "view") return { ...object, query };
-  const isMaterialized = object.kind === "table" && object.materialized !== undefined;
-  return isMaterialized ? { ...object, materialized: { ...object.materialized, query } } : object;
-}
-
 export interface Partitioning {
   readonly strategy: "range" | "list" | "hash";
   readonly key: readonly Pick<IndexPart, "column" | "expression" | "type" | "collation" | "operatorClass">[];
@@ -282,11 +276,7 @@ export interface Column {
 export const namesOfColumns = ({ columns }: Pick<View, "columns">, numbers: readonly number[]): readonly string[] =>
   numbers.map((number) => columns.find((column) => column.number === number)?.name ?? "");
 
-export interface StoredExpression {
-  readonly sql: string;
-  /** Schemas in which its names are looked up. */
-  readonly searchPath: readonly string[];
-}
+export type { StoredExpression };
 
 /** Where the entries of an index are stored, see `storage/row-keys.ts`. The storage id is never reused. */
 export interface StoredIndex {

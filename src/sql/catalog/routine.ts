@@ -6,6 +6,7 @@
 import type { Volatility } from "../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { Acl, Ownership } from "./acl.ts";
+import type { Bindings, StoredExpression } from "./bindings.ts";
 
 export interface Routine extends Ownership {
   readonly oid: number;
@@ -25,12 +26,14 @@ export interface Routine extends Ownership {
   readonly returnsSet: boolean;
   /** The body as written. Empty if there is a `standardBody`. */
   readonly source: string;
-  /** Set for a body in the standard's syntax. Its names are resolved with the search path of its author. */
+  /** Set for a body in the standard's syntax. */
   readonly standardBody?: {
     readonly form: "atomic" | "return";
     readonly searchPath: readonly string[];
     /** For RETURN, its expression. */
     readonly statements: readonly string[];
+    /** For each statement. */
+    readonly bindings?: readonly (Bindings | null)[] | undefined;
   };
   readonly volatility: Volatility;
   readonly isStrict: boolean;
@@ -51,7 +54,7 @@ export interface RoutineParameter {
   /** A variadic parameter has an array type. */
   readonly type: number;
   readonly mode: "in" | "out" | "inout" | "variadic" | "table";
-  readonly default?: { readonly sql: string; readonly searchPath: readonly string[] };
+  readonly default?: StoredExpression;
 }
 
 /** A support function of an aggregate. `oid` is absent for a built-in one. */
@@ -79,6 +82,11 @@ export const isOutput = ({ mode }: RoutineParameter): boolean => mode !== "in" &
 /** The types that identify a routine among those with the same schema and name. */
 export const inputTypesOf = ({ parameters }: Pick<Routine, "parameters">): readonly number[] =>
   parameters.filter(isInput).map(({ type }) => type);
+
+/** Empty for a body in quotes. */
+export const bodyTexts = ({ standardBody: body }: Pick<Routine, "standardBody">): readonly StoredExpression[] =>
+  body?.statements.map((sql, i) => ({ sql, searchPath: body.searchPath, bindings: body.bindings?.[i] ?? undefined })) ??
+  [];
 
 export const unknownLanguage = (name: string): SqlError =>
   /^(c|internal|plperlu?|plpython3?u|pltclu?|plv8)$/.test(name)

@@ -2,6 +2,7 @@
  * The descriptor of a trigger, which is a part of its table or view.
  * Source  PostgreSQL 15, section 53.59 (pg_trigger) of its documentation.
  */
+import type { StoredExpression } from "./bindings.ts";
 
 export type RowOperation = "INSERT" | "UPDATE" | "DELETE";
 export type TriggerOperation = RowOperation | "TRUNCATE";
@@ -19,7 +20,7 @@ export interface Trigger {
   /** The column numbers of UPDATE OF. Empty: any column. */
   readonly columns: readonly number[];
   /** WHEN, over the rows `old` and `new`. */
-  readonly condition?: { readonly sql: string; readonly searchPath: readonly string[] } | undefined;
+  readonly condition?: StoredExpression | undefined;
   /** The names of the transition tables. */
   readonly oldTable?: string | undefined;
   readonly newTable?: string | undefined;

@@ -1,13 +1,10 @@
 /** ALTER TYPE … ADD, DROP and ALTER ATTRIBUTE. */
 
 import type { AlterTableCmd, AlterTableStmt, RangeVar } from "@pgsql/types";
-import { possibleUsers } from "../catalog/name-mentions.ts";
 import type { UserType } from "../catalog/relation.ts";
-import { notSupported } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
 import { checkStorableType } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { objectsWithin } from "./dependency-graph.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { collationOf } from "./storage-options.ts";
 
@@ -33,7 +30,7 @@ export async function alterComposite(ddl: DdlContext, statement: AlterTableStmt)
     type = { ...type, fields, ...(isDropped && { droppedFields: (type.droppedFields ?? 0) + 1 }) };
     await ddl.pace(fields.length * FIELD_WORK);
   }
-  putChecked(ddl, type);
+  ddl.change.put(type);
 }
 
 type Fields = NonNullable<UserType["fields"]>;
@@ -68,26 +65,5 @@ export function renameAttribute(ddl: DdlContext, range: RangeVar | undefined, fr
   if (fields.some(({ name }) => name === to)) {
     throw ddl.error("42701", `column "${to}" of relation "${type.name}" already exists`);
   }
-  putChecked(ddl, { ...type, fields: fields.map((it) => (it.name === from ? { ...it, name: to } : it)) });
-}
-
-/** Stored SQL names attributes in its text, and lists their values in ROW(…). It is not adapted to the change. */
-function putChecked(ddl: DdlContext, type: UserType): void {
-  const { plan } = ddl;
-  for (const holder of possibleUsers(plan.catalog, [type])) {
-    if (!["view", "table", "domain", "routine"].includes(holder.kind)) continue;
-    for (const { kind, object, dependencies } of objectsWithin(holder, plan)) {
-      const usesAttribute = dependencies.some(
-        ({ oid, column }) => oid === type.oid && column !== undefined && isChanged(column),
-      );
-      if (!usesAttribute) continue;
-      throw notSupported(`changing an attribute of type ${type.name} that ${kind.describe(object, plan)} uses`);
-    }
-  }
-  ddl.change.put(type);
-
-  function isChanged(position: number): boolean {
-    const old = plan.catalog.objectOf(type.oid);
-    return old?.kind === "composite" && old.fields?.[position - 1] !== type.fields?.[position - 1];
-  }
+  ddl.change.put({ ...type, fields: fields.map((it) => (it.name === from ? { ...it, name: to } : it)) });
 }

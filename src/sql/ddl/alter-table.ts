@@ -9,11 +9,19 @@ import { announcedTables } from "../catalog/announced-checks.ts";
 import { inOidOrder, referencingTables } from "../catalog/catalog-indexes.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import { possibleUsers } from "../catalog/name-mentions.ts";
-import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
-import { definitionOf } from "../catalog/relation.ts";
+import {
+  type Column,
+  type Constraint,
+  definitionOf,
+  type Index,
+  type IndexPart,
+  type Oid,
+  type StoredExpression,
+  type Table,
+} from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported, type SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfDefinition } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { checkDistinctOptions } from "../syntax/option-value.ts";
@@ -32,6 +40,7 @@ import {
 } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
+import { objectsWithin } from "./dependency-graph.ts";
 import { dropPart } from "./drop-objects.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
 import { checkRetyped } from "./index-methods.ts";
@@ -40,7 +49,6 @@ import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.
 import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
-import { checkNoBodyUses } from "./routines/standard-bodies.ts";
 import {
   checkNotOwnMember,
   checkOwnRowUnindexed,
@@ -50,13 +58,11 @@ import {
 } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
+import { withoutBindings, withOwnNames } from "./stored-bindings.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
-import { withTypedStrings } from "./stored-literals.ts";
-import { withOwnNames } from "./stored-references.ts";
-import { mapExpressions } from "./stored-sql.ts";
+import { mapStoredSql } from "./stored-sql.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
-import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
-import { needsColumn } from "./view-columns.ts";
+import { enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { integers, isWider } from "./wider-types.ts";
 
 /** For a statement that adds only checks. */
@@ -359,13 +365,7 @@ async function changeType(
   if (table.columns.some(({ generated }) => generated !== undefined && usesIt(generated))) {
     throw ddl.error("0A000", "cannot alter type of a column used by a generated column");
   }
-  for (const view of possibleUsers(ddl.change.catalog, [table]).map(definitionOf)) {
-    if (view !== undefined && needsColumn(ddl, view, table, column.number)) {
-      throw ddl.error("0A000", "cannot alter type of a column used by a view or rule");
-    }
-  }
-  checkNoTriggerUses(ddl, table, column.number);
-  checkNoBodyUses(ddl, table, column.number);
+  checkColumnUnused(ddl, table, column);
   const { type, typmod } = ddl.type(definition?.typeName);
   checkStorableType(ddl, name, type);
   checkNotOwnMember(ddl, table, type.oid);
@@ -408,12 +408,33 @@ async function changeType(
     column.type !== type.oid &&
     types.every((it) => it?.category === "S") &&
     types.some((it) => it?.name !== "text" && it?.name !== "varchar");
-  const typed = (stored: StoredExpression, target?: Column): StoredExpression =>
-    target === undefined && usesIt(stored) ? withTypedStrings(ddl.plan, stored, table) : stored;
-  return withColumn(
-    comparesOtherwise ? mapExpressions(table, typed) : table,
-    withDimensions(changed, definition?.typeName),
+  // They are bound again at the end of the statement. `CHECK (a <> 'x')` must not begin to ignore case for `citext`.
+  const unbound = mapStoredSql(table, (stored, owner) =>
+    owner.column === undefined && owner.part === undefined && column.type !== type.oid && usesIt(stored)
+      ? withoutBindings(ddl.plan, stored, owner, comparesOtherwise)
+      : stored,
   );
+  return withColumn(unbound, withDimensions(changed, definition?.typeName));
+}
+
+const columnUsers: Readonly<Record<string, string>> = {
+  pg_trigger: "in a trigger definition",
+  pg_policy: "in a policy definition",
+  pg_proc: "by a function or procedure",
+};
+
+/** Only checks and indexes are bound again for the new type of a column. Fails with 0A000. */
+function checkColumnUnused({ plan }: DdlContext, table: Table, { name, number }: Column): void {
+  for (const holder of possibleUsers(plan.catalog, [table])) {
+    for (const { kind, object, dependencies } of objectsWithin(holder.oid === table.oid ? table : holder, plan)) {
+      const isView = definitionOf(holder) !== undefined && object.oid === holder.oid;
+      const user = isView ? "by a view or rule" : columnUsers[kind.catalog];
+      if (user === undefined || !dependencies.some((it) => it.oid === table.oid && it.column === number)) continue;
+      throw new SqlError("0A000", `cannot alter type of a column used ${user}`, {
+        detail: `${kind.describe(object, plan)} depends on column "${name}"`,
+      });
+    }
+  }
 }
 
 /** Recognizes `USING a::bigint`, as migration tools write it. */

@@ -5,6 +5,7 @@
 
 import type { ColumnDef, Constraint as ConstraintNode, Node, TypeName } from "@pgsql/types";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
+import { relationText } from "../functions/quote.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
@@ -14,9 +15,8 @@ import type { DdlContext } from "./ddl-context.ts";
 import { uniqueName } from "./object-names.ts";
 import { columnSequence } from "./sequences.ts";
 import { collationOf } from "./storage-options.ts";
+import { withoutBindings, withOwnNames } from "./stored-bindings.ts";
 import { columnExpression, valueUse } from "./stored-expression.ts";
-import { relationText } from "./stored-names.ts";
-import { withOwnNames } from "./stored-references.ts";
 import { integers } from "./wider-types.ts";
 
 export interface ColumnResult {
@@ -250,7 +250,7 @@ export function withOldDefault(ddl: DdlContext, table: Table, old: number, colum
   const [from, to] = [old, column.type].map((oid) => plan.catalog.types.byOid(oid));
   if (column.default === undefined || from === undefined || to === undefined) return column;
   if (from === to && from.oid !== intervalType.oid) return column; // other modifiers do not affect a literal
-  const { sql, searchPath } = column.default;
+  const { sql, searchPath } = withoutBindings(plan, column.default, { table, column: { ...column, type: old } });
   const isLiteral = /^[eE]?'[^']*(?:''[^']*)*'$/.test(sql);
   const own = from.base === undefined || from.base.oid === intervalType.oid ? from : from.base;
   const adapted = { sql: isLiteral ? `${sql}::${relationText(own.schema, own.name)}` : sql, searchPath };

@@ -1,7 +1,6 @@
 /** CREATE TABLE. A table's rows are the entries of its primary key, or else are keyed by a hidden row number. */
 
 import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
-import type { Catalog } from "../catalog/catalog.ts";
 import { type Index, isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf, tagOf } from "../syntax/node-tag.ts";
@@ -22,8 +21,6 @@ import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
 import { asPartition, checkDefaultPartition } from "./partitions/partition-bound.ts";
 import { checkPartitioned, partitioningOf } from "./partitions/partition-key.ts";
 import { checkAccessMethod, checkTablespace, withParameters } from "./storage-options.ts";
-import { withNewRelations } from "./stored-names.ts";
-import { expressionsOf, mapExpressions } from "./stored-sql.ts";
 
 export async function createTable(ddl: DdlContext, statement: CreateStmt): Promise<string> {
   await defineTable(ddl, statement);
@@ -52,7 +49,6 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   ddl.checkNoType(schema, plain);
   checkTablespace(statement.tablespacename);
   checkAccessMethod(statement.accessMethod);
-  const before = ddl.change.catalog;
   const empty: Table = {
     ...(await emptyTable(ddl, schema.oid, plain)),
     ...withParameters("table", statement.options),
@@ -73,34 +69,8 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   checkPartitioned(table);
   table = withRows(table);
   ddl.change.put(table);
-  const sources = [
-    parent,
-    ...nodesOf(elements, "TableLikeClause").map(({ relation }) =>
-      before.relation(relation?.relname ?? "", ddl.pathFor(relation?.schemaname)),
-    ),
-  ];
-  table = withOwnRelations(
-    ddl,
-    before,
-    table,
-    sources.flatMap((it) => (it?.kind === "table" ? it : [])),
-  );
   await checkDefaultPartition(ddl, table);
   return table;
-}
-
-/** A name in the statement's own expressions finds its table and sequences. Those copied from `sources` keep theirs. */
-function withOwnRelations({ change }: DdlContext, before: Catalog, table: Table, sources: readonly Table[]): Table {
-  const copied = new Set(sources.flatMap(expressionsOf).map(({ sql }) => sql));
-  let changes = 0;
-  const qualified = mapExpressions(table, (stored) => {
-    const now = copied.has(stored.sql) ? stored : withNewRelations(stored, before, change.catalog);
-    if (now !== stored) changes++;
-    return now;
-  });
-  if (changes === 0) return table;
-  change.put(qualified);
-  return qualified;
 }
 
 /**

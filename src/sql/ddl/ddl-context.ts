@@ -106,9 +106,6 @@ export interface DdlOptions {
   readonly notice: (notice: SqlNotice) => void;
 }
 
-/** The part of the context that rewriting stored SQL needs. A restore has only this. */
-export type RewriteContext = Pick<DdlContext, "change" | "plan">;
-
 export class DdlContext {
   readonly change: CatalogChange;
   readonly text: string;

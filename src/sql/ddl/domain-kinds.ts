@@ -6,8 +6,8 @@ import { findType } from "../query/bind/type-names.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { expressionDependencies } from "./expression-dependencies.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
+import { dependenciesOf } from "./stored-bindings.ts";
 
 /** Returns the error if the type is missing. */
 export function findDomain(ddl: DdlContext, names: readonly string[], isQuoted = false): Domain | SqlError {
@@ -63,7 +63,7 @@ export const domainCheckKind: ObjectKind<OwnedCheck> & NamedKind<OwnedCheck> = {
   describe: ({ name }) => `constraint ${name}`,
   dependencies: ({ holder, expression }, context) => [
     { oid: holder.oid, type: "auto" },
-    ...expressionDependencies(context, expression, valueTable(holder)),
+    ...dependenciesOf(context, expression, { table: valueTable(holder) }),
   ],
   remove(ddl, { oid, holder }) {
     const type = ddl.change.catalog.objectOf(holder.oid);

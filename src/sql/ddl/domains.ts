@@ -9,6 +9,7 @@ import type { AlterDomainStmt, Constraint, CreateDomainStmt, Node } from "@pgsql
 import { type Domain, domainChain, isDomain, valueTable } from "../catalog/domains.ts";
 import { containersOf } from "../catalog/name-mentions.ts";
 import type { Column, DomainCheck, StoredExpression, Table } from "../catalog/relation.ts";
+import { withCurrentColumns } from "../query/bind/stored-expressions.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf, nodesOf, visit } from "../syntax/node-tag.ts";
@@ -20,7 +21,6 @@ import { findDomain, putDomain } from "./domain-kinds.ts";
 import { namingWork, uniqueName } from "./object-names.ts";
 import { collationOf } from "./storage-options.ts";
 import { valueUse } from "./stored-expression.ts";
-import { rewritten } from "./stored-names.ts";
 import { newType } from "./types.ts";
 
 const impossible: Readonly<Record<string, string>> = {
@@ -124,13 +124,7 @@ async function validate(ddl: DdlContext, type: Domain, check?: DomainCheck): Pro
   for (const [table, column] of columnsOf(ddl, type, isValidated)) {
     await ddl.change.blockWriters(table.rows);
     if (!isValidated) continue;
-    const expression =
-      check &&
-      rewritten(check.expression, "expression", (node) => {
-        const name = as(as(node, "ColumnRef")?.fields?.at(-1), "String");
-        if (name !== undefined) name.sval = column.name;
-        return name !== undefined;
-      });
+    const expression = check && overColumn(check.expression, column.name);
     const common = { oid: 0, name: "", isDeferrable: false, isInitiallyDeferred: false, isValidated: true };
     const constraints = expression === undefined ? [] : [{ ...common, type: "check" as const, expression }];
     const collation = requireType(ddl.change.catalog.types, type.domain.base).collationUse?.collation.id ?? "default";
@@ -177,4 +171,14 @@ export async function alterDomain(ddl: DdlContext, statement: AlterDomainStmt): 
     } else putDomain(ddl, type, { checks: checks.filter((it) => it !== check) });
   }
   return "ALTER DOMAIN";
+}
+
+/** The check of a domain, with a column in place of VALUE. */
+function overColumn({ sql, searchPath, bindings }: StoredExpression, column: string): StoredExpression {
+  const renamed = {
+    sql,
+    searchPath,
+    bindings: { path: [], ...bindings, row: { columns: [["value", column] as const] } },
+  };
+  return bindings === undefined ? { sql: withCurrentColumns(renamed), searchPath } : renamed;
 }

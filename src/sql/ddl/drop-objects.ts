@@ -203,7 +203,6 @@ async function remove(ddl: DdlContext, dropped: readonly GraphObject[], altered:
   const whole = dropped.filter(isWhole);
   const oids = new Set(whole.map(({ holder }) => holder.oid));
   const parts = dropped.filter(({ holder }) => !oids.has(holder.oid) && holder.oid !== altered);
-  if (parts.some(({ object }) => object.column !== undefined)) change.put(...whole.flatMap(detached));
   for (const [oid, its] of Map.groupBy(parts, ({ holder }) => holder.oid)) {
     const holder = change.catalog.objectOf(oid);
     if (holder === undefined) continue;
@@ -219,13 +218,4 @@ async function remove(ddl: DdlContext, dropped: readonly GraphObject[], altered:
   }
   for (const { kind, object } of whole) await kind.release?.(ddl, object);
   if (oids.size > 0) change.drop(...oids);
-}
-
-/** A view or routine that is about to be dropped must not be adapted to the remaining columns (`view-columns.ts`). */
-function detached({ holder }: GraphObject): readonly CatalogObject[] {
-  if (holder.kind === "view") return [{ ...holder, reads: [] }];
-  if (holder.kind === "routine" && holder.standardBody !== undefined)
-    return [{ ...holder, standardBody: { ...holder.standardBody, statements: [] } }];
-  if (holder.kind !== "table" || holder.materialized === undefined) return [];
-  return [{ ...holder, materialized: { ...holder.materialized, reads: [] } }];
 }

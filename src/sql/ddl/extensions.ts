@@ -17,8 +17,6 @@ import { checkDistinctOptions } from "../syntax/option-value.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionWithFunction } from "./extension-members.ts";
 import { dependsOn, type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
-import { preserveCallsInMove } from "./routines/moved-calls.ts";
-import { preserveCallsOfRoutines } from "./routines/stored-calls.ts";
 
 function optionsOf(ddl: DdlContext, options: readonly Node[] | undefined): ReadonlyMap<string, string> {
   checkDistinctOptions(options ?? [], ddl.text);
@@ -56,10 +54,8 @@ export function createExtension(ddl: DdlContext, statement: CreateExtensionStmt)
   if (schemaName === "pg_temp") throw ddl.error("3F000", 'schema "pg_temp" does not exist');
   const schema = schemaName === "pg_catalog" ? SYSTEM_SCHEMA : ddl.schemaFor(schemaName).oid;
   checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists`);
-  const before = ddl.change.catalog;
   ddl.change.put({ oid: ddl.change.newOid(), kind: "extension", name, schema, owner: ddl.user, version, comment });
   checkFunctionNames(ddl, name, schema);
-  preserveCallsOfRoutines(ddl, before, name);
   return "CREATE EXTENSION";
 }
 
@@ -124,10 +120,8 @@ export const extensionKind: ObjectKind<Extension> & NamedKind<Extension> = {
       throw ddl.error("0A000", `extension "${extension.name}" does not support SET SCHEMA`);
     const where = ddl.schemaName(schema);
     checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists in schema "${where}"`);
-    preserveCallsInMove(ddl, extension, schema, () => {
-      ddl.change.put({ ...extension, schema });
-      checkFunctionNames(ddl, extension.name, schema);
-    });
+    ddl.change.put({ ...extension, schema });
+    checkFunctionNames(ddl, extension.name, schema);
   },
 };
 

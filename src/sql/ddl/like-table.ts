@@ -7,13 +7,12 @@
 import type { TableLikeClause } from "@pgsql/types";
 import type { Column, Constraint, Index, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
-import { as, firstTarget } from "../syntax/node-tag.ts";
-import { parseStatements } from "../syntax/parse-statement.ts";
+import { as } from "../syntax/node-tag.ts";
+import { parseStored, rewrittenText } from "../syntax/stored-text.ts";
 import { isConstraintTaken, isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { withStatisticsLike } from "./extended-statistics.ts";
 import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
-import { rewritten } from "./stored-names.ts";
 
 /** Bits of TableLikeOption in parsenodes.h. Column compression does not exist. */
 const bits = {
@@ -191,17 +190,19 @@ function sourceOf(ddl: DdlContext, range: TableLikeClause["relation"]): Source {
 }
 
 /** `CHECK (t.a > 0)` becomes `CHECK (a > 0)`. A whole-row reference would change its type, and fails with 0A000. */
-export const withoutTable = (columns: readonly Column[], expression: StoredExpression): StoredExpression =>
-  rewritten(expression, "expression", (node) => {
+export function withoutTable(columns: readonly Column[], stored: StoredExpression): StoredExpression {
+  const names = stored.bindings?.row?.columns.map(([written]) => written) ?? columns.map(({ name }) => name);
+  const sql = rewrittenText(stored.sql, "expression", (node) => {
     const reference = as(node, "ColumnRef");
     if (reference?.fields === undefined) return false;
-    const name = as(reference.fields.at(-1), "String")?.sval;
-    if (!columns.some((column) => column.name === name))
+    if (!names.includes(as(reference.fields.at(-1), "String")?.sval ?? ""))
       throw new SqlError("0A000", "cannot convert whole-row table reference");
     reference.fields = reference.fields.slice(-1);
     return true;
   });
+  return { ...stored, sql };
+}
 
 function titleOf({ sql }: StoredExpression): string {
-  return columnNameOf(firstTarget(parseStatements(`select ${sql}`)[0]?.node));
+  return columnNameOf(parseStored(sql).node);
 }

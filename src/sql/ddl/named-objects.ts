@@ -14,7 +14,6 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { keywordsOf, type NamedKind, type NameUse, type ObjectAddress } from "./object-kind.ts";
 import { namedKinds } from "./object-kinds.ts";
-import { propagateRenames } from "./stored-names.ts";
 
 export const isRegistered = (objectType: ObjectType | undefined): boolean =>
   objectType !== undefined && objectType in namedKinds;
@@ -55,9 +54,7 @@ export async function renameNamed(ddl: DdlContext, statement: RenameStmt): Promi
   const found = findNamed(ddl, statement.renameType, statement, "alter");
   if (found === undefined) return tag;
   if (found.kind.rename === undefined) throw notSupported(`${tag} … RENAME`);
-  const before = ddl.change.catalog;
   await found.kind.rename(ddl, found.object, statement.newname ?? "");
-  propagateRenames(ddl, before);
   return tag;
 }
 
@@ -66,9 +63,7 @@ export async function setSchemaOfNamed(ddl: DdlContext, statement: AlterObjectSc
   const found = findNamed(ddl, statement.objectType, statement, "alter");
   if (found === undefined) return tag;
   if (found.kind.setSchema === undefined) throw notSupported(`${tag} … SET SCHEMA`);
-  const before = ddl.change.catalog;
   await found.kind.setSchema(ddl, found.object, ddl.schemaFor(statement.newschema).oid);
-  propagateRenames(ddl, before);
   return tag;
 }
 

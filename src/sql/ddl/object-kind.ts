@@ -39,7 +39,7 @@ export interface ObjectKind<T extends ObjectAddress = ObjectAddress> {
   within(holder: CatalogObject): readonly T[];
   /** As in messages: `function f(integer)`. */
   describe(object: T, context: PlanContext): string;
-  /** Includes its schema, or the table of a part. See `expression-dependencies.ts` for stored SQL. */
+  /** Includes its schema, or the table of a part. See `stored-bindings.ts` for stored SQL. */
   dependencies(object: T, context: PlanContext): readonly Dependency[];
   /** For a `CatalogObject`: frees what it has outside the catalog. The caller then deletes it from the catalog. */
   release?(ddl: DdlContext, object: T): Promise<void> | void;

@@ -20,8 +20,9 @@ import { accessMethodOf } from "../catalog/relation.ts";
 import { isUserType } from "../catalog/user-types.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { requireType } from "../values/sql-type.ts";
-import { expressionDependencies, queryDependencies } from "./expression-dependencies.ts";
 import { type Dependency, dependsOn, dependsOnCollation, type ObjectKind, visibleName } from "./object-kind.ts";
+import { dependenciesOf } from "./stored-bindings.ts";
+import { NO_TABLE } from "./stored-sql.ts";
 
 export function relationNoun(relation: Table | View | Sequence): string {
   return relation.kind === "table" && relation.materialized !== undefined ? "materialized view" : relation.kind;
@@ -45,7 +46,7 @@ export const tableKind: ObjectKind<Table> = {
     const { schema, materialized, partitionOf, partitioning } = table;
     const parts = partitioning?.key ?? [];
     const key = parts.flatMap(({ column, expression }): readonly Dependency[] =>
-      expression === undefined ? [{ oid: table.oid, column }] : expressionDependencies(context, expression, table),
+      expression === undefined ? [{ oid: table.oid, column }] : dependenciesOf(context, expression, { table }),
     );
     // The table cannot lose these columns, so it is dropped with what they need.
     const keyColumns = table.columns.filter(({ number }) =>
@@ -53,7 +54,7 @@ export const tableKind: ObjectKind<Table> = {
     );
     return [
       { oid: schema },
-      ...(materialized === undefined ? [] : queryDependencies(context, materialized.query, materialized.reads)),
+      ...(materialized === undefined ? [] : dependenciesOf(context, materialized.query, { reads: materialized.reads })),
       ...(materialized === undefined ? [] : dependsOn(...table.columns.map(({ type }) => type))),
       ...(partitionOf === undefined ? [] : [{ oid: partitionOf.parent, type: "auto" as const }]),
       ...key.filter(({ oid }) => oid !== table.oid),
@@ -72,7 +73,7 @@ export const viewKind: ObjectKind<View> = {
   describe: describeRelation,
   dependencies: ({ schema, query, reads, columns }, context) => [
     ...dependsOn(schema, ...columns.map(({ type }) => type)),
-    ...queryDependencies(context, query, reads),
+    ...dependenciesOf(context, query, { reads }),
   ],
 };
 
@@ -134,7 +135,10 @@ function definitionDependencies(type: UserType | undefined, context: PlanContext
   return [
     { oid: domain.base },
     ...dependsOnCollation(domain.collation),
-    ...(domain.default === undefined ? [] : expressionDependencies(context, domain.default)),
+    ...dependenciesOf(context, domain.default, {
+      table: NO_TABLE,
+      column: { name: "", type: domain.base, typmod: -1 },
+    }),
   ];
 }
 
@@ -142,7 +146,7 @@ interface ColumnObject<T extends CatalogObject = Table> {
   readonly oid: Oid;
   readonly column: number;
   readonly holder: T;
-  readonly definition: Pick<Column, "name" | "type" | "default" | "generated" | "collation">;
+  readonly definition: Pick<Column, "name" | "type" | "typmod" | "default" | "generated" | "collation">;
 }
 
 const columnsOf = <T extends Table | View>(holder: T): readonly ColumnObject<T>[] =>
@@ -155,10 +159,10 @@ export const columnKind: ObjectKind<ColumnObject> = {
   catalog: "pg_class",
   within: (holder) => (holder.kind === "table" && holder.materialized === undefined ? columnsOf(holder) : []),
   describe: describeColumn,
-  dependencies: ({ holder, definition: { type, generated, collation } }, context) => [
-    { oid: type },
-    ...dependsOnCollation(collation),
-    ...(generated === undefined ? [] : expressionDependencies(context, generated, holder)),
+  dependencies: ({ holder, definition: column }, context) => [
+    { oid: column.type },
+    ...dependsOnCollation(column.collation),
+    ...dependenciesOf(context, column.generated, { table: holder, column }),
   ],
   without: (table, { column }) => ({ ...table, columns: table.columns.filter(({ number }) => number !== column) }),
 };
@@ -172,9 +176,7 @@ export const defaultKind: ObjectKind<ColumnObject<Table | View>> = {
   describe: (column, context) => `default value for ${describeColumn(column, context)}`,
   dependencies: ({ oid, column, definition }, context) => [
     { oid, column, type: "auto" },
-    ...(definition.default === undefined
-      ? []
-      : expressionDependencies(context, definition.default, undefined, definition.type)),
+    ...dependenciesOf(context, definition.default, { table: NO_TABLE, column: definition }),
   ],
   without: (table, { column }) => ({
     ...table,
@@ -206,7 +208,7 @@ function indexDependencies(table: Table, index: Index, context: PlanContext): re
   return ofPart(table, [
     ...ofColumns(table.oid, [...key.flatMap(({ column }) => column ?? []), ...included]),
     ...dependsOn(...classes.flatMap((it) => findExtension(catalog, it?.extension ?? "")?.oid ?? [])),
-    ...expressions.flatMap((expression) => expressionDependencies(context, expression, table)),
+    ...expressions.flatMap((expression) => dependenciesOf(context, expression, { table })),
     ...key.flatMap(({ collation }) => dependsOnCollation(collation)),
   ]);
 }
@@ -229,7 +231,7 @@ export function referencedPartitions({ parent }: { readonly parent: Oid }, { cat
 }
 
 function constraintDependencies(table: Table, constraint: Constraint, context: PlanContext): readonly Dependency[] {
-  if (constraint.type === "check") return ofPart(table, expressionDependencies(context, constraint.expression, table));
+  if (constraint.type === "check") return ofPart(table, dependenciesOf(context, constraint.expression, { table }));
   if (constraint.type === "foreign-key") {
     const { columns, parent, parentColumns, parentIndex } = constraint;
     const own = ofPart(table, ofColumns(table.oid, columns));

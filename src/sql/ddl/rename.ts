@@ -1,14 +1,12 @@
 /**
  * ALTER … RENAME, SET SCHEMA, OWNER TO, and COMMENT.
  * Source  PostgreSQL 15, src/backend/commands/alter.c, for the messages.
- *
- * Stored expressions are SQL text, so renaming a column rewrites them too.
  */
 
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
 import { ownedSequences, referrersOf } from "../catalog/catalog-indexes.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
-import type { Constraint, Schema, StoredExpression, Table, UserType, View } from "../catalog/relation.ts";
+import type { Constraint, Schema, Table, UserType, View } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
@@ -19,9 +17,6 @@ import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
-import { propagateRenames, rewritten } from "./stored-names.ts";
-import { mapExpressions } from "./stored-sql.ts";
-import { putWithViews } from "./view-columns.ts";
 import { blockWritersOf } from "./view-locks.ts";
 
 const tags: Readonly<Record<string, string>> = {
@@ -61,7 +56,6 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (found.kind !== "sequence") ddl.checkNoType(ddl.schemaFor(ddl.schemaName(found.schema)), name);
       if (found.kind === "table") await change.lockTable(found.rows);
       change.put({ ...found, name });
-      propagateRenames(ddl, before);
       return tag;
     }
     case "OBJECT_INDEX":
@@ -77,7 +71,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       for (const each of below) ddl.authority.requireOwner(each);
       for (const each of [table, ...below]) {
         if (each.kind === "table") await change.lockTable(each.rows);
-        putWithViews(ddl, renameColumn(ddl, each, subname, name));
+        change.put(renameColumn(ddl, each, subname, name));
       }
       return alterTag(statement.relationType);
     }
@@ -97,7 +91,6 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         constraints: table.constraints.map((it) => (it.oid === constraint.oid ? { ...it, name } : it)),
         indexes: table.indexes.map((it) => (it.oid === index ? { ...it, name } : it)),
       });
-      if (index !== 0) propagateRenames(ddl, before);
       return tag;
     }
     case "OBJECT_ATTRIBUTE":
@@ -112,7 +105,6 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       for (const each of referrersOf(before, schema.oid))
         if ("schema" in each && each.schema === schema.oid) await blockWritersOf(ddl, each);
       change.put({ ...schema, name });
-      propagateRenames(ddl, before);
       return tag;
     }
     case "OBJECT_TYPE": {
@@ -121,7 +113,6 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         throw ddl.error("42710", `type "${name}" already exists`);
       }
       change.put({ ...type, name });
-      propagateRenames(ddl, before);
       return tag;
     }
     default:
@@ -154,17 +145,15 @@ function renameIndex(ddl: DdlContext, range: RenameStmt["relation"], name: strin
   ddl.requireCreate(table.schema);
   checkFree(ddl, table.schema, name);
   if (table.constraints.some((it) => "index" in it && it.index === index.oid)) checkConstraintName(ddl, table, name);
-  const before = ddl.change.catalog;
   ddl.change.put({
     ...table,
     indexes: table.indexes.map((it) => (it.oid === index.oid ? { ...it, name } : it)),
     constraints: table.constraints.map((it) => ("index" in it && it.index === index.oid ? { ...it, name } : it)),
   });
-  propagateRenames(ddl, before);
   return true;
 }
 
-function renameColumn(ddl: DdlContext, table: Table | View, before: string, name: string): Table | View {
+function renameColumn<T extends Table | View>(ddl: DdlContext, table: T, before: string, name: string): T {
   if (!table.columns.some((column) => column.name === before))
     throw ddl.error("42703", `column "${before}" does not exist`);
   if (table.columns.some((other) => other.name === name)) {
@@ -172,17 +161,7 @@ function renameColumn(ddl: DdlContext, table: Table | View, before: string, name
   }
   if (table.kind === "table" && isSystemColumn(name))
     throw ddl.error("42701", `column name "${name}" conflicts with a system column name`);
-  const withName = <T extends { readonly name: string }>(it: T): T => (it.name === before ? { ...it, name } : it);
-  if (table.kind === "view") return { ...table, columns: table.columns.map(withName) };
-  // A table's expressions refer to its columns either unqualified or qualified with the table name.
-  const renamed = (expression: StoredExpression): StoredExpression =>
-    rewritten(expression, "expression", (node) => {
-      const last = as(as(node, "ColumnRef")?.fields?.at(-1), "String");
-      if (last?.sval !== before) return false;
-      last.sval = name;
-      return true;
-    });
-  return mapExpressions({ ...table, columns: table.columns.map(withName) }, renamed);
+  return { ...table, columns: table.columns.map((it) => (it.name === before ? { ...it, name } : it)) };
 }
 
 function userTypeOf(ddl: DdlContext, node: Node | undefined): UserType {
@@ -203,13 +182,11 @@ function schemaNamed(ddl: DdlContext, name: string): Schema {
 export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): Promise<string> {
   const { objectType, relation, newschema } = statement;
   if (isRegistered(objectType)) return await setSchemaOfNamed(ddl, statement);
-  const before = ddl.change.catalog;
   if (objectType === "OBJECT_TYPE") {
     const schema = ddl.schemaFor(newschema);
     const type = userTypeOf(ddl, statement.object);
     if (type.schema !== schema.oid) checkNoTypeIn(ddl, schema.name, type.name);
     ddl.change.put({ ...type, schema: schema.oid });
-    propagateRenames(ddl, before);
     return "ALTER TYPE";
   }
   const found = ddl.find(relation);
@@ -231,7 +208,6 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
   if (found.kind !== "sequence") checkNoTypeIn(ddl, schema.name, found.name);
   if (found.kind === "table") await ddl.change.blockWriters(found.rows);
   ddl.change.put({ ...found, schema: schema.oid }, ...owned.map((it) => ({ ...it, schema: schema.oid })));
-  propagateRenames(ddl, before);
   return alterTag(objectType);
 }
 

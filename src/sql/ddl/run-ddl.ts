@@ -13,6 +13,7 @@ import { drop } from "./drop.ts";
 import { alterStatistics, createStatistics } from "./extended-statistics.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
+import { keepBindings } from "./keep-bindings.ts";
 import { keywordsOf } from "./object-kind.ts";
 import { inheritTriggers } from "./partitions/inherited-triggers.ts";
 import { alterClusterObject } from "./privileges/cluster-objects.ts";
@@ -31,14 +32,8 @@ import { reindex } from "./reindex.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
-import { preserveCallsFromConstructors } from "./routines/stored-calls.ts";
 import { createSchemaWithElements } from "./schema-elements.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
-import { checkTableNames } from "./stored-aliases.ts";
-import { checkFieldsKept } from "./stored-fields.ts";
-import { freezeTimeLiterals } from "./stored-literals.ts";
-import { checkNoHiddenBuiltins } from "./hidden-builtins.ts";
-import { qualifyShadowed } from "./stored-names.ts";
 import { checkNoTemporaryNames } from "./temporary-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
 import { truncate } from "./truncate.ts";
@@ -132,7 +127,7 @@ export function nameOfDdl(node: Node): string {
   return (statementOf(node)?.[0] ?? "DDL").replace("%", keywordsOf(kind));
 }
 
-/** Runs DDL with its privilege checks, then rewrites stored SQL definitions so that they keep their meaning. */
+/** Runs DDL with its privilege checks, then gives stored SQL its bindings. */
 export async function preservingReferences<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
   const before = ddl.change.catalog;
   const result = await withViewLocks(ddl, node, () => withPrivileges(ddl, node, work));
@@ -140,12 +135,7 @@ export async function preservingReferences<T>(ddl: DdlContext, node: Node, work:
   if ("CreateSchemaStmt" in node) return result;
   checkNoTemporaryNames(ddl);
   await inheritTriggers(ddl, before);
-  qualifyShadowed(ddl, before); // first, or a new view that shadows its own table would read itself
-  preserveCallsFromConstructors(ddl, before);
-  freezeTimeLiterals(ddl, before);
-  checkFieldsKept(ddl, before);
-  checkTableNames(ddl, before);
-  checkNoHiddenBuiltins(ddl, before);
+  await keepBindings(ddl, before);
   await lockNewlyCaptured(ddl.change, before);
   return result;
 }

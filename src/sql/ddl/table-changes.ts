@@ -9,7 +9,6 @@ import { planStoredExpression } from "../query/table-expressions.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { columnExpression } from "./stored-expression.ts";
-import { putWithViews } from "./view-columns.ts";
 
 /** The work on rows that the commands require. */
 export interface TableWork {
@@ -95,7 +94,7 @@ export async function changeRows(
     ddl.change.discardStorage(...dropped);
     if (checks.notNull.length + checks.constraints.length > 0) await rows.checkRows(table, checks);
   }
-  putWithViews(ddl, table);
+  ddl.change.put(table);
   if (online !== undefined) {
     await online.finish(children);
     await lock();

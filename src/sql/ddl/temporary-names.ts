@@ -6,7 +6,7 @@ import { type StoredExpression, TEMPORARY_SCHEMA } from "../catalog/relation.ts"
 import { checkPermanent } from "../catalog/temporary-objects.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { objectsWithin } from "./dependency-graph.ts";
-import { withOwnNames } from "./stored-references.ts";
+import { withOwnNames } from "./stored-bindings.ts";
 import { storedSqlOf } from "./stored-sql.ts";
 
 /** Only new SQL has `pg_temp` in its path. The default of a serial column has no path, but a qualified name. */

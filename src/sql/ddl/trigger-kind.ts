@@ -5,8 +5,9 @@ import { ancestorsOf } from "../catalog/partitions.ts";
 import { skipsReference, type Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { expressionDependencies, typedRow } from "./expression-dependencies.ts";
 import type { Dependency } from "./object-kind.ts";
+import { dependenciesOf } from "./stored-bindings.ts";
+import { conditionOwner } from "./stored-sql.ts";
 import { tablePartKind } from "./table-parts.ts";
 
 export const triggerKind: ReturnType<typeof tablePartKind<Trigger>> = tablePartKind<Trigger>({
@@ -17,7 +18,7 @@ export const triggerKind: ReturnType<typeof tablePartKind<Trigger>> = tablePartK
   dependencies: ({ routine, columns, condition, constraint, inheritedFrom }, relation, context): Dependency[] => [
     { oid: routine },
     ...columns.map((column) => ({ oid: relation.oid, column })),
-    ...(condition === undefined ? [] : expressionDependencies(context, condition, typedRow(relation))),
+    ...dependenciesOf(context, condition, conditionOwner(relation, inheritedFrom)),
     ...(constraint?.referenced === undefined ? [] : [{ oid: constraint.referenced, type: "auto" as const }]),
     ...(inheritedFrom === undefined ? [] : [{ oid: inheritedFrom, type: "partition" as const }]),
   ],
@@ -70,16 +71,4 @@ export function enableTriggers(
   const skipped = references.filter((it) => (isCovered(it) ? enabled === "disabled" : skipsReference(table, it)));
   const skippedReferences = skipped.length === 0 ? undefined : [...new Set(skipped.map(({ oid }) => oid))];
   return { ...result, skipsReferences: skippedReferences && true, skippedReferences };
-}
-
-/** Fails with 0A000, for a change of the column's type. */
-export function checkNoTriggerUses(ddl: DdlContext, table: Table, column: number): void {
-  const { plan } = ddl;
-  for (const trigger of triggerKind.within(table)) {
-    if (!triggerKind.dependencies(trigger, plan).some((it) => it.oid === table.oid && it.column === column)) continue;
-    const name = table.columns.find(({ number }) => number === column)?.name ?? "";
-    throw ddl.error("0A000", "cannot alter type of a column used in a trigger definition").with({
-      detail: `${triggerKind.describe(trigger, plan)} depends on column "${name}"`,
-    });
-  }
 }

@@ -8,7 +8,6 @@ import { addedLabel, renamedLabel } from "../values/enum-type.ts";
 import { checkStorableType } from "./column-definitions.ts";
 import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
-import { propagateLabelRename } from "./stored-literals.ts";
 
 /** PostgreSQL's limit for names. */
 const LABEL_BYTES_MAX = 63;
@@ -54,12 +53,10 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
   if (oldVal !== undefined) {
     if (!labels.some(({ label }) => label === oldVal))
       throw ddl.error("22023", `"${oldVal}" is not an existing enum label`);
-    const before = ddl.change.catalog;
     ddl.change.put({
       ...type,
       labels: labels.map((it) => (it.label === oldVal ? renamedLabel(it, newVal) : it)),
     });
-    propagateLabelRename(ddl, before, type.oid, { from: oldVal, to: newVal });
     return "ALTER TYPE";
   }
   const sorted = labels.toSorted((a, b) => a.order - b.order);

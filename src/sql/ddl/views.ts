@@ -16,7 +16,6 @@ import { isUnknownType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { withParameters } from "./storage-options.ts";
-import { putWithViews } from "./view-columns.ts";
 
 export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const { view: name, query, aliases, replace } = statement;
@@ -74,7 +73,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     reads: plan.reads,
     ...(replaced?.triggers && { triggers: replaced.triggers }),
   };
-  putWithViews(ddl, view);
+  ddl.change.put(view);
   checkCheckOption(ddl, view);
   return "CREATE VIEW";
 }
@@ -121,12 +120,14 @@ function expanded<T>(node: T, stars: Stars): T {
 /** Whether a reference could not tell two columns apart, as those of a subquery with `a.id` and `b.id`. */
 const isAmbiguous = (columns: readonly StarColumn[]): boolean =>
   [...Map.groupBy(columns, ({ name }) => name).values()].some((same) => {
-    const tables = new Set(same.map(({ table }) => table));
+    const tables = new Set(
+      same.map(({ schema, table }) => (table === undefined ? table : JSON.stringify([schema, table]))),
+    );
     return same.length > 1 && (tables.size < same.length || tables.has(undefined));
   });
 
-function referenceTo({ table, name }: StarColumn, star: Node): Node {
-  const fields = (table === undefined ? [name] : [table, name]).map((sval) => ({ String: { sval } }));
+function referenceTo({ schema, table, name }: StarColumn, star: Node): Node {
+  const fields = [schema, table, name].flatMap((sval) => (sval === undefined ? [] : { String: { sval } }));
   const record = as(star, "A_Indirection");
   if (record === undefined) return { ColumnRef: { fields } };
   return { A_Indirection: { ...record, indirection: [...(record.indirection ?? []).slice(0, -1), ...fields] } };

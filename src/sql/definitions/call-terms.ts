@@ -59,7 +59,7 @@ function writeCall(p: Printer, call: FuncCall, node: Node): void {
   const { args = [], agg_order: order, agg_filter: filter, over } = call;
   const e = p.trace.expressions.get(node);
   const own = e?.type === "session-call" && e.call.parameters !== undefined ? e.call.name : undefined;
-  p.write(`${own ?? p.functionName(node, nameOf(call.funcname?.at(-1)))}(`);
+  p.write(`${own ?? p.functionName(node, namesOf(call.funcname))}(`);
   if (call.agg_star === true) p.write("*");
   if (call.agg_distinct === true) p.write("DISTINCT ");
   p.list(args, (arg, i) => {

@@ -5,9 +5,10 @@
  */
 
 import type { A_Expr, CaseExpr, ColumnRef, Node, SubLink } from "@pgsql/types";
-import { findCollation } from "../catalog/collations.ts";
 import { findCast } from "../functions/casts.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
+import { collationNamed } from "../query/bind/collations.ts";
+import { fieldsOfType } from "../query/bind/routine-variables.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
 import { textOfNode } from "../syntax/deparse.ts";
@@ -15,7 +16,7 @@ import { as, type NodeOf, type NodeTag, nameOf, namesOf, nodesOf, tagOf, visit }
 import { isUnknownType, type SqlType } from "../values/sql-type.ts";
 import { callTerm } from "./call-terms.ts";
 import type { Printer } from "./printer.ts";
-import { collationName, stringLiteral, typeName } from "./sql-names.ts";
+import { collationName, qualifiedName, stringLiteral, typeName } from "./sql-names.ts";
 import type { Parent, Term } from "./term.ts";
 
 export function termOf(p: Printer, node: Node, showsCast: boolean): Term {
@@ -45,6 +46,7 @@ const call = (p: Printer, name: string, args: readonly Node[] | undefined): Term
 const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: Node) => Term } = {
   A_Const: (p, _, node) => literal(p, node, p.trace.expressions.get(node)?.dataType),
   ColumnRef: column,
+  SetToDefault: (p) => word(p, "DEFAULT"),
   ParamRef: (p, { number = 0 }) => word(p, `$${number}`),
   TypeCast: (p, { arg, typeName: name }) => explicitCast(p, arg as Node, typeOf(p.binding, name)),
   A_Expr: operation,
@@ -63,7 +65,7 @@ const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: N
   NullTest: (p, { arg, nulltesttype = "IS_NULL" }) => test(p, p.term(arg), nulltesttype.replaceAll("_", " ")),
   BooleanTest: (p, { arg, booltesttype = "IS_TRUE" }) => test(p, p.term(arg, false), booltesttype.replaceAll("_", " ")),
   CollateClause: (p, { arg, collname }) => {
-    const id = findCollation(p.plan.catalog, namesOf(collname), p.binding.searchPath) ?? "default";
+    const id = collationNamed(p.binding, namesOf(collname)) ?? "default";
     return { ...test(p, p.term(arg), `COLLATE ${collationName(p.plan, id)}`), shape: "other" };
   },
   SQLValueFunction: (p, { op = "SVFOP_CURRENT_DATE", typmod = 0 }) => {
@@ -161,18 +163,35 @@ function castArray(p: Printer, elements: readonly Node[] | undefined, type: SqlT
 
 function column(p: Printer, { fields = [] }: ColumnRef, node: Node): Term {
   const e = p.trace.expressions.get(node);
-  const name = e === undefined ? undefined : p.columns.get(variableIdOf(e));
+  const name = p.columnOf(node);
   if (name !== undefined) {
     const prefix = p.qualifiesColumns && name.table !== undefined ? `${quoteIdentifier(name.table)}.` : "";
     return word(p, prefix + name.text);
   }
   const parts = fields.map((field) => ("A_Star" in field ? "*" : quoteIdentifier(nameOf(field))));
   const table = p.trace.tables.get(fields);
-  if (table?.name === undefined || table.value !== undefined) return word(p, parts.join("."));
+  if (table?.name === undefined || table.value !== undefined)
+    return word(p, parameterText(p, fields, e) ?? parts.join("."));
   return word(
     p,
     `${quoteIdentifier(p.tables.get(table.columns) ?? table.name)}.${parts.length > 1 ? parts.at(-1) : "*"}`,
   );
+}
+
+/** A parameter or its field. It is written as `$1` if its name would find a column, or has an old qualifier. */
+function parameterText(p: Printer, fields: readonly Node[], e: Expression | undefined): string | undefined {
+  const parameter = e?.type === "field" ? e.argument : e;
+  if (p.routine === undefined || parameter?.type !== "parameter" || fields.some((it) => "A_Star" in it))
+    return undefined;
+  const field = e?.type === "field" ? fieldsOfType(parameter.dataType)?.[e.index]?.name : undefined;
+  const names = namesOf(field === undefined ? fields : fields.slice(0, -1));
+  const [first = "", second] = names;
+  const isTaken =
+    fields.length === 1
+      ? [...p.columns.values()].some(({ text }) => text === quoteIdentifier(first))
+      : p.tableNames.includes(first) || (second === undefined ? first === p.routine : first !== p.routine);
+  const text = isTaken ? `$${parameter.index + 1}` : qualifiedName(names);
+  return field === undefined ? text : `${isTaken ? `(${text})` : text}.${quoteIdentifier(field)}`;
 }
 
 /** Whether the node is `*`, `t.*` or `(row).*`. Only a view stores them expanded. */
@@ -208,8 +227,15 @@ function writeIndirection(p: Printer, base: Node, parts: readonly Node[]): void 
   if (last === undefined) return p.expression(base);
   const isBare = parts.length > 1 || ("ColumnRef" in base && "A_Indices" in last);
   p.parenthesized(() => writeIndirection(p, base, parts.slice(0, -1)), !isBare);
-  const indices = as(last, "A_Indices");
-  if (indices === undefined) return p.write("A_Star" in last ? ".*" : `.${quoteIdentifier(nameOf(last))}`);
+  writeStep(p, last);
+}
+
+/** A field or a subscript. */
+export function writeStep(p: Printer, step: Node): void {
+  const [indices, field] = [as(step, "A_Indices"), p.trace.fields.get(step) ?? nameOf(step)];
+  if (typeof field !== "string")
+    return p.write(`.${p.columns.get(variableIdOf(field))?.text ?? quoteIdentifier(nameOf(step))}`);
+  if (indices === undefined) return p.write("A_Star" in step ? ".*" : `.${quoteIdentifier(field)}`);
   p.write("[");
   if (indices.lidx !== undefined) p.expression(indices.lidx, false);
   if (indices.is_slice === true) p.write(":");
@@ -313,10 +339,12 @@ function operation(p: Printer, { kind, name, lexpr, rexpr }: A_Expr, node: Node)
     case "AEXPR_NOT_BETWEEN":
     case "AEXPR_NOT_BETWEEN_SYM": {
       const isNegated = kind.includes("NOT");
+      // The binder has resolved `>=`, also for NOT BETWEEN.
+      const named = (own: string): string => p.operatorName(node, ">=").replace(/>=(?=\)?$)/, own);
       const range = ([low, high]: readonly Node[]): Term =>
         junction(p, isNegated, [
-          comparison(p, lexpr, p.operatorName(node, isNegated ? "<" : ">="), low),
-          comparison(p, lexpr, p.operatorName(node, isNegated ? ">" : "<="), high),
+          comparison(p, lexpr, named(isNegated ? "<" : ">="), low),
+          comparison(p, lexpr, named(isNegated ? ">" : "<="), high),
         ]);
       return kind.endsWith("SYM") ? junction(p, !isNegated, [range(items), range(items.toReversed())]) : range(items);
     }

@@ -2,17 +2,18 @@
 import type { Oid, StoredExpression, View } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { coerce, resolveUnknown } from "../query/bind/coercion.ts";
-import { NameScope, type ScopeTable } from "../query/bind/scope.ts";
-import { parseStored } from "../query/bind/stored-expressions.ts";
+import { NameScope } from "../query/bind/scope.ts";
+import { ownRow } from "../query/bind/stored-names.ts";
 import { variableOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
+import { parseStored } from "../syntax/stored-text.ts";
 import { requireType } from "../values/sql-type.ts";
 import { type DefinitionOptions, Printer } from "./printer.ts";
 import { printers } from "./query-text.ts";
 
 export interface ExpressionScope {
   /** The relation whose columns the expression reads. */
-  readonly table?: Pick<View, "name" | "columns"> | undefined;
+  readonly table?: (Pick<View, "name" | "columns"> & Partial<Pick<View, "schema">>) | undefined;
   /** The names under which it reads rows of that relation, if not the relation's own: `old` and `new`. */
   readonly rows?: readonly string[] | undefined;
   /** The type to which the result is assigned, as for a default. */
@@ -27,20 +28,25 @@ export function expressionText(options: DefinitionOptions, stored: StoredExpress
   const { binding } = p;
   const { types } = binding.catalog;
   const { table, rows, type, value } = scope;
-  const column = (name: string, typeOid: Oid, typmod: number, row?: string): ScopeTable["columns"][number] => {
-    const variable = binding.variable(name, requireType(types, typeOid), typmod);
-    p.columns.set(variable.id, { table: row, text: row === undefined ? "VALUE" : quoteIdentifier(name) });
-    return { name, expression: variableOf(variable) };
-  };
   const names = new NameScope(undefined);
   p.tableNames = table === undefined ? [] : (rows ?? [table.name]);
   p.qualifiesColumns = rows !== undefined;
   names.tables = p.tableNames.map((name) => {
-    const columns = (table?.columns ?? []).map((it) => column(it.name, it.type, it.typmod, name));
-    return { name, columns, hasPlainColumns: true };
+    const variables = (table?.columns ?? []).map((it) =>
+      binding.variable(it.name, requireType(types, it.type), it.typmod),
+    );
+    for (const { id, name: column } of variables) p.columns.set(id, { table: name, text: quoteIdentifier(column) });
+    const row = ownRow(binding, { ...table, name }, variables);
+    p.tables.set(row.columns, name);
+    return rows === undefined ? row : { ...row, name };
   });
-  if (value !== undefined)
-    names.tables = [{ name: undefined, columns: [column("value", value, -1)], hasPlainColumns: true }];
+  if (value !== undefined) {
+    const variable = binding.variable("value", requireType(types, value));
+    p.columns.set(variable.id, { text: "VALUE" });
+    names.tables = [
+      { name: undefined, columns: [{ name: "value", expression: variableOf(variable) }], hasPlainColumns: true },
+    ];
+  }
   withinSteps(() => {
     const e = binding.binders.expression(binding, names, node);
     if (type === undefined) resolveUnknown(binding, e);

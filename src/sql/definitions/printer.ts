@@ -3,14 +3,18 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, for the layout.
  */
 import type { Node, SelectStmt } from "@pgsql/types";
+import { nameKey } from "../catalog/bindings.ts";
 import type { Oid, StoredExpression } from "../catalog/relation.ts";
 import { BindTrace } from "../query/bind/bind-trace.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
+import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import type { ScopeTable } from "../query/bind/scope.ts";
+import { findType } from "../query/bind/type-names.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
-import type { PlanContext } from "../query/query-plan.ts";
-import { functionName, operatorName } from "./sql-names.ts";
+import { forStored, type PlanContext } from "../query/query-plan.ts";
+import { as } from "../syntax/node-tag.ts";
+import { functionName, operatorName, typeName } from "./sql-names.ts";
 import { needsParentheses, type Parent, type Term } from "./term.ts";
 
 export interface DefinitionOptions {
@@ -18,6 +22,8 @@ export interface DefinitionOptions {
   readonly plan: PlanContext;
   /** Omits unnecessary parentheses, as psql requests. */
   readonly isPretty: boolean;
+  /** The current name of the routine whose body it is. */
+  readonly routine?: string;
 }
 
 export interface ColumnName {
@@ -31,7 +37,9 @@ export interface ColumnName {
 export interface Printers {
   /** `showsCast`: includes the implicit cast that the context of the node applies to it. */
   term(printer: Printer, node: Node, showsCast: boolean): Term;
-  subquery(printer: Printer, select: SelectStmt): void;
+  subquery(printer: Printer, select: SelectStmt, isNamed?: boolean): void;
+  /** Only a routine has statements that change rows. */
+  change?(printer: Printer, statement: Node): void;
 }
 
 export const INDENT = 8;
@@ -41,12 +49,13 @@ const INDENT_LIMIT = 40;
 export class Printer {
   readonly plan: PlanContext;
   readonly isPretty: boolean;
+  readonly routine: string | undefined;
   readonly binding: Binding;
   readonly trace: BindTrace = new BindTrace();
   /** The relation of each table name in the parse tree. CTEs have none. */
   readonly relations: Map<object, Oid> = new Map();
-  /** By variable id. */
-  readonly columns: Map<number, ColumnName> = new Map();
+  /** By variable id, or by the expression if a view or a join computes the column. */
+  readonly columns: Map<number | Expression, ColumnName> = new Map();
   /** The name of each FROM item, by its list of columns, which the copies that a join makes of it share. */
   readonly tables: Map<ScopeTable["columns"], string> = new Map();
   /** The names of the FROM items of the enclosing queries. */
@@ -59,15 +68,20 @@ export class Printer {
   readonly #printers: Printers;
 
   /** `text`: the SQL that the locations in the parse tree refer to. */
-  constructor({ plan, isPretty }: DefinitionOptions, stored: StoredExpression, text: string, printers: Printers) {
+  constructor(
+    { plan, isPretty, routine }: DefinitionOptions,
+    stored: StoredExpression,
+    text: string,
+    printers: Printers,
+  ) {
     this.plan = plan;
     this.isPretty = isPretty;
+    this.routine = routine;
     this.#printers = printers;
     const onRelation = (range: object, oid: Oid): void => void this.relations.set(range, oid);
     const onObject = (oid: Oid): void => this.trace.object(oid);
     const context = {
-      ...plan,
-      searchPath: stored.searchPath,
+      ...forStored(plan, stored, text),
       parameterTypes: [],
       skipsViews: true,
       onRelation,
@@ -83,8 +97,26 @@ export class Printer {
     return e && this.trace.coercions.get(e);
   }
 
-  functionName(node: Node, name: string): string {
-    return functionName(this.plan, name, this.trace.objects.get(node) ?? []);
+  /** `names`: as the call has them. */
+  functionName(node: Node, names: readonly string[]): string {
+    const [name = "", schema] = names.toReversed();
+    const { catalog } = this.plan;
+    const objects = this.trace.objects.get(node) ?? [];
+    const own = visibleRoutines(this.binding, names).find(({ oid }) => objects.includes(oid));
+    if (own !== undefined) return functionName(this.plan, own.name, [own.oid]);
+    // A cast in the form of a call, or the constructor of a range.
+    const type = objects
+      .map((oid) => catalog.types.byOid(oid))
+      .find((it) => it !== undefined && it.schema !== "pg_catalog");
+    const range = this.binding.bindings?.names?.[nameKey("range", name, schema)];
+    const isType = type !== undefined && type.oid === (range ?? findType(this.binding, schema, name)?.oid);
+    return isType ? typeName(this.plan, type) : functionName(this.plan, name, objects);
+  }
+
+  /** The name of the column that a reference has found. */
+  columnOf(node: Node): ColumnName | undefined {
+    const e = this.trace.columns.get(as(node, "ColumnRef")?.fields ?? []) ?? this.trace.expressions.get(node);
+    return e && this.columns.get(e.type === "variable" ? e.variable.id : e);
   }
 
   operatorName(node: Node, name: string): string {
@@ -101,6 +133,11 @@ export class Printer {
 
   subquery(select: SelectStmt): void {
     this.#printers.subquery(this, select);
+  }
+
+  statement(node: Node): void {
+    if ("SelectStmt" in node) this.#printers.subquery(this, node.SelectStmt, true);
+    else this.#printers.change?.(this, node);
   }
 
   write(text: string): void {

@@ -2,25 +2,26 @@
  * The text of views and subqueries.
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
  */
-import type { CommonTableExpr, JoinExpr, Node, RangeFunction, SelectStmt, WithClause } from "@pgsql/types";
-import { findCollation } from "../catalog/collations.ts";
+import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types";
 import type { StoredExpression } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
-import { NameScope, type ScopeTable } from "../query/bind/scope.ts";
+import { NameScope } from "../query/bind/scope.ts";
 import { bareName } from "../query/bind/select-positions.ts";
-import { typeOf } from "../query/bind/type-names.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
-import { hasColumns, isStar, termOf, variableIdOf, writeUnexpanded } from "./expression-terms.ts";
+import { writeKey, writeOrder, writeWindow } from "./call-terms.ts";
+import { isStar, termOf, variableIdOf, writeUnexpanded } from "./expression-terms.ts";
+import { columnList, FromClause } from "./from-text.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
-import { collationName, fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
-export const printers: Printers = { term: termOf, subquery: (p, select) => writeQuery(p, select, { isNamed: false }) };
+export const printers: Printers = {
+  term: termOf,
+  subquery: (p, select, isNamed = false) => writeQuery(p, select, { isNamed }),
+};
 
 /** The query of a view, with its final semicolon. */
 export function viewText(
@@ -44,7 +45,7 @@ interface Output {
 
 const isSetOperation = ({ op }: SelectStmt): boolean => op !== undefined && op !== "SETOP_NONE";
 
-function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
+export function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
   const { level, tableNames, cteNames, qualifiesColumns } = p;
   p.qualifiesColumns = true;
   const from = new FromClause(p, select.fromClause ?? []);
@@ -61,7 +62,7 @@ function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
   Object.assign(p, { level, tableNames, cteNames, qualifiesColumns });
 }
 
-function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
+export function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
   const list = nodesOf(ctes, "CommonTableExpr");
   p.cteNames = [...p.cteNames, ...list.map(({ ctename = "" }) => ctename)];
   p.level += INDENT;
@@ -72,7 +73,7 @@ function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
     if (ctematerialized === "CTEMaterializeNever") p.write("NOT MATERIALIZED ");
     p.write("(");
     p.line("");
-    writeQuery(p, as(ctequery, "SelectStmt") ?? {}, { isNamed: true });
+    p.statement(ctequery as Node); // the grammar requires it
     p.line(")");
     writeSearchAndCycle(p, clauses);
   });
@@ -97,9 +98,6 @@ function writeSearchAndCycle(p: Printer, { search_clause: search, cycle_clause: 
   }
   p.write(` USING ${quoteIdentifier(cycle.cycle_path_column ?? "")}`);
 }
-
-const columnList = (names: readonly string[]): string =>
-  names.length === 0 ? "" : `(${names.map(quoteIdentifier).join(", ")})`;
 
 const hasOwnClauses = (select: SelectStmt): boolean =>
   (select.withClause ?? select.sortClause ?? select.limitCount ?? select.limitOffset ?? select.lockingClause) !==
@@ -132,10 +130,7 @@ function writeSelect(p: Printer, select: SelectStmt, from: FromClause, output: O
   const on = distinctClause?.filter((node) => Object.keys(node).length > 0);
   if (on !== undefined) p.write(on.length === 0 ? " DISTINCT" : " DISTINCT ON ");
   if (on !== undefined && on.length > 0) p.parenthesized(() => p.list(on, (node) => writeTargetKey(p, select, node)));
-  for (const [i, { name, val }] of nodesOf(select.targetList, "ResTarget").entries()) {
-    p.write(i === 0 ? " " : ", ");
-    p.listItem(i === 0, () => writeTarget(p, val as Node, output.names?.[i] ?? name, output.isNamed));
-  }
+  writeTargets(p, select.targetList, output);
   from.write();
   if (whereClause !== undefined) {
     p.clause(" WHERE ", 1);
@@ -178,13 +173,31 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
   p.write(' "*VALUES*"');
 }
 
+export function writeTargets(p: Printer, list: readonly Node[] | undefined, { names, isNamed }: Output): void {
+  const targets = nodesOf(list, "ResTarget").flatMap(
+    ({ name, val }): readonly { name: string | undefined; node: Node }[] => {
+      // A `*` that was not stored expanded would now include other columns.
+      const expanded = p.trace.stars.get(as(val, "ColumnRef") ?? {})?.map((column) => {
+        const fields = [{ String: { sval: column.name } }];
+        p.trace.columns.set(fields, column.expression);
+        return { name: column.name, node: { ColumnRef: { fields } } };
+      });
+      return expanded ?? [{ name, node: val as Node }];
+    },
+  );
+  for (const [i, { name, node }] of targets.entries()) {
+    p.write(i === 0 ? " " : ", ");
+    p.listItem(i === 0, () => writeTarget(p, node, names?.[i] ?? name, isNamed));
+  }
+}
+
 function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed: boolean): void {
   const isWholeRow = writeUnexpanded(p, node);
   if (isStar(node)) return;
   const name = alias ?? columnName(node, p.binding.subqueryNames);
-  const e = p.trace.expressions.get(node);
-  const isColumn = "ColumnRef" in node && e !== undefined;
-  const implied = isColumn ? (p.columns.get(variableIdOf(e))?.text ?? quoteIdentifier(columnName(node))) : undefined;
+  const written = quoteIdentifier(columnName(node));
+  const implied =
+    "ColumnRef" in node ? (p.columnOf(node)?.text ?? (p.text.endsWith(written) ? written : "")) : undefined;
   if (isWholeRow || (implied === undefined ? isNamed || name !== "?column?" : implied !== quoteIdentifier(name)))
     p.write(` AS ${quoteIdentifier(name)}`);
 }
@@ -238,165 +251,4 @@ function writeLimits(p: Printer, { limitOffset, limitCount, limitOption }: Selec
   if (as(limitCount, "A_Const")?.isnull === true) p.write("ALL");
   else p.parenthesized(() => p.expression(limitCount, false), hasTies);
   if (hasTies) p.write(" ROWS WITH TIES");
-}
-
-const joinKeywords: Readonly<Record<string, string>> = {
-  JOIN_LEFT: " LEFT JOIN ",
-  JOIN_RIGHT: " RIGHT JOIN ",
-  JOIN_FULL: " FULL JOIN ",
-};
-
-const lockKeywords: Readonly<Record<string, string>> = {
-  LCS_FORKEYSHARE: " FOR KEY SHARE",
-  LCS_FORSHARE: " FOR SHARE",
-  LCS_FORNOKEYUPDATE: " FOR NO KEY UPDATE",
-  LCS_FORUPDATE: " FOR UPDATE",
-};
-
-/** The FROM items of one query. Each gets a name that no enclosing query uses, so references are unambiguous. */
-class FromClause {
-  readonly #p: Printer;
-  readonly #items: readonly Node[];
-  readonly #names = new Map<Node, string>();
-
-  constructor(p: Printer, items: readonly Node[]) {
-    this.#p = p;
-    this.#items = items;
-    for (const item of items) this.#chooseNames(item);
-    for (const item of items) this.#declare(item);
-  }
-
-  #tableOf(item: Node): ScopeTable | undefined {
-    return this.#p.trace.fromItems.get(item)?.[0];
-  }
-
-  #chooseNames(item: Node): void {
-    const join = as(item, "JoinExpr");
-    if (join !== undefined) for (const side of [join.larg, join.rarg]) this.#chooseNames(side as Node);
-    if (join !== undefined && join.alias === undefined) return;
-    const base = this.#tableOf(item)?.name ?? "";
-    let name = base;
-    for (let i = 1; this.#p.tableNames.includes(name); i++) name = `${base}_${i}`;
-    this.#p.tableNames = [...this.#p.tableNames, name];
-    this.#names.set(item, name);
-  }
-
-  /** Makes references to the columns of the item use its name. */
-  #declare(item: Node): void {
-    const [table, join] = [this.#names.get(item), as(item, "JoinExpr")];
-    if (table === undefined) return this.#declareSides(join ?? {});
-    const { columns = [], systemColumns = [] } = this.#tableOf(item) ?? {};
-    this.#p.tables.set(columns, table);
-    for (const { name, expression } of [...columns, ...systemColumns])
-      if (expression.type === "variable")
-        this.#p.columns.set(expression.variable.id, { table, text: quoteIdentifier(name) });
-  }
-
-  #declareSides({ larg, rarg }: JoinExpr): void {
-    for (const side of [larg, rarg]) if (side !== undefined) this.#declare(side);
-  }
-
-  write(): void {
-    const p = this.#p;
-    if (this.#items.length > 0) p.clause(" FROM ", 2);
-    p.list(this.#items, (item, i) => p.listItem(i === 0, () => this.#writeItem(item)));
-  }
-
-  writeLocks(clauses: readonly Node[] | undefined): void {
-    for (const { strength = "LCS_FORUPDATE", waitPolicy, lockedRels } of nodesOf(clauses, "LockingClause")) {
-      const named = nodesOf(lockedRels, "RangeVar").map(({ relname }) => relname);
-      for (const [item, name] of this.#names) {
-        const isLockable = "RangeSubselect" in item || ("RangeVar" in item && this.#p.relations.has(item.RangeVar));
-        if (!isLockable || (named.length > 0 && !named.includes(this.#tableOf(item)?.name))) continue;
-        const wait = waitPolicy === "LockWaitError" ? " NOWAIT" : waitPolicy === "LockWaitSkip" ? " SKIP LOCKED" : "";
-        this.#p.clause(`${lockKeywords[strength] ?? ""} OF ${quoteIdentifier(name)}${wait}`, 0);
-      }
-    }
-  }
-
-  #writeItem(item: Node): void {
-    const p = this.#p;
-    const name = this.#names.get(item);
-    const columns = columnList(this.#tableOf(item)?.columns.map((column) => column.name) ?? []);
-    const writeAlias = (withColumns: boolean): void =>
-      p.write(name === undefined ? "" : ` ${quoteIdentifier(name)}${withColumns ? columns : ""}`);
-    if ("RangeVar" in item) {
-      const { relname = "", schemaname, alias, inh } = item.RangeVar;
-      const relation = p.plan.catalog.relationOf(p.relations.get(item.RangeVar) ?? 0);
-      if (inh !== true) p.write("ONLY ");
-      if (relation === undefined) p.write(virtualName(p.plan, schemaname, relname));
-      else p.write((p.cteNames.includes(relname) ? fullName : relationName)(p.plan, relation));
-      if (alias !== undefined || name !== relname) writeAlias(alias?.colnames !== undefined);
-    } else if ("RangeSubselect" in item) {
-      const { lateral, subquery, alias } = item.RangeSubselect;
-      if (lateral === true) p.write("LATERAL ");
-      p.parenthesized(() => writeQuery(p, as(subquery, "SelectStmt") ?? {}, { isNamed: true }));
-      writeAlias(alias?.colnames !== undefined);
-    } else if ("RangeFunction" in item) {
-      this.#writeFunctions(item.RangeFunction, item);
-      const definitions = nodesOf(item.RangeFunction.coldeflist, "ColumnDef");
-      writeAlias(definitions.length === 0);
-      if (definitions.length > 0) this.#writeDefinitions(item.RangeFunction.coldeflist);
-    } else if ("JoinExpr" in item) {
-      this.#declareSides(item.JoinExpr);
-      p.parenthesized(() => this.#writeJoin(item.JoinExpr), !p.isPretty || name !== undefined);
-      this.#declare(item);
-      writeAlias(item.JoinExpr.alias?.colnames !== undefined);
-    } else p.write(textOfNode(item));
-  }
-
-  #writeDefinitions(list: readonly Node[] | undefined): void {
-    const p = this.#p;
-    const definitions = nodesOf(list, "ColumnDef").map(({ colname = "", typeName: name, collClause }) => {
-      const { type, typmod } = typeOf(p.binding, name);
-      const id = collClause && findCollation(p.plan.catalog, namesOf(collClause.collname), p.binding.searchPath);
-      const collate = id === undefined || id === "default" ? "" : ` COLLATE ${collationName(p.plan, id)}`;
-      return `${quoteIdentifier(colname)} ${typeName(p.plan, type, typmod)}${collate}`;
-    });
-    p.write(`(${definitions.join(", ")})`);
-  }
-
-  #writeFunctions({ functions, is_rowsfrom: isRowsFrom, ordinality, lateral }: RangeFunction, item: Node): void {
-    const p = this.#p;
-    const calls = nodesOf(functions, "List").map(({ items = [] }) => items);
-    const isSingle = calls.length === 1 && (isRowsFrom !== true || as(calls[0]?.[1], "List") === undefined);
-    if (lateral === true || calls.some(([call]) => call !== undefined && hasColumns(call))) p.write("LATERAL ");
-    if (!isSingle) p.write("ROWS FROM(");
-    p.list(calls, ([call, definitions]) => {
-      if (call !== undefined && "FuncCall" in call) callTerm(p, call.FuncCall, item).write();
-      else p.expression(call);
-      if (as(definitions, "List") === undefined) return;
-      p.write(" AS ");
-      this.#writeDefinitions(as(definitions, "List")?.items);
-    });
-    if (!isSingle) p.write(")");
-    if (ordinality === true) p.write(" WITH ORDINALITY");
-  }
-
-  #writeJoin(join: JoinExpr): void {
-    const p = this.#p;
-    const [left, right] = [join.larg as Node, join.rarg as Node]; // a join has both
-    const using = join.isNatural === true ? this.#commonColumns(left, right) : namesOf(join.usingClause);
-    const keyword = joinKeywords[join.jointype ?? ""];
-    const hasCondition = using.length > 0 || join.quals !== undefined;
-    this.#writeItem(left);
-    p.clause(keyword ?? (hasCondition ? " JOIN " : " CROSS JOIN "), 4);
-    p.parenthesized(() => this.#writeItem(right), p.isPretty && "JoinExpr" in right && !this.#names.has(right));
-    if (using.length > 0) {
-      const alias = join.join_using_alias?.aliasname;
-      p.write(` USING ${columnList(using)}${alias === undefined ? "" : ` AS ${quoteIdentifier(alias)}`}`);
-    } else if (join.quals !== undefined) {
-      p.write(" ON ");
-      p.parenthesized(() => p.expression(join.quals, false), !p.isPretty);
-    } else if (keyword !== undefined) p.write(" ON TRUE");
-  }
-
-  #commonColumns(left: Node, right: Node): readonly string[] {
-    const namesIn = (item: Node): readonly string[] =>
-      (this.#p.trace.fromItems.get(item) ?? [])
-        .flatMap((it) => (it.hasPlainColumns ? it.columns : []))
-        .map(({ name }) => name);
-    const rights = namesIn(right);
-    return namesIn(left).filter((name) => rights.includes(name));
-  }
 }

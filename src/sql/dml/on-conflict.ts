@@ -6,7 +6,7 @@
  *         INSERT.
  */
 
-import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
+import type { OnConflictClause, RangeVar } from "@pgsql/types";
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
@@ -53,7 +53,7 @@ export function planConflict(
   context: PlanContext,
 ): PlannedConflict {
   const { table } = writer;
-  const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
+  const arbiters = arbitersOf(clause, relation, change, table);
   const siteOf = conflictSites(writer, clause.infer === undefined ? undefined : arbiters, context);
   if (clause.infer?.conname !== undefined)
     change.requireRead(
@@ -191,7 +191,7 @@ type SiteOf = (row: SqlRow, execution: ChangeExecution) => MaybePromise<Conflict
 /** `arbiters`: undefined for all keys, including those that only a partition has. */
 function conflictSites(root: TableWriter, arbiters: readonly Index[] | undefined, { catalog }: PlanContext): SiteOf {
   const arbitersIn = (table: Table): readonly Index[] =>
-    arbiters?.flatMap(({ oid }) => inheritedIndex(catalog, table, oid) ?? []) ?? arbitersOf({}, table, () => []);
+    arbiters?.flatMap(({ oid }) => inheritedIndex(catalog, table, oid) ?? []) ?? keysOf(table);
   const { partitions } = root;
   if (partitions === undefined) {
     const same = (row: SqlRow): SqlRow => row;
@@ -471,12 +471,16 @@ async function lockAlone(
   }
 }
 
+const keysOf = ({ indexes }: Table): readonly Index[] =>
+  indexes.filter((index) => (isKey(index) || isExclusion(index)) && index.state !== "delete-only");
+
 function arbitersOf(
   { infer, action }: OnConflictClause,
+  relation: RangeVar,
+  change: ChangeBinding,
   table: Table,
-  inferred: (infer: InferClause, indexes: readonly Index[]) => readonly Index[],
 ): readonly Index[] {
-  const unique = table.indexes.filter((index) => (isKey(index) || isExclusion(index)) && index.state !== "delete-only");
+  const unique = keysOf(table);
   if (infer === undefined) {
     if (action !== "ONCONFLICT_UPDATE") return unique;
     throw new SqlError("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name", {
@@ -484,7 +488,7 @@ function arbitersOf(
     });
   }
   if (infer.conname !== undefined) {
-    const constraint = table.constraints.find(({ name }) => name === infer.conname);
+    const constraint = change.constraint(table, infer);
     const index = unique.find(
       ({ oid }) => constraint !== undefined && "index" in constraint && constraint.index === oid,
     );
@@ -494,8 +498,10 @@ function arbitersOf(
       throw new SqlError("42809", "constraint in ON CONFLICT clause has no associated index");
     throw new SqlError("42704", `constraint "${infer.conname}" for table "${table.name}" does not exist`);
   }
-  const found = inferred(
+  const found = change.inferred(
     infer,
+    relation,
+    table,
     unique.filter(isKey).filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
   );
   if (found.length > 0) return found;

@@ -9,11 +9,12 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { toBoolean } from "../query/bind/coercion.ts";
 import { NameScope } from "../query/bind/scope.ts";
-import { parseStored } from "../query/bind/stored-expressions.ts";
+import { ownRow } from "../query/bind/stored-names.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
-import { some, variableOf } from "../query/bound/expression.ts";
-import type { PlanContext, RowExpression } from "../query/query-plan.ts";
+import { some } from "../query/bound/expression.ts";
+import { forStored, type PlanContext, type RowExpression } from "../query/query-plan.ts";
 import { rowExpression } from "../query/row-expressions.ts";
+import { parseStored } from "../syntax/stored-text.ts";
 import { requireType } from "../values/sql-type.ts";
 
 /** `variables`: the columns of the old row, and then those of the new one. Their `tableName` is `old` or `new`. */
@@ -36,9 +37,9 @@ export function bindTriggerCondition(
   const scope = new NameScope(undefined);
   scope.clause = "trigger WHEN conditions";
   scope.tables = rows.map(({ tableName, variables }) => ({
+    ...ownRow(binding, relation, variables),
     name: tableName,
-    columns: variables.map((variable) => ({ name: variable.name, expression: variableOf(variable) })),
-    hasPlainColumns: true,
+    currentSchema: undefined,
     ...(relation.kind === "table" ? { relation } : {}),
   }));
   const condition = toBoolean(binding, binders.expression(binding, scope, node), "WHEN");
@@ -50,7 +51,7 @@ export function bindTriggerCondition(
 }
 
 /** The table on which the trigger was created. A partition has a copy. */
-function originOf(
+export function originOf(
   catalog: Catalog,
   relation: Table | View,
   { inheritedFrom }: Pick<Trigger, "inheritedFrom">,
@@ -67,9 +68,8 @@ export function planTriggerCondition(
   trigger: Pick<Trigger, "condition" | "inheritedFrom">,
 ): RowExpression | undefined {
   if (trigger.condition === undefined) return undefined;
-  const { sql, searchPath } = trigger.condition;
-  const { node, text } = parseStored(sql);
-  const binding = new Binding({ ...context, searchPath, parameterTypes: [], isStored: true }, text, binders);
+  const { node, text } = parseStored(trigger.condition.sql);
+  const binding = new Binding({ ...forStored(context, trigger.condition, text), parameterTypes: [] }, text, binders);
   const { condition, variables } = bindTriggerCondition(binding, originOf(context.catalog, relation, trigger), node);
   const byName = new Map(variables.map((it) => [`${it.tableName}.${it.name}`, it]));
   const row = ["old", "new"].flatMap((side) =>

@@ -74,6 +74,7 @@ export function mayRunSql(
     (word !== "nextval" && sessionFunctions?.get(word)?.some((it) => it.hasSideEffects || it.readsSequence) === true);
   return (
     source.includes('"') ||
+    condition?.bindings?.routines !== undefined ||
     words.some((word) => SQL_WORDS.has(word) || catalog.routines(word).length > 0 || hasEffects(word))
   );
 }

@@ -7,6 +7,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { StoredIndex, Table } from "../catalog/relation.ts";
 import { keyColumnsOf } from "../catalog/table-entries.ts";
 import type { KeyName } from "../contract/activity.ts";
+import { withCurrentColumns } from "../query/bind/stored-expressions.ts";
 import { advisoryNameOf } from "../services/advisory-claims.ts";
 import { CATALOG_STORAGE, columnsOf, isSqlKey, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
 import { leadingKeyValues } from "../values/key-values.ts";
@@ -62,7 +63,8 @@ function rowOf(
     return text.length > VALUE_LENGTH_MAX ? `${text.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : text;
   });
   const names = index.key.map(
-    ({ column, expression }) => table.columns.find(({ number }) => number === column)?.name ?? expression?.sql,
+    ({ column, expression }) =>
+      table.columns.find(({ number }) => number === column)?.name ?? (expression && withCurrentColumns(expression)),
   );
   return `(${names.join(", ")})=(${texts.join(", ")})`;
 }

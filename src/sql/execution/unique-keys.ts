@@ -7,6 +7,7 @@
  */
 import type { Index, StoredExpression, Table } from "../catalog/relation.ts";
 import type { TextRow } from "../contract/table-changes.ts";
+import { withCurrentColumns } from "../query/bind/stored-expressions.ts";
 
 export interface UniqueKey {
   readonly oid: number;
@@ -24,9 +25,9 @@ const KEY_OVERHEAD = 24;
 
 export function uniqueKeyOf({ columns }: Table, { oid, key, where, nullsAreEqual }: Index): UniqueKey {
   const usedBy = (expression: StoredExpression | undefined): readonly number[] => {
-    const words = new Set(expression?.sql.toLowerCase().split(/[^\p{L}\p{N}_$]+/u));
-    const isUsed = (name: string): boolean =>
-      words.has(name.toLowerCase()) || expression?.sql.includes(`"${name}"`) === true;
+    const sql = expression === undefined ? "" : withCurrentColumns(expression);
+    const words = new Set(sql.toLowerCase().split(/[^\p{L}\p{N}_$]+/u));
+    const isUsed = (name: string): boolean => words.has(name.toLowerCase()) || sql.includes(`"${name}"`);
     return columns.flatMap(({ name }, i) => (isUsed(name) ? i : []));
   };
   const plain = columns.flatMap(({ number }, i) => (key.some(({ column }) => column === number) ? i : []));

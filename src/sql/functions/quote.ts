@@ -21,3 +21,6 @@ export function quoteLiteral(text: string): string {
   const quoted = `'${mapChunks(text, (piece) => piece.replaceAll("'", "''").replaceAll("\\", "\\\\"))}'`;
   return text.includes("\\") ? `E${quoted}` : quoted;
 }
+
+/** Formats a relation name as an argument of nextval. */
+export const relationText = (schema: string, name: string): string => `${quotedName(schema)}.${quotedName(name)}`;

@@ -15,7 +15,7 @@ import type {
   UpdateStmt,
 } from "@pgsql/types";
 import type { Authority } from "../catalog/authority.ts";
-import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
+import type { Column, Constraint, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { andThen, eachInOrder, type MaybePromise } from "../maybe-promise.ts";
 import { notSupported } from "../sql-error.ts";
@@ -33,6 +33,7 @@ import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery, withSets } from "./bind/select.ts";
 import { expressionsOf } from "./bind/set-operations.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
+import { layoutOf, lookUp, positionIn } from "./bind/stored-names.ts";
 import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
@@ -151,7 +152,7 @@ export class ChangeBinding {
     if (this.#isFilling && relation.kind !== "table")
       throw this.binding.error("42809", `"${relname}" was replaced while it was being filled`);
     if (this.#isFilling) this.binding.authority?.requireOwner(relation as Table);
-    this.binding.context.onRelation?.(range, relation.oid, this.binding.text);
+    this.binding.recordRelation(range, relation.oid);
     if ("materialized" in relation && relpersistence !== REFRESHED)
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
     if (relation.kind === "table") return relation as Table;
@@ -177,12 +178,28 @@ export class ChangeBinding {
   column(table: Table, name: string, location: number | undefined): Column {
     const view = this.#view;
     const [named] = view?.tables ?? [table];
-    const position = named?.columns.findIndex((it) => it.name === name) ?? -1;
+    const layout = view === undefined ? layoutOf(this.binding, table) : undefined;
+    const position = layout ? positionIn(layout, name) : (named?.columns.findIndex((it) => it.name === name) ?? -1);
     const column = table.columns[view === undefined ? position : (basePositions(view)[position] ?? -1)];
     if (column !== undefined) return column;
     if (view !== undefined && position >= 0) throw computedColumn(view, position, this.#operation);
     const relation = view?.levels.at(-1)?.view ?? table;
     throw this.binding.error("42703", `column "${name}" of relation "${relation.name}" does not exist`, location);
+  }
+
+  /** Resolves the name in ON CONFLICT ON CONSTRAINT. */
+  constraint({ oid, constraints }: Table, infer: InferClause): Constraint | undefined {
+    const { conname: name = "" } = infer;
+    const found = lookUp(
+      this.binding,
+      ["constraint", name, String(oid)],
+      () => constraints.find((it) => it.name === name),
+      (bound) => constraints.find((it) => it.oid === bound),
+    );
+    if (found === undefined) return undefined;
+    this.binding.recordObject(found.oid);
+    this.binding.trace?.constraints.set(infer, found.name);
+    return found;
   }
 
   /** The columns that the list of INSERT names, each once. */
@@ -210,8 +227,7 @@ export class ChangeBinding {
     if (table.materialized !== undefined) return; // only REFRESH writes it, which requires ownership instead
     if (this.#isFilling) return;
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
-    for (const { number } of this.#view === undefined ? written : [])
-      this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number }, this.binding.text);
+    for (const { number } of this.#view === undefined ? written : []) this.binding.use(table.oid, number);
     if (this.#view === undefined) requireOnColumns(this.binding.authority, table, privilege, written);
     else
       requireThroughViews(

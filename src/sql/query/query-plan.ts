@@ -9,6 +9,7 @@ import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Authority } from "../catalog/authority.ts";
+import { type Bindings, type BindingsRecorder, searchPathOf, type StoredExpression } from "../catalog/bindings.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table, View } from "../catalog/relation.ts";
 import type { DatabaseCounters } from "../catalog/relation-counters.ts";
@@ -29,11 +30,18 @@ import type { RowsFiles } from "./run/temporary-files.ts";
 
 /** A quoted literal, with the type and value that it was resolved to. */
 export interface Literal {
-  /** The text that `location` refers to. */
-  readonly statement: string;
-  readonly location: number;
   readonly type: SqlType;
   readonly value: SqlValue;
+}
+
+/** Stored SQL that is being bound. It does not include the views, defaults and checks that it uses. */
+export interface Definition {
+  /** The statement that has it. */
+  readonly text: string;
+  readonly bindings?: Bindings | undefined;
+  readonly recorder?: BindingsRecorder | undefined;
+  /** Receives its quoted literals, by location. */
+  readonly literals?: Map<number | undefined, Literal> | undefined;
 }
 
 export interface PlanContext {
@@ -68,6 +76,7 @@ export interface PlanContext {
   readonly changes?: ChangePlanner;
   /** The text comes from the catalog, and its names were checked when it was stored. */
   readonly isStored?: boolean;
+  readonly definition?: Definition | undefined;
   /** The statement is planned in order to run. DDL also binds stored text, which may name an earlier schema. */
   readonly checksQualifiers?: boolean;
   /** Skips the queries of views and the checks of domains, which can expand exponentially. Cannot be planned. */
@@ -78,26 +87,12 @@ export interface PlanContext {
   readonly onSubplan?: (subplan: object) => void;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
   readonly onStar?: (star: object, columns: readonly StarColumn[]) => void;
-  /**
-   * Called for each reference to a relation or column, so that views can follow changes to their tables. `text` has
-   * the reference: it is the statement, or a view, default or check that the statement uses.
-   */
-  readonly onRelation?: (range: object, relation: Oid, text: string) => void;
-  readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }, text: string) => void;
-  /** Called for each unqualified column name, with the depth of the scope in which it was found. */
-  readonly onDepth?: (depth: number, text: string) => void;
+  /** Called for each name of a relation in the parse tree. */
+  readonly onRelation?: (range: object, relation: Oid) => void;
   /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
-  readonly onObject?: (oid: Oid, text: string) => void;
+  readonly onObject?: (oid: Oid) => void;
   /** The text of the running DDL statement, as opposed to the stored SQL that it binds. */
   readonly ddlText?: string;
-  /** Called for a routine that the search path puts before a built-in function, which stored SQL calls all the same. */
-  readonly onHiddenBuiltin?: (name: string, text: string) => void;
-  /** Called for each function call, with its `ResolvedRoutine` unless it is built in. `location` refers to `text`. */
-  readonly onCall?: (text: string, location: number | undefined, resolved: object | undefined) => void;
-  /** Called for each name that is a parameter of the routine, or with `isField` a field of one. */
-  readonly onParameter?: (location: number | undefined, isField: boolean) => void;
-  /** Called with the resolved value of each quoted literal. */
-  readonly onLiteral?: (literal: Literal) => void;
   /** The `BindTrace` of `bind/bind-trace.ts`, for printing the statement. */
   readonly trace?: object | undefined;
   /** The user, for current_user and related functions. */
@@ -114,6 +109,8 @@ export interface PlanContext {
 export interface StarColumn {
   /** undefined: a column that USING has merged, or a field of `(record).*`. */
   readonly table: string | undefined;
+  /** Set if another table of the query has the same name. */
+  readonly schema?: string | undefined;
   readonly name: string;
 }
 
@@ -398,4 +395,17 @@ export const withoutPrivileges = (context: PlanContext): PlanContext => ({
 export const forEvaluation = (context: PlanContext): PlanContext => ({
   ...withoutPrivileges(context),
   routineAuthority: context.authority,
+});
+
+/** For binding stored SQL as the statement `text`. */
+export const forStored = (
+  context: PlanContext,
+  stored: StoredExpression,
+  text: string,
+  recording?: Pick<Definition, "recorder" | "literals">,
+): PlanContext => ({
+  ...context,
+  searchPath: searchPathOf(context.catalog, stored),
+  isStored: true,
+  definition: { ...recording, text, bindings: stored.bindings },
 });

@@ -17,7 +17,7 @@ import { sharedTree, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { childrenOf, isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
-import type { Execution, PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
+import { type Execution, forStored, type PlanContext, type RowExpression, type TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 
 export interface TableExpressionUse {
@@ -95,10 +95,10 @@ export function planStoredExpression(
   stored: StoredExpression,
   use: TableExpressionUse,
 ): TableExpression {
-  const { sql, searchPath } = stored;
+  const tree = sharedTree(stored.sql);
   let planned: TableExpression;
   try {
-    planned = planTableExpression({ ...context, searchPath, isStored: true }, table, sharedTree(sql), use);
+    planned = planTableExpression(forStored(context, stored, tree.text), table, tree, use);
   } catch (error) {
     if (!(error instanceof SqlError) || error.sqlState !== "42501") throw error;
     // The position refers to the stored text, which the client has not sent.
@@ -117,14 +117,14 @@ function withExactFloats(execution: Execution): Execution {
   return { ...execution, environment: { ...environment, settings: { ...environment.settings, extraFloatDigits: 1 } } };
 }
 
-function bindOverTable(
+export function bindOverTable(
   binding: Binding,
   table: Table,
   node: Node,
   { clause, column }: TableExpressionUse,
 ): { readonly expression: Expression; readonly variables: readonly Variable[] } {
   const { columns } = scanOf(binding, table, table.name);
-  const scope = tableScope(table.name, columns);
+  const scope = tableScope(binding, table.name, columns);
   scope.clause = clause;
   const bound = binding.binders.expression(binding, scope, node);
   if (clause === "DEFAULT expressions" && readsAny(bound, new Set(columns.map(({ id }) => id)))) {

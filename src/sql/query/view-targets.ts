@@ -14,10 +14,11 @@ import { as, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import type { Binding } from "./bind/binding.ts";
 import { bindCondition, resolveUnknown } from "./bind/coercion.ts";
-import { bindTable, findRelation } from "./bind/from.ts";
+import { bindTable, findRelation, relationNamed } from "./bind/from.ts";
 import { guardReads, requireOnColumns, type TargetUse, withViewOwner } from "./bind/privileges.ts";
 import { NameScope, type ScopeColumn, type ScopeTable } from "./bind/scope.ts";
 import { bindTargets } from "./bind/select.ts";
+import { layoutOf, schemaInText, withNames } from "./bind/stored-names.ts";
 import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 
 export interface BoundTarget {
@@ -57,8 +58,15 @@ export function bindTarget(
   const { schemaname, relname = "", location } = range;
   // Only `bindTable` accepts other relations than these two.
   const relation = findRelation(binding, schemaname, relname, location) as Table | View;
-  if (relation.kind === "view" && !(usesTriggers && hasInsteadTrigger(relation, operation)))
-    return throughView(binding, relation, range, operation, usesTriggers, use);
+  const target =
+    relation.kind === "view" && !(usesTriggers && hasInsteadTrigger(relation, operation))
+      ? throughView(binding, relation, range, operation, usesTriggers, use)
+      : directTarget(binding, relation, range, use);
+  for (const table of binding.trace === undefined ? [] : target.tables) binding.trace?.targets.push([range, table]);
+  return target;
+}
+
+function directTarget(binding: Binding, relation: Table | View, range: RangeVar, use: TargetUse): BoundTarget {
   const { node, tables } = bindTable(binding, new NameScope(undefined), range, use);
   const variables = (tables[0]?.columns ?? []).flatMap(({ expression: e }) =>
     e.type === "variable" ? e.variable : [],
@@ -69,12 +77,12 @@ export function bindTarget(
 function throughView(
   binding: Binding,
   view: View,
-  { alias }: RangeVar,
+  { alias, relname }: RangeVar,
   operation: RowOperation,
   usesTriggers: boolean,
   use: TargetUse,
 ): BoundTarget {
-  const { sql, searchPath } = view.query;
+  const { sql } = view.query;
   const select = as(parseStatements(sql)[0]?.node, "SelectStmt") ?? {};
   const reject = (reason: string): SqlError => notUpdatable(view, operation, reason);
   const reason = reasonOfSyntax(binding, view, select);
@@ -88,14 +96,14 @@ function throughView(
     if (found !== undefined) throw reject(found);
     return { inner, targets, condition: bindCondition(binding, scope, select.whereClause, "WHERE") };
   };
-  const { inner, condition, targets } = withViewOwner(binding, view, () => binding.within(sql, searchPath, bind));
-  const aliases = namesOf(alias?.colnames);
+  const { inner, condition, targets } = withViewOwner(binding, view, () => binding.within(sql, view.query, bind));
   const columns = targets.map(({ expression }, i) => ({
-    name: aliases[i] ?? view.columns[i]?.name ?? "",
+    name: view.columns[i]?.name ?? "",
     expression: resolveUnknown(binding, expression),
   }));
-  const schema = alias === undefined ? binding.catalog.schemaOf(view.schema)?.name : undefined;
-  const tables = [{ name: alias?.aliasname ?? view.name, schema, columns, hasPlainColumns: true, view }];
+  const named = withNames(columns, namesOf(alias?.colnames), layoutOf(binding, view));
+  const schema = alias === undefined ? schemaInText(binding, view) : undefined;
+  const tables = [{ name: alias?.aliasname ?? relname, schema, columns: named, hasPlainColumns: true, view }];
   guardReads(
     binding,
     view,
@@ -126,11 +134,11 @@ export function requireThroughViews(
 
 /** Considers only the view itself, not whether its base relation is updatable. */
 export function whyNotUpdatable(binding: Binding, view: View): string | undefined {
-  const { sql, searchPath } = view.query;
+  const { sql } = view.query;
   const select = as(parseStatements(sql)[0]?.node, "SelectStmt") ?? {};
   const reason =
     reasonOfSyntax(binding, view, select) ??
-    binding.within(sql, searchPath, () => {
+    binding.within(sql, view.query, () => {
       const scope = new NameScope(undefined);
       scope.tables = bindTable(binding, scope, as(select.fromClause?.[0], "RangeVar") ?? {}).tables;
       const targets = bindTargets(binding, scope, select.targetList ?? []);
@@ -148,7 +156,7 @@ function reasonOfColumns({ tables }: NameScope, targets: readonly ScopeColumn[])
 const isSameColumn = (a: Expression, b: Expression): boolean =>
   a === b || (a.type === "variable" && b.type === "variable" && a.variable.id === b.variable.id);
 
-function reasonOfSyntax({ catalog }: Binding, { query }: View, select: SelectStmt): string | undefined {
+function reasonOfSyntax(binding: Binding, { query }: View, select: SelectStmt): string | undefined {
   if (select.distinctClause !== undefined) return "Views containing DISTINCT";
   if (select.groupClause !== undefined) return "Views containing GROUP BY";
   if (select.havingClause !== undefined) return "Views containing HAVING";
@@ -156,7 +164,7 @@ function reasonOfSyntax({ catalog }: Binding, { query }: View, select: SelectStm
   if (select.withClause !== undefined) return "Views containing WITH";
   if ((select.limitCount ?? select.limitOffset) !== undefined) return "Views containing LIMIT or OFFSET";
   const { schemaname, relname = "" } = (select.fromClause?.length === 1 && as(select.fromClause[0], "RangeVar")) || {};
-  const base = catalog.relation(relname, schemaname === undefined ? query.searchPath : [schemaname]);
+  const base = binding.within("", query, () => relationNamed(binding, schemaname, relname));
   if (base?.kind === "view" || (base?.kind === "table" && base.materialized === undefined)) return undefined;
   return "Views that do not select from a single table or view";
 }

@@ -4,11 +4,13 @@
  * Example: a backup has an index on `f(n)`, with `f(n) = n + 1`. If `f(n)` is `n + 100` now, the restored entries would
  * answer `WHERE f(n) = 105` with the row 104.
  */
+import { usedOids } from "../catalog/bindings.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, SearchObject, Table } from "../catalog/relation.ts";
-import { inputTypesOf, type Routine } from "../catalog/routine.ts";
+import { bodyTexts, inputTypesOf, type Routine } from "../catalog/routine.ts";
 import { isSearchObject, searchObjectOf } from "../catalog/text-search.ts";
-import { expressionDependencies } from "../ddl/expression-dependencies.ts";
+import { dependenciesOf, withoutBindings } from "../ddl/stored-bindings.ts";
+import { mapStoredSql } from "../ddl/stored-sql.ts";
 import { nounOf } from "../ddl/text-search-kinds.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 
@@ -30,15 +32,19 @@ export function keyObjects(context: PlanContext, table: Table): KeyObjects {
   const parts = [...(table.partitioning?.key ?? []), ...table.indexes.flatMap(({ key }) => key)];
   const used = new Set<Oid>();
   for (const stored of [...parts.map((it) => it.expression), ...table.indexes.map((it) => it.where)])
-    for (const { oid } of stored === undefined ? [] : expressionDependencies(context, stored, table)) used.add(oid);
+    for (const { oid } of dependenciesOf(context, stored, { table })) used.add(oid);
   const functions: KeyFunction[] = [];
   for (const oid of used) {
     const object = catalog.objectOf(oid);
     if (object === undefined || object.kind === "schema") continue;
     const name = `"${catalog.schemaOf(object.schema)?.name ?? ""}.${object.name}"`;
     if (object.kind === "routine") {
-      functions.push({ what: `function ${name}`, definition: definitionOf(catalog, object) });
-      for (const it of [...namedBy(catalog, object), object.resultType, ...inputTypesOf(object)]) used.add(it);
+      const bound = bodyTexts(object).flatMap(({ bindings }) => usedOids(bindings));
+      // The same text may have other bindings in the other catalog.
+      const current = mapStoredSql(object, (stored, owner) => withoutBindings(context, stored, owner));
+      functions.push({ what: `function ${name}`, definition: definitionOf(catalog, current) });
+      for (const it of [...namedBy(catalog, object), ...bound, object.resultType, ...inputTypesOf(object)])
+        used.add(it);
     } else if (object.kind === "collation")
       functions.push({ what: `collation ${name}`, definition: `${object.provider} ${object.locale}` });
     else if (isSearchObject(object))

@@ -18,17 +18,14 @@ import { findCollation } from "../catalog/collations.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Column, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
+import { withBindings } from "../ddl/keep-bindings.ts";
 import { uniqueName } from "../ddl/object-names.ts";
-import { followRelations } from "../ddl/stored-names.ts";
-import { expressionsOf, mapExpressions, storedSqlOf } from "../ddl/stored-sql.ts";
-import { planTriggerCondition } from "../dml/trigger-condition.ts";
-import { withinSteps } from "../query/bound/planning-steps.ts";
+import { record, withoutBindings } from "../ddl/stored-bindings.ts";
+import { mapStoredSql, type SqlOwner, storedSqlOf } from "../ddl/stored-sql.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
 import { type KeyFunction, type KeyObjects, keyObjects } from "./key-functions.ts";
-import { type PolicyTable, restoredCondition } from "./restored-policies.ts";
-import { usedObjects } from "./used-objects.ts";
+import { type CatalogTable, usedObjects } from "./used-objects.ts";
 
 /** The fields of a table or sequence that define an OID, and those that refer to such an OID. */
 const OWN_OIDS = /^(oid|rowType|rowArrayType)$/;
@@ -116,47 +113,64 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
     ...it,
     name: names.get(by) ?? it.name,
   });
-  const renamed = objects.map((object) => {
+  const before = { context: target.context(old), names };
+  const bound = objects.map((object) => {
     if (object.kind === "sequence") return named(object);
-    const table = mapExpressions(object, (stored) => followRelations(stored, old, object, names));
+    const table = mapStoredSql(object, (stored, owner) => withBindings(before.context, stored, owner));
     const constraints = table.constraints.map((it) => ("index" in it ? named(it, it.index) : it));
     // Their names are unique in the schema, and they are only recorded.
     const { extendedStatistics: _, ...rest } = named(table);
     return { ...rest, indexes: table.indexes.map((it) => named(it)), constraints };
   });
+  // Its SQL gets the names that it would have in the backup after these renames.
+  const between = target.context(old.with(-1, bound));
+  const renamed = bound.map((it) =>
+    mapStoredSql(it, (stored, owner) =>
+      outside.bound(titleOf(stored, owner), () => withoutBindings(between, stored, owner)),
+    ),
+  );
   const restored = JSON.parse(JSON.stringify(renamed), translate) as readonly CatalogObject[]; // the same descriptors
   const catalog = current.with(-1, restored);
   const context = target.context(catalog);
-  for (const table of restored) if (table.kind === "table") checkExpressions(context, table, outside);
-  const before = { context: target.context(old), names };
   const after = { context, names: new Map(restored.map(({ oid, name }) => [oid, name])) };
-  return restored.map((table, i) => {
+  for (const [i, table] of restored.entries()) {
     const original = objects[i];
-    if (table.kind !== "table" || original?.kind !== "table") return table;
-    const was = { ...before, table: original };
-    const now = { ...after, table: withPolicies(was, { ...after, table }, outside) };
+    if (table.kind !== "table" || original?.kind !== "table") continue;
+    const [was, now] = [
+      { ...before, table: original },
+      { ...after, table },
+    ];
     checkReferences(was, now, outside);
     checkKeys(was, now, outside);
-    return now.table;
-  });
+  }
+  return restored;
 }
 
+const titleOf = ({ sql }: StoredExpression, { name }: SqlOwner): string =>
+  name === undefined ? `expression ${sql}` : `policy "${name}"`;
+
 /** restored-table/same-references */
-function checkReferences(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): void {
+function checkReferences(before: CatalogTable, after: CatalogTable, outside: OutsideObjects): void {
   const originals = storedSqlOf(before.table);
-  for (const [i, [stored]] of storedSqlOf(after.table).entries()) {
-    const [was, now] = [usedObjects(originals[i]?.[0] ?? stored, before), usedObjects(stored, after)];
-    const [added, lost] = [[...now].find((it) => !was.has(it)), [...was].find((it) => !now.has(it))];
+  for (const [i, text] of storedSqlOf(after.table).entries()) {
+    const [what, { error }] = [titleOf(...text), record(after.context, ...text)];
+    if (error !== undefined) throw outside.unusable(`its ${what} fails (${error.message})`);
+    const [was, now] = [usedObjects(originals[i] ?? text, before), usedObjects(text, after)];
+    // The text may now show casts that were implicit.
+    const added = [...now].find(
+      (it) => !was.has(it) && (!it.startsWith("type ") || text[0].sql === originals[i]?.[0].sql),
+    );
     if (added !== undefined) {
       const next = "rename or drop that object, or restore the whole database under another name";
-      throw outside.unusable(`its expression ${stored.sql} would now use the ${added}`, next);
+      throw outside.unusable(`its ${what} would now use the ${added}`, next);
     }
-    if (lost !== undefined) throw outside.unusable(`its expression ${stored.sql} would no longer use the ${lost}`);
+    const lost = [...was].find((it) => !now.has(it));
+    if (lost !== undefined) throw outside.unusable(`its ${what} would no longer use the ${lost}`);
   }
 }
 
 /** restored-table/same-keys */
-function checkKeys(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): void {
+function checkKeys(before: CatalogTable, after: CatalogTable, outside: OutsideObjects): void {
   const [was, now] = [keyObjects(before.context, before.table), keyObjects(after.context, after.table)];
   for (const type of was.types) outside.type(type);
   const onlyIn = (a: KeyObjects, b: KeyObjects): KeyFunction | undefined =>
@@ -166,32 +180,6 @@ function checkKeys(before: PolicyTable, after: PolicyTable, outside: OutsideObje
   const changed = onlyIn(was, now) ?? onlyIn(now, was);
   if (changed !== undefined)
     throw outside.unusable(`the ${changed.what} has changed, and an index or a partition key uses it`);
-}
-
-function checkExpressions(context: PlanContext, table: Table, outside: OutsideObjects): void {
-  const conditions = (table.triggers ?? []).map(({ condition }) => condition);
-  for (const stored of expressionsOf(table)) {
-    outside.bound(`expression ${stored.sql}`, () =>
-      conditions.includes(stored)
-        ? withinSteps(() => planTriggerCondition(context, table, { condition: stored }))
-        : planStoredExpression(context, table, stored, { clause: "UPDATE" }),
-    );
-  }
-}
-
-/** restored-policy/same-references */
-function withPolicies(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): Table {
-  const policies = after.table.policies?.map((policy) => {
-    const what = `policy "${policy.name}"`;
-    const follow = (stored: StoredExpression): StoredExpression => {
-      const now = outside.bound(what, () => restoredCondition(stored, before, after));
-      if (now !== undefined) return now;
-      const next = "choose another name with --new-name, or restore the whole database under another name";
-      throw outside.unusable(`a name in its ${what} would refer to something else`, next);
-    };
-    return { ...policy, using: policy.using && follow(policy.using), check: policy.check && follow(policy.check) };
-  });
-  return { ...after.table, ...(policies && { policies }) };
 }
 
 /** The table gets the requested name. Its parts follow that name, and avoid the names in use. */

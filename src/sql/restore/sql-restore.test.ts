@@ -236,7 +236,7 @@ test.each([
   "to_jsonb(docs) ->> 'tenant' = '1' and exists (select where to_jsonb(docs.*) ->> 'tenant' = '1')",
   "tenant = 1 and exists (select from pg_roles where rolname = current_user)",
   "tenant = 1 and 'docs'::regclass::text = 'docs_before' and exists (table althing.public.members)",
-])("restored-policy/same-references: USING (%s) admits the same rows under a new name", async (condition) => {
+])("restored-table/same-references: USING (%s) admits the same rows under a new name", async (condition) => {
   const started = await start(withPolicy(condition));
   const { sql } = started;
   expect(await outcomeOf(started, "docs")).toBe("restored");
@@ -246,7 +246,7 @@ test.each([
   );
 });
 
-test("restored-policy/same-references: a subquery on the policy's own table reads the restored table", async () => {
+test("restored-table/same-references: a subquery on the policy's own table reads the restored table", async () => {
   const started = await start(`${withPolicy("tenant = (select min(docs.tenant) from docs)", "delete")};
     create policy reads on docs for select using (true)`);
   await started.sql.run("delete from docs where tenant = 1");
@@ -254,12 +254,33 @@ test("restored-policy/same-references: a subquery on the policy's own table read
   expect(await started.sql.run("set role ann; delete from docs_before returning tenant")).toEqual(["SET", "1"]);
 });
 
-test("restored-policy/same-references: a name that would capture a reference is rejected", async () => {
-  const started = await start(withPolicy("exists (select from members m where m.tenant = docs.tenant)"));
-  expect(await outcomeOf(started, "docs", "m")).toMatch(/a name in its policy "p" would refer to something else/);
-  await started.sql.run("drop table docs, members");
-  expect(await outcomeOf(started, "docs", "members")).toMatch(/a name in its policy "p" would refer/);
+test("restored-table/same-references: an alias does not capture the new name, which must not replace another table", async () => {
+  const started = await start(
+    withPolicy("exists (select from members m where m.tenant = docs.tenant and name = 'ann')"),
+  );
+  expect(await outcomeOf(started, "docs", "m")).toBe("restored");
+  expect(await started.sql.run("set role ann; table m; reset role")).toEqual(["SET", "1", "RESET"]);
+  await started.sql.run("drop table docs, m, members");
+  expect(await outcomeOf(started, "docs", "members")).toMatch(/its policy "p" (fails|would)/);
 });
+
+test.each([
+  "to_jsonb(docs) ? lower(public.docs.tag)",
+  "exists (select from members where name = 'ann' and tenant::text = lower(althing.public.docs.tag) or docs.tenant = 1)",
+  "ok(tenant) and 'a'::kind < 'b'",
+])(
+  "restored-table/same-references: USING (%s) keeps its meaning after renames, and beside a new function",
+  async (using) => {
+    const started = await start(`${withPolicy("true")}; create type kind as enum ('a', 'b');
+    create function ok(int) returns bool return $1 = 1; alter table docs add tag varchar;
+    update docs set tag = 'TENANT' where tenant = 1; alter policy p on docs using (${using});
+    alter function ok rename to fine; alter type kind rename value 'a' to 'c'; alter table members rename name to n;
+    alter table docs rename tag to label`);
+    await started.sql.run("create function lower(varchar) returns text immutable return 'tenant'");
+    expect(await outcomeOf(started, "docs")).toBe("restored");
+    expect(await started.sql.run("set role ann; select tenant from docs_before")).toEqual(["SET", "1"]);
+  },
+);
 
 test("a policy or a trigger condition that cannot be bound is rejected", async () => {
   const started = await start(`${withPolicy("tenant in (select tenant from members)")};
@@ -312,8 +333,6 @@ const UPPER = "create function upper(varchar) returns text immutable return 'Y'"
 test.each([
   ["create index on t (upper(v))", UPPER],
   ["create policy p on t using (upper(v) = 'Y')", UPPER],
-  ["create policy p on t using (to_jsonb(t) ? upper(public.t.v))", UPPER],
-  ["create policy p on t using (exists (select from pg_roles where rolname = upper(althing.public.t.v)))", UPPER],
   ["alter table t add check (upper(v) <> '')", UPPER],
   ["alter table t add d text default upper('n'::varchar)", UPPER],
   ["alter table t add g text generated always as (upper(v)) stored", UPPER],
@@ -358,6 +377,16 @@ test.each([
   expect(await outcomeOf(started, "t")).toContain(`"public.${name}" has changed`);
 });
 
+test("restored-table/same-keys: a function with the same text must have the same bindings", async () => {
+  const f = "create or replace function f(n int) returns int immutable return n + one() - two()";
+  const started = await start(`create function one() returns int immutable return 1;
+    create function two() returns int immutable return 2; ${f}; create table t (n int); create index on t (f(n));
+    alter function one rename to x; alter function two rename to one; alter function x rename to two`);
+  expect(await outcomeOf(started, "t", "same")).toBe("restored");
+  await started.sql.run(`drop table t, same; ${f}`);
+  expect(await outcomeOf(started, "t")).toContain('"public.f" has changed');
+});
+
 test("restored-table/same-keys: a string in an index's function does not name a type", async () => {
   const started = await start(`create type status as enum ('a'); create table t (j jsonb);
     create function f(j jsonb) returns text immutable language sql as $$ select j ->> 'status' $$;
@@ -378,14 +407,12 @@ test("a restored table does not capture the names in other definitions, and keep
   expect(await sql.run("set role ann; delete from app.t returning id")).toEqual(["SET", "1"]);
 });
 
-test("a restore fails if a definition cannot keep the table that it would shadow", async () => {
+test("a view over two tables of one name keeps the one that a restored table shadows", async () => {
   const { server, sql, backup } = await start("create schema app; create table app.t ()");
-  await sql.run(`drop table app.t; create table t (); create schema b; create table b.t ();
-    set search_path = app, public; create view v as select from t, b.t`);
-  await expect(restore(server, sourceOf(backup), { table: { schema: "app", name: "t" } })).rejects.toMatchObject({
-    code: "REQUEST_INVALID",
-    message: expect.stringContaining("v reads two tables named t") as string,
-  });
+  await sql.run(`drop table app.t; create table t as select 1 a; create schema b; create table b.t as select 2 b;
+    set search_path = app, public; create view v as select * from t, b.t`);
+  await restore(server, sourceOf(backup), { table: { schema: "app", name: "t" } });
+  expect(await sql.run("table v")).toEqual(["1|2"]);
 });
 
 test("a restore fails if the receiving database is dropped just before the table is published", async () => {

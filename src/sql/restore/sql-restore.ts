@@ -30,8 +30,7 @@ import { type CatalogObject, type Table, TEMPORARY_SCHEMA_OID } from "../catalog
 import { actsAsOwner } from "../catalog/roles.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
-import { checkTableNames } from "../ddl/stored-aliases.ts";
-import { qualifyShadowed } from "../ddl/stored-names.ts";
+import { keepBindings } from "../ddl/keep-bindings.ts";
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import type { SharedServices } from "../execution/session-context.ts";
@@ -232,15 +231,17 @@ export class SqlRestore implements SqlRestorer {
         );
       },
       publish: async (transaction, moved) => {
-        await changeCatalog(store, await database(), transaction, (change) => {
+        await changeCatalog(store, await database(), transaction, async (change) => {
           const before = change.catalog;
           const destination = target(before, () => change.newOid());
-          const objects = restoredTable(parts, destination).map(moved);
-          change.put(...objects);
-          qualifyShadowed({ change, plan: destination.context(change.catalog) }, before);
-          change.put(...objects); // again, because their own names must refer to them, and not to what they shadow
-          checkTableNames({ change, plan: destination.context(change.catalog) }, before);
-          return Promise.resolve();
+          change.put(...restoredTable(parts, destination).map(moved));
+          const context = {
+            change,
+            get plan() {
+              return destination.context(change.catalog);
+            },
+          };
+          await keepBindings(context, before);
         });
       },
     };

@@ -7,6 +7,7 @@
  */
 
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { StoredExpression } from "../catalog/relation.ts";
 import { isDdl, nameOfDdl } from "../ddl/run-ddl.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { isPlannable, planStatement } from "../execution/planned-statement.ts";
@@ -18,7 +19,7 @@ import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { RoutineVariables } from "../query/bind/binding.ts";
 import { checkNames } from "../query/bind/qualified-names.ts";
 import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
-import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
+import { forStored, type QueryPlan, type QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { afterPending, stopProgram } from "../storage/point-reads.ts";
@@ -40,8 +41,8 @@ export interface StatementSource {
   readonly shift: number;
   /** The line in the CONTEXT of an error without a position. */
   readonly context: string | undefined;
-  /** Replaces the session's search path. */
-  readonly searchPath?: readonly string[] | undefined;
+  /** For a body in the standard's syntax, whose names do not depend on the session. */
+  readonly stored?: StoredExpression | undefined;
 }
 
 export interface NestedResult {
@@ -181,8 +182,8 @@ export class StatementSite {
     const known = this.#plan;
     if (known?.scope === scope && known.statistics === statistics && known.guards.every((holds) => holds(frame)))
       return known.planned;
-    const { statement, searchPath } = this.source;
-    if (searchPath === undefined) checkNames(statement, database.name);
+    const { statement, stored } = this.source;
+    if (stored === undefined) checkNames(statement, database.name);
     const guards: Guard[] = [];
     const reuse = { isPossible: true };
     const context = { ...runner.setup.context(frame.block, scope.catalog, []), reuse };
@@ -191,7 +192,7 @@ export class StatementSite {
     const planned = planStatement(
       { ...statement, variables },
       0,
-      searchPath === undefined ? context : { ...context, searchPath, isStored: true },
+      stored === undefined ? context : forStored(context, stored, statement.text),
       services.plans,
     ) as SitePlan["planned"]; // it is plannable
     frame.stack.session.budget.spend(20 * STATEMENT_WORK + workSince(since));

@@ -44,13 +44,12 @@ export class SqlProgram implements Program {
         const variables = sqlVariables(routine, statement.text, (binding, i) =>
           slotOf(binding, i, inputs[i] as SqlType),
         );
-        const { searchPath } = routine.standardBody ?? {};
         return new StatementSite({
           ...shown,
           shown: statement.text,
           statement,
           variables: () => variables,
-          searchPath,
+          stored: statement.stored,
         });
       });
     } catch (error) {

@@ -138,7 +138,7 @@ export function variablesAt(
       } = found;
       const e = boundVariable(binding, typed, variable, snapshot, guards, field);
       if (field === undefined) return e;
-      const part = fieldNamed(e, field);
+      const part = fieldNamed(binding, e, field);
       if (part !== undefined || isOptional) return part;
       throw isDynamicRecord(e.dataType) ? notAssigned(variable) : noField(variable, field);
     },

@@ -7,11 +7,10 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Table } from "../catalog/relation.ts";
-import { relationText } from "../ddl/stored-names.ts";
 import { integers } from "../ddl/wider-types.ts";
 import type { Reference } from "../dml/constraint-check.ts";
 import { qualifiedName } from "../dml/references.ts";
-import { quotedName } from "../functions/quote.ts";
+import { quotedName, relationText } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Execution, PlanContext, QueryRows } from "../query/query-plan.ts";
 import { as } from "../syntax/node-tag.ts";

@@ -49,8 +49,7 @@ describe("catalog/object-locks", () => {
     ["alter table t add k int", "create index on t (k)", "CREATE INDEX"],
     ["create view v as select n from u", "drop table u", "2BP01"],
     ["drop table u", "create view v as select n from u", "42P01"],
-    ["create view v as select n from rows()", "alter table t rename n to k", "0A000"],
-    ["create view v as select n from t", "create table a.t (k int)", "CREATE TABLE"],
+    ["create view v as select n from rows()", "alter table t alter n type text", "0A000"],
     ["create table p1 partition of p default", "create table p2 partition of p default", "42P17"],
     ["create table a.c ()", "drop schema a cascade", "DROP SCHEMA"],
     ["grant select on t to ann", "grant insert on t to ann", "GRANT"],
@@ -64,6 +63,15 @@ describe("catalog/object-locks", () => {
     await memory.cluster.pass(100);
     expect(await first.run("commit")).toEqual(["COMMIT"]);
     expect((await memory.until(waiting)).join()).toMatch(new RegExp(`^${result}`));
+  });
+
+  test("a view from a node that does not know of the upgrade yet blocks a table that would shadow its own", async () => {
+    const { memory, second } = await setUp();
+    const first = await memory.connect(memory.newServer(3, { features: { isActive: () => false } }));
+    await first.run(`${PATH}; begin; create view v as select n from t`);
+    expect((await second.run("set lock_timeout = 20; create table a.t (k int)")).at(-1)).toBe(WAITS);
+    await first.run("commit");
+    expect(await second.run("create table a.t (k int); select count(n) >= 0 from v")).toEqual(["CREATE TABLE", "t"]);
   });
 
   test("catalog/validated-draft: a transaction with DDL maintains an index that another one has added since", async () => {

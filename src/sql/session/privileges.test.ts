@@ -348,12 +348,12 @@ test("a new definition cannot have a call in which a routine hides a built-in fu
   expect(await a.run(qualified)).toEqual(["CREATE VIEW", "mine|a"]);
 });
 
-test("routines/stored-calls-stable: a function cannot take the call of a type or of an extension's function", async () => {
+test("bindings/same-meaning: a function cannot take the call of a type or of an extension's function", async () => {
   const a = await new MemoryServer().connect();
   await a.run(`create extension pg_trgm; create domain label as text;
     create view v as select label('a'), similarity('a'::varchar, 'a'::varchar)`);
   for (const signature of ["label(text)", "label(int)", "similarity(varchar, varchar)"])
-    expect(await a.rows(`create function ${signature} returns int language sql return 7`)).toMatch(/^0A000 /);
+    expect(await a.rows(`create function ${signature} returns int language sql return 7`)).toEqual([]);
   await a.run("create function similarity(int) returns int language sql return 7");
   expect(await a.run("table v")).toEqual(["a|1"]);
 });

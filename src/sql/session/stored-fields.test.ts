@@ -1,5 +1,5 @@
-/** Changes that PostgreSQL accepts, but that stored SQL cannot follow. `stored-sql.slt` has those that it can. */
-import { describe, expect, it } from "vitest";
+/** Changes that PostgreSQL accepts, but that stored SQL cannot follow. `renamed-objects.slt` has those that it can. */
+import { describe, expect, it, vi } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 
 const schema = [
@@ -11,40 +11,73 @@ const schema = [
   "create function rows_of_c() returns setof c language sql as 'select 1, 2'",
 ];
 
-describe("stored-sql/same-fields", () => {
-  it.each([
-    ["create view v as select a from rows_of_s()", "alter table s rename a to z"],
-    ["create view v as select a from rows_of_s()", "alter table s alter a type text"],
-    ["create view v as select k from u where exists (select from rows_of_s() where k = 1)", "alter table s add k int"],
-    ["create view v as select y from (s cross join t) j (w, x, y)", "alter table s add z int"],
-    ["create view v (w, x, y, z, n) as select * from s join t using (a), t o", "alter table s add z int"],
-    ["alter table s add check ((row(a, b)::s).b > 0)", "alter table s add z int"],
-    ["create policy p on t using (exists (select from s natural join u))", "alter table s add k int"],
-    ["alter table s add check (s is not null)", "alter table s add s int"],
-    ["alter table s add check (s is not null)", "alter table s rename a to s"],
-    ["create policy p on s using (s is not null)", "alter table s add s int"],
-    [
-      `create trigger x before update on s for each row when (old is distinct from new)
-        execute function suppress_redundant_updates_trigger()`,
-      "alter table s add old text",
-    ],
-    ["create view v as select (r).a from u", "alter table t rename a to z"],
-    ["create index on u (((r).a))", "alter table t rename a to z"],
-    ["create function f(x s) returns int language sql return x.a", "alter table s rename a to z"],
-    ["create function f(x c) returns int language sql return (x).a", "alter type c rename attribute a to z"],
-    ["create view v as select a from rows_of_c()", "alter type c rename attribute a to z"],
-    ["alter table s add x c default '(1,2)'", "alter type c add attribute z int"],
-    ["create view v as select row(1, 2)::c", "alter type c add attribute z int"],
-    ["create policy p on u using (exists (select from rows_of_c() where a = k))", "alter type c add attribute k int"],
-    [
-      "create function f(k int) returns bool return exists (select from rows_of_c() where a = k)",
-      "alter type c add attribute k int",
-    ],
-  ])("after %s, rejects %s", async (definition, change) => {
-    const server = new MemoryServer();
-    const session = await server.connect(server.newServer(2));
-    for (const sql of [...schema, definition]) expect(await session.rows(sql)).toEqual([]);
-    expect(await session.rows(change)).toMatch(/^0A000 (this change of the columns|changing an attribute) /);
+it.each([
+  ["create view v as select a from rows_of_s()", "alter table s alter a type text"],
+  ["create view v as select y from (s cross join t) j (w, x, y)", "alter table s drop a"],
+  ["alter table s add check ((row(a, b)::s).b > 0)", "alter table s add z int"],
+  ["alter table s add x c default '(1,2)'", "alter type c add attribute z int"],
+  ["create view v as select row(1, 2)::c", "alter type c add attribute z int"],
+  ["create view v as select b from rows_of_c()", "alter type c drop attribute a"],
+  ["create view v as select b from rows_of_c()", "alter type c drop attribute b, add attribute z int"],
+  ["create view v as select b from rows_of_c()", "alter type c alter attribute b type text"],
+  [
+    "create type e as enum ('x'); create type d as (e e); create view v as select '(x)'::d",
+    "alter type e rename value 'x' to 'y'",
+  ],
+])("bindings/or-rejected: after %s, rejects %s", async (definition, change) => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows([...schema, definition].join(";"))).toEqual([]);
+  expect(await session.rows(change)).toMatch(/^0A000 (this change under a definition|cannot alter type of a column)/);
+});
+
+describe("text that was stored without bindings", () => {
+  const definitions = `insert into s values (1, 2); create type e as enum ('x'); create sequence q;
+    create function f(bigint) returns int immutable return 1; alter table s add check (a < b), add n int default nextval('q');
+    create view v as select a, f(b), 'x'::e::text = enum_first(null::e)::text as is_first from s;
+    create procedure p() begin atomic insert into s (a, b) values (3, 4); end`;
+
+  async function start() {
+    const cluster = { isUpgraded: false };
+    const server = new MemoryServer([], { features: { isActive: () => cluster.isUpgraded } });
+    const session = await server.connect();
+    const path = "create schema early; set search_path = early, public, z";
+    const qualified = definitions.replaceAll(/create (\w+) /g, "create $1 public.");
+    expect(await session.rows([...schema, path, qualified].join(";"))).toEqual([]);
+    return { cluster, server, session };
+  }
+
+  describe.each([
+    "alter table s rename a to z",
+    "alter table s rename to z",
+    "alter sequence q rename to z",
+    "alter type e rename value 'x' to 'z'",
+    "create function f(int) returns int return 2",
+    "alter function f rename to z",
+    "alter schema public rename to z",
+    "create table early.s ()",
+  ])("keeps its meaning after %s", (change) => {
+    it.each([
+      ["bindings/before-change", true],
+      ["bindings/not-for-older-nodes", false],
+    ])("%s", async (_, isUpgraded) => {
+      const { cluster, server, session } = await start();
+      cluster.isUpgraded = isUpgraded;
+      expect(await session.rows(change)).toEqual([]);
+      expect(await session.run("call p(); table v")).toEqual(["CALL", "1|1|t\n3|1|t"]);
+      using stored = vi.spyOn(JSON, "parse");
+      await (await server.connect(server.newServer(2))).run("table pg_class");
+      const view = stored.mock.calls.find(([text]) => text.includes('"kind":"view"'))?.[0];
+      expect(stored.mock.calls.some(([text]) => text.includes('"bindings"'))).toBe(isUpgraded);
+      expect(view).toContain("is_first");
+    });
+  });
+
+  it("bindings/not-for-older-nodes: a change that no text can follow waits for the upgrade", async () => {
+    const { cluster, session } = await start();
+    const overload = "create function public.f(bigint, int default 0) returns int return 2";
+    expect(await session.rows(overload)).toMatch(/^0A000 .* "v" before cluster version 3/);
+    cluster.isUpgraded = true;
+    expect(await session.rows(`${overload}; select f from v`)).toEqual([["1"]]);
   });
 });
 
@@ -61,43 +94,6 @@ it.each([
   expect(String(result)).toMatch(isAccepted ? /^$/ : /^0A000 cannot alter .* because column "w\./);
 });
 
-it("rejects a statement that would invalidate a view over two tables with the same name", async () => {
-  const session = await new MemoryServer().connect();
-  const tables = "create schema s; create table t (a int); create table s.t (b int)";
-  expect(await session.rows(`${tables}; create view v as select a, b from public.t, s.t`)).toEqual([]);
-  for (const sql of ["alter table t rename to u", "create view w as select * from public.t, s.t"])
-    expect(await session.rows(sql)).toMatch(/^0A000 .* reads two tables named t /);
-  expect(await session.rows("table v")).toEqual([]);
-});
-
-it("rejects a new name of a table that an alias in its policy would capture", async () => {
-  const session = await new MemoryServer().connect();
-  const policy = "create policy p on t using (exists (select from s x where x.a = t.a))";
-  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
-  expect(await session.rows("alter table t rename to x")).toMatch(/^0A000 this change of a name that the policy p /);
-});
-
-it("policy/same-columns: rejects only the changes after which a reference would name another column", async () => {
-  const session = await new MemoryServer().connect();
-  const tables = `create schema acl; create table acl.t (id int); create table members (org int);
-    create schema old; create table old.t (id int, tenant int);
-    create policy listed on old.t using (exists (select * from acl.t where acl.t.id = old.t.id));
-    alter table old.t set schema public;
-    create policy member on t
-      using (exists (select m from members m where org = tenant) and id in (select id from acl.t))`;
-  expect(await session.rows(tables)).toEqual([]);
-  for (const sql of ["schema acl rename to b", "table acl.t rename to u", "table members add tenant int"])
-    expect(await session.rows(`alter ${sql}`), sql).toMatch(/^0A000 this change of a name that the policy /);
-  for (const sql of ["members add note text", "acl.t add note text", "t add note text", "members rename note to n"])
-    expect(await session.rows(`alter table ${sql}`), sql).toEqual([]);
-});
-
-it("rejects the name of a column for a table whose policy uses its whole row", async () => {
-  const session = await new MemoryServer().connect();
-  expect(await session.rows("create table t (a int); create policy p on t using (to_jsonb(t) ? 'a')")).toEqual([]);
-  expect(await session.rows("alter table t rename to a")).toMatch(/^0A000 this change of a name that the policy p /);
-});
-
 const widened = "create or replace function rows_of_c() returns setof c language sql as 'select 1, 2, 3'";
 
 it.each([
@@ -112,20 +108,11 @@ it.each([
   expect(await session.rows(`${change}; set role r; select k from u`)).toEqual([["1"]]);
 });
 
-it("policy/same-columns: rejects a column that would hide one in a policy", async () => {
-  const session = await new MemoryServer().connect();
-  const from = "generate_series(1, 2) n where exists (select from rows_of_s() x where x.a = n)";
-  const policy = `create policy p on s using (exists (select from ${from}))`;
-  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
-  expect(await session.rows("alter table s add n int")).toMatch(/^0A000 this change of a name that the policy p /);
-  expect(await session.rows("alter table s add z int")).toEqual([]);
-});
-
 it.each([
   "(select k from u) t where k = a",
   "u, generate_series(1, 1) t (n) where n = a",
   "s x where exists (select from u x where k = a) and a = t.a",
-])("policy/qualified-columns: an inner alias does not hide a column in %s", async (from) => {
+])("an inner alias does not hide a column in %s", async (from) => {
   const session = await new MemoryServer().connect();
   const script = `insert into t values (1), (2); insert into s values (1); insert into u values (1);
     create role r; grant select on t, s, u to r; alter table t enable row level security;
@@ -154,7 +141,7 @@ it("resolves a name with a schema to the table of the policy, and not to an inne
     create policy p on t using (exists (select from s t where t.a = public.t.a))`;
   expect(await session.rows([...schema, script].join(";"))).toEqual([]);
   expect(await session.rows("alter table t drop a")).toMatch(/^2BP01 /);
-  expect(await session.rows("alter table t set schema other")).toMatch(/^0A000 this change of a name that the /);
+
   expect(await session.rows("set role r")).toEqual([]);
   expect(await session.rows("select a from t")).toEqual(await session.rows("select 1"));
 });
@@ -168,22 +155,6 @@ it("follows a renamed schema in a policy that uses two tables with the same name
     alter schema acl rename to b; alter table b.t rename to u; set role r`;
   expect(await session.rows(script)).toEqual([]);
   expect(await session.rows("select a from t")).toEqual(await session.rows("select 1"));
-});
-
-it("rejects a new name of a table under which its policy would not find the whole row", async () => {
-  const session = await new MemoryServer().connect();
-  const policy = "create policy p on t using (exists (select from s x where t is not null))";
-  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
-  for (const name of ["x", "a"])
-    expect(await session.rows(`alter table t rename to ${name}`)).toMatch(/^0A000 this change of a name that the /);
-});
-
-it("policy/same-columns: rejects a new column that shifts the column aliases in a policy", async () => {
-  const session = await new MemoryServer().connect();
-  const setup = `create table t (a int); create table s (a int); create table u (k int);
-    create policy p on t using (exists (select from (s cross join u) j (a, k) where j.k = t.a))`;
-  expect(await session.rows(setup)).toEqual([]);
-  expect(await session.rows("alter table s add zz int")).toMatch(/^0A000 /);
 });
 
 async function duringAlter() {
@@ -222,15 +193,6 @@ it.each([
   expect(await session.rows(`alter table t ${change}`)).toMatch(/^0A000 .* uses its row type/);
 });
 
-it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {
-  const session = await new MemoryServer().connect();
-  const setup = `create schema s; create table t (id int); create table s.t (id int);
-    create view v as select id from public.t where exists (select from s.t where s.t.id = public.t.id);
-    alter table t rename to u`;
-  expect(await session.rows(setup)).toEqual([]);
-  expect(await session.rows("alter table s.t rename to w")).toMatch(/^0A000 .* several tables named "t"/);
-});
-
 it("keeps the condition of a trigger when a table named new is renamed", async () => {
   const session = await new MemoryServer().connect();
   const script = `create table new (a int); insert into new values (1);
@@ -239,39 +201,6 @@ it("keeps the condition of a trigger when a table named new is renamed", async (
     alter table new rename to t`;
   expect(await session.rows(script)).toEqual([]);
   expect(await session.rows("update t set a = 2")).toEqual([]);
-});
-
-it("stored-sql/same-references: rejects an overload of a function in a literal of regproc[]", async () => {
-  const session = await new MemoryServer().connect();
-  const view = "create view v as select '{rows_of_s}'::regproc[]";
-  expect(await session.rows([...schema, view].join(";"))).toEqual([]);
-  const overload = "create function rows_of_s(int) returns int return 1";
-  expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
-});
-
-it("routines/stored-calls-stable: rejects an extension that would take the call of a polymorphic routine", async () => {
-  const session = await new MemoryServer().connect();
-  const routine = "create function unaccent(anyelement) returns text language sql as 'select 1::text'";
-  expect(await session.rows(`${routine}; create view v as select unaccent('é'::text)`)).toEqual([]);
-  expect(await session.rows("create extension unaccent")).toMatch(/^0A000 function "unaccent" would replace /);
-});
-
-it.each([
-  ["citext", "pg_catalog", "pg_catalog.strpos('a'::citext, 'A'::citext)"],
-  ["pg_trgm", "public", "public.show_trgm(1)"],
-])("routines/stored-calls-stable: rejects a move of %s that would change a call", async (name, from, call) => {
-  const session = await new MemoryServer().connect();
-  const domains = "create schema other; create domain show_trgm as int; create domain other.show_trgm as int";
-  const view = `create view v as select ${call}`;
-  expect(await session.rows(`${domains}; create extension ${name} schema ${from}; ${view}`)).toEqual([]);
-  expect(await session.rows(`alter extension ${name} set schema other`)).toMatch(/^0A000 moving extension /);
-});
-
-it("routines/stored-calls-stable: rejects a move of an extension into a path that would change an operator", async () => {
-  const session = await new MemoryServer().connect();
-  const view = "create table t (c ext.citext); create view v as select c = 'A' as is_equal from t";
-  expect(await session.rows(`create schema ext; create extension citext schema ext; ${view}`)).toEqual([]);
-  expect(await session.rows("alter extension citext set schema public")).toMatch(/^0A000 moving extension /);
 });
 
 it("rejects a type change that leaves an index predicate without a boolean", async () => {

@@ -127,7 +127,8 @@ class FixedDeparser extends Deparser {
 
   override SelectStmt(...[select, context]: Parameters<Deparser["SelectStmt"]>): string {
     if (select.groupDistinct === true) this.#afterDistinct.add(select.groupClause?.[0]);
-    return super.SelectStmt(select, context);
+    // Within SET, the package would write `a AS b` as `b = a`.
+    return super.SelectStmt(select, context.update === true ? context.spawn("SelectStmt", { update: false }) : context);
   }
 
   /** `pg_dump` writes the default of a bit column as `'101'::"bit"`. Without the quotes, the type is `bit(1)`. */

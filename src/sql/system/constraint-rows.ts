@@ -14,8 +14,7 @@ import {
   type Table,
 } from "../catalog/relation.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
-import { parseStored } from "../query/bind/stored-expressions.ts";
-import { planTableExpression } from "../query/table-expressions.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
 import { requireType } from "../values/sql-type.ts";
 import { operatorClassOid } from "./access-method-rows.ts";
 import { collationOid } from "./class-rows.ts";
@@ -109,8 +108,7 @@ export function checkColumns(
 ): readonly number[] {
   let columns = checkedColumns.get(check);
   if (columns !== undefined) return columns;
-  const context = { ...planContextOf(execution), searchPath: check.expression.searchPath };
-  columns = planTableExpression(context, table, parseStored(check.expression.sql), {
+  columns = planStoredExpression(planContextOf(execution), table, check.expression, {
     clause: "check constraints",
   }).columns;
   checkedColumns.set(check, columns);

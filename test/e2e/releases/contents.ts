@@ -27,7 +27,7 @@ const PASSWORD = "only-for-tests-þ";
 const LONG_TEXT = Array.from({ length: 20_000 }, (_, i) => `Þórsmörk 東京 ${i % 100}\n`).join("");
 
 /** Runs a script in a session of its own. Returns the rows of its last query, as psql -At prints them. */
-async function sql({ endpoint }: FixtureNode, text: string, login = "althing"): Promise<string> {
+export async function sql({ endpoint }: FixtureNode, text: string, login = "althing"): Promise<string> {
   const client = new pg.Client({
     connectionString: `postgres://${login}@${endpoint}/althing`,
     types: { getTypeParser: () => String },
@@ -138,6 +138,10 @@ export const contents: Readonly<Record<string, Content>> = {
     },
     async verify(node) {
       assert.equal(await sql(node, "table greetings"), "Grüß anna\nGrüß Émile");
+      await sql(node, "alter table people rename name to n; alter function greet rename to hello");
+      assert.match(await sql(node, "select pg_get_viewdef('greetings')"), /hello\(people\.n\) AS greet/);
+      assert.equal(await sql(node, "table greetings"), "Grüß anna\nGrüß Émile");
+      await sql(node, "alter table people rename n to name; alter function hello rename to greet");
       const byIndex = (condition: string): Promise<string> =>
         sql(node, `set enable_seqscan = off; select id from people where ${condition}`);
       assert.deepEqual([await byIndex("lower(name) = 'anna'"), await byIndex(`tags @> '{"vip": true}'`)], ["1", "1"]);

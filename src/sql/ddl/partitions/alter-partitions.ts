@@ -14,7 +14,6 @@ import type { DdlContext } from "../ddl-context.ts";
 import { checkNotOwnMember, checkRowTypeExtensible } from "../row-type-uses.ts";
 import { changeRows, noWork, type TableWork } from "../table-changes.ts";
 import { enableTriggers, isTriggerCommand } from "../trigger-kind.ts";
-import { putWithViews } from "../view-columns.ts";
 import { inheritedColumn, inheritParts, withIncompleteIndexes } from "./inherited-parts.ts";
 import { checkPartitioned, keyColumnsOf } from "./partition-key.ts";
 
@@ -124,7 +123,7 @@ async function finish(alteration: Alteration, altered: Altered): Promise<void> {
   const { ddl } = alteration;
   const { before, after, work } = altered;
   const children = partitionsOf(ddl.change.catalog, after);
-  if (children.length > 0) putWithViews(ddl, after);
+  if (children.length > 0) ddl.change.put(after);
   for (const child of children) {
     const current = ddl.change.catalog.tableOf(child.oid) ?? child;
     await finish(alteration, await alterChild(alteration, altered, current));

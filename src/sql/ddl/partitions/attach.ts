@@ -9,13 +9,14 @@ import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalo
 import type { Constraint, Table } from "../../catalog/relation.ts";
 import { partitionConstraintText } from "../../definitions/partition-definitions.ts";
 import { referencesOf } from "../../dml/change-work.ts";
+import { withCurrentColumns } from "../../query/bind/stored-expressions.ts";
 import { hasState, notSupported, SqlError } from "../../sql-error.ts";
 import { as, firstTarget } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { standalone } from "../like-table.ts";
-import { withExactText } from "../stored-literals.ts";
+import { withExactText } from "../stored-bindings.ts";
 import { changeRows, noWork } from "../table-changes.ts";
 import { inheritParts, isSameExpression } from "./inherited-parts.ts";
 import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
@@ -134,7 +135,7 @@ async function withBoundCheck(ddl: DdlContext, parent: Table, child: Table): Pro
     raw_expr: condition,
     is_enforced: true,
   });
-  const textOf = (it: Constraint): string => (it.type === "check" ? it.expression.sql : "");
+  const textOf = (it: Constraint): string => (it.type === "check" ? withCurrentColumns(it.expression) : "");
   if (child.constraints.some((it) => textOf(it) === textOf(constraint))) return child;
   for (const below of partitionsOf(ddl.change.catalog, table)) await inherit(ddl, table, below, child);
   return table;

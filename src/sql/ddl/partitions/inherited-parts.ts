@@ -27,7 +27,7 @@ import { SqlError } from "../../sql-error.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { copyIndex, withoutComment, withoutTable } from "../like-table.ts";
 import { uniqueName } from "../object-names.ts";
-import { withExactText } from "../stored-literals.ts";
+import { withExactText } from "../stored-bindings.ts";
 import { checkPartitioned } from "./partition-key.ts";
 
 /** An identity belongs to the parent alone, as in PostgreSQL 15. */
@@ -118,7 +118,7 @@ export function isSameExpression(ddl: DdlContext, table: Table, a: StoredExpress
   const [x, y] = [withoutTable(table.columns, a), withoutTable(table.columns, b)];
   const plan = { ...ddl.plan, environment: withExactText(ddl.plan.environment) };
   const textOf = (it: StoredExpression): string => expressionText({ plan, isPretty: false }, it, { table });
-  return (x.sql === y.sql && x.searchPath.join() === y.searchPath.join()) || textOf(x) === textOf(y);
+  return JSON.stringify(x) === JSON.stringify(y) || textOf(x) === textOf(y);
 }
 
 /** A check matches by its name, and a foreign key by its definition. */

@@ -22,7 +22,6 @@ import type { DdlContext } from "../ddl-context.ts";
 import { authorityIn, currentDatabase, writeDatabases } from "./databases.ts";
 import { checkTargets } from "./ddl-targets.ts";
 import { initialAcl } from "./default-privileges.ts";
-import { followRenames } from "./policies.ts";
 
 /** Runs `work`, which is the statement `node` or one of its phases. Fails with 42501. */
 export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
@@ -44,7 +43,6 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
       checkDefiner(ddl, old, object);
       recordAuthor(ddl, node, object.oid);
     }
-    followRenames(ddl, before, changed);
   }
   writeDatabases(ddl);
   return result;

@@ -17,11 +17,12 @@ import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
+import { withNewBindings } from "../keep-bindings.ts";
 import { keywordsOf } from "../object-kind.ts";
+import { mapStoredSql } from "../stored-sql.ts";
 import { withoutStars } from "../views.ts";
 import { checkPolymorphism, invalidDefinition, signatureOfStatement } from "./parameters.ts";
 import { findRoutine, routineIn } from "./routine-kind.ts";
-import { preserveCalls } from "./stored-calls.ts";
 import { planBodyStatement, validateRoutine } from "./validation.ts";
 
 export const defaultAttributes = {
@@ -52,7 +53,9 @@ export async function createRoutine(ddl: DdlContext, statement: CreateFunctionSt
   const rows = signature.returnsSet ? 1000 : 0;
   const identity = { oid: 0, kind: "routine", schema: schema.oid, name, owner: ddl.user } as const;
   const described = withOptions(ddl, { ...identity, ...defaultAttributes, rows, ...signature, ...body }, options);
-  const routine = putRoutine(ddl, described, statement.replace === true);
+  // Before it exists, so that a call with its name is validated as one of another overload.
+  const bound = mapStoredSql(described, (stored, owner) => withNewBindings(ddl, ddl.change.catalog, stored, owner));
+  const routine = putRoutine(ddl, bound, statement.replace === true);
   await validateRoutine(ddl, routine);
   expandStars(ddl, routine);
   return `CREATE ${signature.routineKind.toUpperCase()}`;
@@ -81,12 +84,8 @@ export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: bool
   if (old !== undefined) checkReplacement(ddl, old, described);
   const { standardBody: _, aggregate: __, ...kept } = old ?? described;
   const routine = { ...kept, ...described, oid: old?.oid ?? ddl.change.newOid(), owner: kept.owner };
-  const before = ddl.change.catalog;
   ddl.change.put(routine);
-  // With a new default, name or VARIADIC, the routine matches calls that it did not match before.
-  const matchesSameCalls = JSON.stringify(old?.parameters) === JSON.stringify(routine.parameters);
-  if (!matchesSameCalls) preserveCalls(ddl, before, [routine.name]);
-  return ddl.change.catalog.objectOf(routine.oid) as Routine; // its own calls may have been qualified
+  return routine;
 }
 
 function checkReplacement(ddl: DdlContext, old: Routine, next: Routine): void {

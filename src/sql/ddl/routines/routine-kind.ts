@@ -10,11 +10,9 @@ import { hasState, SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
-import { expressionDependencies } from "../expression-dependencies.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
 import { dependsOn, keywordsOf, type NamedKind, type ObjectKind, visibleName } from "../object-kind.ts";
-import { bodyDependencies, withOwnQualifier } from "./standard-bodies.ts";
-import { preserveCalls } from "./stored-calls.ts";
+import { sqlDependencies } from "../stored-bindings.ts";
 
 export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
   catalog: "pg_proc",
@@ -22,13 +20,10 @@ export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
   describe: (routine, context) => `function ${signatureOf(context, routine)}`,
   dependencies: (routine, context) => [
     ...dependsOn(routine.schema, routine.resultType, ...routine.parameters.map(({ type }) => type)),
-    ...routine.parameters.flatMap((it) =>
-      it.default === undefined ? [] : expressionDependencies(context, it.default),
-    ),
     ...dependsOn(
       ...[routine.aggregate?.transition.oid, routine.aggregate?.final?.oid].filter((oid) => oid !== undefined),
     ),
-    ...bodyDependencies(context, routine),
+    ...sqlDependencies(context, routine),
   ],
   find(ddl, name, { objectType, command, isOptional }) {
     const found = findRoutine(ddl, as(name, "ObjectWithArgs") ?? {}, objectType, isOptional);
@@ -74,10 +69,7 @@ function move(ddl: DdlContext, routine: Routine): void {
     const message = `function ${routine.name}(${types.join(", ")}) already exists in schema "${ddl.schemaName(routine.schema)}"`;
     throw new SqlError("42723", message);
   }
-  const before = ddl.change.catalog;
-  const oldName = before.objectOf(routine.oid)?.name ?? "";
-  ddl.change.put(withOwnQualifier(ddl.plan, routine, oldName));
-  preserveCalls(ddl, before, [oldName, routine.name]);
+  ddl.change.put(routine);
 }
 
 const writtenType = ({ names, arrayBounds }: TypeName): string =>

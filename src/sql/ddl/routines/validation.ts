@@ -13,12 +13,18 @@ import { Binding } from "../../query/bind/binding.ts";
 import { bodyOf, forgetBody, variableTypes } from "../../query/bind/declared-types.ts";
 import { checkNames } from "../../query/bind/qualified-names.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
-import { declaredVariables, hasLongBody, parseLongBody, statementsOf } from "../../query/bind/routine-variables.ts";
+import {
+  type BodyStatement,
+  declaredVariables,
+  hasLongBody,
+  parseLongBody,
+  statementsOf,
+} from "../../query/bind/routine-variables.ts";
 import { planQuery } from "../../query/plan-query.ts";
-import type { PlanContext } from "../../query/query-plan.ts";
+import { forStored, type PlanContext } from "../../query/query-plan.ts";
 import { resultFormOf } from "../../query/routine-results.ts";
 import { SqlError } from "../../sql-error.ts";
-import { type ParsedStatement, type ParseText, parseStatements } from "../../syntax/parse-statement.ts";
+import { type ParseText, parseStatements } from "../../syntax/parse-statement.ts";
 import { checkSql, inStatement } from "../../syntax/plpgsql/sql-text.ts";
 import type { ResultColumn } from "../../values/sql-row.ts";
 import { requireType, type SqlType } from "../../values/sql-type.ts";
@@ -123,11 +129,11 @@ async function validateSql(ddl: DdlContext, routine: Routine, context: PlanConte
 export function planBodyStatement(
   given: PlanContext,
   routine: Routine,
-  statement: ParsedStatement,
+  statement: BodyStatement,
 ): readonly ResultColumn[] | undefined {
-  const { node, text } = statement;
+  const { node, text, stored } = statement;
   const variables = declaredVariables(given.catalog.types, routine, text);
-  const context = { ...given, variables, searchPath: routine.standardBody?.searchPath ?? given.searchPath };
+  const context = { ...(stored === undefined ? given : forStored(given, stored, text, given.definition)), variables };
   if (isChange(node)) return planChange(statement, context).columns;
   if (!("SelectStmt" in node) || node.SelectStmt.intoClause !== undefined) return undefined;
   return planQuery(node.SelectStmt, text, { ...context, changes: changesInWith(text) }).columns;

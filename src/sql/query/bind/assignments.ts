@@ -10,7 +10,7 @@ import { assignAt } from "../../functions/jsonb-updates.ts";
 import { meteredCall } from "../../functions/metered-calls.ts";
 import type { Evaluate } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as } from "../../syntax/node-tag.ts";
+import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, SqlArray, type SqlValue } from "../../values/sql-value.ts";
@@ -27,9 +27,9 @@ import {
   bindSubscripts,
   elementTypeOf,
   fieldOf,
-  fieldsOf,
   jsonbSubscript,
   keyedAccess,
+  withFieldValue,
 } from "./subscripts.ts";
 
 /**
@@ -107,28 +107,26 @@ export function withPart(
     const message = `cannot assign to field "${name}" because its type ${type.sqlName} is not a composite type`;
     throw binding.error("42804", message, part.location);
   }
-  return evaluatedOnce(binding, old, (row) => withField(binding, scope, row, name, path.slice(1), part));
+  return evaluatedOnce(binding, old, (row) => withField(binding, scope, row, path, part));
 }
 
-/** `path`: the steps after the field. */
+/** The first step names the field. */
 function withField(
   binding: Binding,
   scope: NameScope,
   old: Expression,
-  name: string,
-  path: readonly Node[],
+  [step, ...path]: readonly Node[],
   part: Expression,
 ): Expression {
-  const field = fieldOf(binding, old, name);
+  const name = nameOf(step);
+  const field = fieldOf(binding, old, name, step);
   const assigned = path.length === 0 ? part : withPart(binding, scope, field, path, part);
   const value = coerce(binding, assigned, field.dataType, { typmod: field.typmod, context: "assignment" });
   if (value === undefined) {
     const message = `subfield "${name}" is of type ${field.dataType.sqlName} but expression is of type ${assigned.dataType.sqlName}`;
     throw binding.error("42804", message, part.location, { hint: "You will need to rewrite or cast the expression." });
   }
-  const fields = fieldsOf(binding, old);
-  const args = fields.map((it) => (it.name === name ? value : it.expression));
-  return { type: "row", args, names: fields.map((it) => it.name), dataType: old.dataType, typmod: -1 };
+  return withFieldValue(binding, old, name, value);
 }
 
 /** `SET a[1] = DEFAULT` */

@@ -1,9 +1,9 @@
 /** What the binder resolved each node of a parse tree to. `definitions/` prints the tree with it. */
-import type { Node } from "@pgsql/types";
+import type { ColumnRef, InferClause, Node, RangeVar } from "@pgsql/types";
 import type { Oid } from "../../catalog/relation.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import type { ScopeTable } from "./scope.ts";
+import type { ScopeColumn, ScopeTable } from "./scope.ts";
 
 export class BindTrace {
   readonly expressions: Map<Node, Expression> = new Map();
@@ -13,6 +13,16 @@ export class BindTrace {
   readonly domains: Map<Expression, SqlType> = new Map();
   /** The table that a column reference names, by the fields of the reference. */
   readonly tables: Map<readonly Node[], ScopeTable> = new Map();
+  /** The column that a reference names, by its fields. Unlike in `expressions`, it is not a copy. */
+  readonly columns: Map<readonly Node[], Expression> = new Map();
+  /** For the `a` in `(row).a`: the current name of the field, or the column of a FROM item. */
+  readonly fields: Map<Node, string | Expression> = new Map();
+  /** The columns of each `*` over a table whose columns have changed since the text was stored. */
+  readonly stars: Map<ColumnRef, readonly ScopeColumn[]> = new Map();
+  /** The target of a change, once for each clause that binds it. */
+  readonly targets: (readonly [RangeVar, ScopeTable])[] = [];
+  /** The current name of the constraint in ON CONFLICT. */
+  readonly constraints: Map<InferClause, string> = new Map();
   readonly fromItems: Map<Node, readonly ScopeTable[]> = new Map();
   /** The functions, operators and extensions that a node uses itself, without those of its children. */
   readonly objects: Map<Node, readonly Oid[]> = new Map();

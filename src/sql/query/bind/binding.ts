@@ -10,13 +10,16 @@
  * The result is project(filter(scan)). The planner then chooses the access path.
  */
 
-import type { Node, SelectStmt, SubLink } from "@pgsql/types";
+import type { Node, RangeVar, SelectStmt, SubLink } from "@pgsql/types";
 import { publicHas } from "../../catalog/acl.ts";
 import { type Authority, permissionDenied } from "../../catalog/authority.ts";
+import { type Bindings, type BindingsRecorder, searchPathOf, type StoredExpression } from "../../catalog/bindings.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { FIRST_OID, PUBLIC_SCHEMA } from "../../catalog/descriptor-parts.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
 import { definerOf } from "../../catalog/user-types.ts";
+import { extensionOfOid } from "../../extensions/available.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import { collatedType } from "../../values/collation.ts";
@@ -24,9 +27,9 @@ import { isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import type { PlanContext } from "../query-plan.ts";
+import type { Definition, PlanContext } from "../query-plan.ts";
 import type { BindTrace } from "./bind-trace.ts";
-import type { NameScope, ScopeTable } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 
 /** Above the 65,535 that a client can send: as in PostgreSQL, Bind then reports the missing parameters. */
 const parametersMax = 2 ** 17;
@@ -120,12 +123,10 @@ export class Binding {
   hasBarrierView = false;
   /** The names being resolved come from the catalog, and were checked when they were stored. */
   isStored: boolean;
-  /** Called for each reference to a column by its name. */
-  onReference: ((variable: Variable, location: number) => void) | undefined;
-  /** Called for each table name in a column reference, as in `t.a`, `t.*` and `t`. */
-  onTable: ((table: ScopeTable, location: number) => void) | undefined;
+  /** Set while the text of `context.definition` or other stored SQL is bound (`stored-names.ts`). */
+  definition: Definition | undefined;
   #guards: Map<number | Expression, () => void> | undefined;
-  #fields: Map<number, () => void> | undefined;
+  #uses: Map<number, () => void> | undefined;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
   #depth = 0;
@@ -139,6 +140,7 @@ export class Binding {
     this.isStored = context.isStored === true;
     this.text = text;
     this.searchPath = context.searchPath;
+    this.definition = context.definition?.text === text ? context.definition : undefined;
     this.parameters = context.parameterTypes.map((oid) => {
       if (oid === 0) return undefined;
       const type = this.catalog.types.byOid(oid);
@@ -147,6 +149,14 @@ export class Binding {
       if (type === undefined) throw new SqlError("42704", `type with OID ${oid} does not exist`);
       return isUnknownType(type) ? undefined : type;
     });
+  }
+
+  get bindings(): Bindings | undefined {
+    return this.definition?.bindings;
+  }
+
+  get recorder(): BindingsRecorder | undefined {
+    return this.definition?.recorder;
   }
 
   get variables(): RoutineVariables | undefined {
@@ -160,20 +170,39 @@ export class Binding {
     if (this.context.reuse !== undefined) this.context.reuse.isPossible = false;
   }
 
+  /** Records a dependency, unless the object is built in. */
+  use(oid: Oid, column?: number): void {
+    const { recorder } = this;
+    if (recorder !== undefined && (oid >= FIRST_OID || oid === PUBLIC_SCHEMA || extensionOfOid(oid) !== undefined))
+      recorder.use(oid, column);
+  }
+
+  /** Records that a name has resolved to an object other than a relation. */
+  recordObject(oid: Oid): void {
+    this.context.onObject?.(oid);
+    this.use(oid);
+  }
+
+  recordRelation(range: RangeVar, oid: Oid): void {
+    this.context.onRelation?.(range, oid);
+    this.use(oid);
+  }
+
   /** Records a reference to this column. */
-  recordColumn(column: Expression, location?: number): Expression {
+  recordColumn(column: Expression): Expression {
     spend();
     this.checkGuards(column);
-    if (column.type === "variable" && location !== undefined) this.onReference?.(column.variable, location);
-    if (column.type === "variable") this.context.onColumn?.(column.variable, this.text);
-    if (column.type === "variable") this.#fields?.get(column.variable.id)?.();
+    if (column.type !== "variable" || this.recorder === undefined) return column;
+    const { id, tableOid, columnNumber } = column.variable;
+    const own = this.#uses?.get(id);
+    if (own === undefined) this.use(tableOid, columnNumber > 0 ? columnNumber : undefined);
+    else own();
     return column;
   }
 
-  /** For a function in FROM that returns rows: a reference to this variable is one to the field of `row`. */
-  markAsField(variable: Variable, row: SqlType, index: number): Variable {
-    if (this.context.onColumn !== undefined)
-      (this.#fields ??= new Map()).set(variable.id, () => this.recordField(row.base ?? row, index));
+  /** `record` replaces the dependency of a reference to this variable. */
+  onUse(variable: Variable, record: () => void): Variable {
+    if (this.recorder !== undefined) (this.#uses ??= new Map()).set(variable.id, record);
     return variable;
   }
 
@@ -227,12 +256,8 @@ export class Binding {
 
   /** Records a reference to a field of a row, if its type is a composite type or that of a table. */
   recordField(row: SqlType, index: number): void {
-    const { onColumn } = this.context;
-    if (onColumn === undefined) return;
-    const holder = definerOf(this.catalog, row.oid);
-    if (holder === undefined) return;
-    const columnNumber = "rowType" in holder ? (holder.columns[index]?.number ?? 0) : index + 1;
-    onColumn({ tableOid: holder.oid, columnNumber }, this.text);
+    const holder = this.recorder && definerOf(this.catalog, (row.base ?? row).oid);
+    if (holder !== undefined) this.use(holder.oid, "rowType" in holder ? holder.columns[index]?.number : index + 1);
   }
 
   type(name: string): SqlType {
@@ -307,14 +332,15 @@ export class Binding {
   }
 
   /** Binds SQL text stored in the catalog: a view or an expression. */
-  within<T>(text: string, searchPath: readonly string[], work: () => T): T {
+  within<T>(text: string, stored: Omit<StoredExpression, "sql">, work: () => T): T {
     spend(200 + 4 * text.length); // it was parsed just now
-    const before = [this.text, this.searchPath, this.isStored] as const;
-    [this.text, this.searchPath, this.isStored] = [text, searchPath, true];
+    const before = [this.text, this.searchPath, this.isStored, this.definition] as const;
+    [this.text, this.searchPath, this.isStored] = [text, searchPathOf(this.catalog, stored), true];
+    this.definition = { text, bindings: stored.bindings };
     try {
       return this.nested(work);
     } finally {
-      [this.text, this.searchPath, this.isStored] = before;
+      [this.text, this.searchPath, this.isStored, this.definition] = before;
     }
   }
 }

@@ -119,9 +119,7 @@ export function userRoutineOf(
   args: readonly Expression[],
 ): ResolvedRoutine | undefined {
   checkArgumentNames(binding, node.args ?? []);
-  const resolved = binding.at(node.location, () => resolveRoutine(binding, namesOf(node.funcname), args, formOf(node)));
-  binding.context.onCall?.(binding.text, node.location, resolved);
-  return resolved;
+  return binding.at(node.location, () => resolveRoutine(binding, namesOf(node.funcname), args, formOf(node)));
 }
 
 export function checkArgumentNames(binding: Binding, args: readonly Node[]): void {
@@ -246,7 +244,7 @@ function findRoutine(
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
     if (type === undefined || expression === undefined) throw found.error;
     binding.requireInlinedUsage(type.schema);
-    binding.context.onObject?.(type.oid, binding.text);
+    binding.recordObject(type.oid);
     return { type: "cast", expression };
   });
 }

@@ -14,6 +14,7 @@ import { involvesDomain } from "../../values/domain-type.ts";
 import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
 import { baseTypeOf, builtinNameOf, isUnknownType, type SqlType } from "../../values/sql-type.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
 import type { ValueEnvironment } from "../../values/value-environment.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
@@ -23,6 +24,7 @@ import { mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import { checksQualifiers } from "./names.ts";
 import type { Clause, NameScope } from "./scope.ts";
+import { literalValue } from "./stored-names.ts";
 
 export const isUnknown = (e: Expression): boolean => isUnknownType(e.dataType);
 
@@ -159,8 +161,9 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.
   if (!isPlain || (category === "T" && text.includes("-") && /\d[^\d.]+\d/.test(text))) binding.markNotReusable();
   const environment = name.startsWith("reg") || category === "C" ? withOwnPath(binding) : binding.context.environment;
-  const value = binding.at(e.location, () => to.parse(text, to.name === "interval" ? typmod : -1, environment));
-  binding.context.onLiteral?.({ statement: binding.text, location: e.location ?? -1, type: to, value });
+  const parse = (): SqlValue => to.parse(text, to.name === "interval" ? typmod : -1, environment);
+  const value = binding.at(e.location, () => literalValue(binding, to, text, parse));
+  binding.definition?.literals?.set(e.location, { type: to, value });
   return { type: "constant", value, dataType: to, typmod: -1, location: e.location };
 }
 

@@ -22,6 +22,16 @@ import type { Collation, CollationUse, SqlType } from "../../values/sql-type.ts"
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { Binding } from "./binding.ts";
+import { lookUp } from "./stored-names.ts";
+
+export function collationNamed(binding: Binding, names: readonly string[]): CollationId | undefined {
+  const { catalog, searchPath } = binding;
+  const [name = "", schema] = names.toReversed();
+  const byName = findCollation(catalog, names, binding.bindings === undefined ? searchPath : []);
+  const byOid = (oid: CollationId | undefined) => (typeof oid === "number" ? catalog.objectOf(oid) : undefined);
+  const own = lookUp(binding, ["collation", name, schema], () => byOid(byName), byOid);
+  return own?.oid ?? (typeof byName === "string" ? byName : undefined);
+}
 
 /** Fails unless the collation exists and the type can have one. */
 export function collationFor(
@@ -32,7 +42,7 @@ export function collationFor(
 ): CollationId {
   const schema = binding.isStored ? undefined : names.at(-2);
   if (schema !== undefined) binding.at(location, () => binding.authority?.requireUsage(binding.catalog, schema));
-  const id = findCollation(binding.catalog, names, binding.searchPath);
+  const id = collationNamed(binding, names);
   if (id === undefined)
     throw binding.error("42704", `collation "${names.join(".")}" for encoding "UTF8" does not exist`, location);
   if (!isCollatable(type))
@@ -44,7 +54,7 @@ export function collationFor(
 /** `e COLLATE name`. `e` is no untyped literal. */
 export function bindCollate(binding: Binding, e: Expression, { collname, location }: CollateClause): Expression {
   const id = collationFor(binding, namesOf(collname), e.dataType, location);
-  if (typeof id === "number") binding.context.onObject?.(id, binding.text);
+  if (typeof id === "number") binding.recordObject(id);
   binding.hasCollations = true;
   const dataType = collatedType(e.dataType, { collation: collationById(binding.catalog, id), strength: "explicit" });
   return hasIcuOrder(dataType) || hasIcuOrder(e.dataType) ? relabeled(e, dataType, location) : { ...e, dataType };

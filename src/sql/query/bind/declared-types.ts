@@ -65,7 +65,7 @@ export function* variableTypes(
       return { type: call.parameterTypes[declared.index] ?? call.resultType, typmod: -1 };
     if (declared.type === "name") {
       try {
-        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => {
+        return binding.within(TYPE_PREFIX + declared.text, { searchPath: binding.searchPath }, () => {
           binding.isStored = false; // the names in a body are checked for each role that runs it
           const name = names.get(declared.text) ?? parseTypeName(declared.text);
           names.set(declared.text, name);

@@ -15,8 +15,7 @@ import { quoteIdentifier } from "../../functions/quote.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { awaited, type Coroutine, runCoroutine } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
-import { firstTarget } from "../../syntax/node-tag.ts";
-import { parseStatements } from "../../syntax/parse-statement.ts";
+import { parseStored } from "../../syntax/stored-text.ts";
 import { hasDomainParts, involvesDomain, partTypesOf } from "../../values/domain-type.ts";
 import { Multirange, Range } from "../../values/range.ts";
 import { baseTypeOf, requireType, type SqlType } from "../../values/sql-type.ts";
@@ -41,8 +40,7 @@ export const asBaseType = (e: Expression): Expression =>
 
 /** True exactly if the value violates the check. */
 function violation(binding: Binding, { domain }: Domain, check: StoredExpression, value: Expression): Expression {
-  const text = `SELECT ${check.sql}`;
-  const node = firstTarget(parseStatements(text)[0]?.node) as Node; // DDL has stored an expression
+  const { node, text } = parseStored(check.sql);
   // As in PostgreSQL 15, VALUE has the collation of the base type, not that of the domain.
   const dataType = requireType(binding.catalog.types, domain.base);
   const expression: Expression =
@@ -54,7 +52,7 @@ function violation(binding: Binding, { domain }: Domain, check: StoredExpression
   scope.clause = "check constraints";
   const negated: Node = { BoolExpr: { boolop: "NOT_EXPR", args: [node] } };
   try {
-    return binding.within(text, check.searchPath, () => binding.binders.expression(binding, scope, negated));
+    return binding.within(text, check, () => binding.binders.expression(binding, scope, negated));
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
     throw new SqlError(error.sqlState, error.message, { ...error.fields, position: undefined }); // of the stored text

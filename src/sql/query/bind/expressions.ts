@@ -173,6 +173,10 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
     if (table.columns.length === 0 && table.value === undefined) scope.recordEmptyRow(table);
     return { ...wholeRow(binding, table), location };
   };
+  const traced = (column: Expression): Expression => {
+    binding.trace?.columns.set(fields, column);
+    return column;
+  };
   if (fields.some((field) => "A_Star" in field)) {
     // Outside a column list, `t.*` is a whole-row reference.
     const [table] = fields.length > 1 ? tablesOfStar(binding, scope, { fields, location: location ?? -1 }) : [];
@@ -183,7 +187,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
   const [last = ""] = names.slice(-1);
   if (names.length === 1) {
     const column = findColumn(binding, scope, last, location);
-    if (column !== undefined) return column;
+    if (column !== undefined) return traced(column);
     const table = findTable(binding, scope, undefined, last, location);
     if (table !== undefined) return rowOf(table);
     throw missingColumn(binding, scope, undefined, last, location);
@@ -199,7 +203,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
   const column = findQualified(binding, table, last, location);
   if (column === undefined) throw missingColumn(binding, scope, name, last, location); // it may be a parameter
   binding.trace?.tables.set(fields, table);
-  return column;
+  return traced(column);
 }
 
 /** A whole-row reference: `SELECT t FROM t`. */
@@ -210,16 +214,18 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   if (table.isScalar === true && only !== undefined) return only.expression;
   // a table has its own row type, with named fields
   const relation = table.relation ?? table.view;
-  const fields = table.columns.map(({ name, expression }) => ({
-    name,
+  // The row of a join keeps the columns that it had.
+  const columns = table.joined === undefined ? table.columns : table.columns.filter(({ name }) => name !== "");
+  const fields = columns.map(({ name, currentName = name, expression }) => ({
+    name: currentName,
     type: expression.dataType,
     typmod: expression.typmod,
   }));
   const dataType = (relation && binding.catalog.types.byOid(relation.rowType)) ?? recordOf(binding, fields);
   const row: Expression = {
     type: "row",
-    args: table.columns.map(({ expression }) => expression),
-    names: (relation ?? table).columns.map(({ name }) => name),
+    args: columns.map(({ expression }) => expression),
+    names: (relation?.columns ?? fields).map(({ name }) => name),
     dataType,
     typmod: -1,
   };
@@ -243,9 +249,21 @@ export function expandStar(binding: Binding, scope: NameScope, star: ColumnRef):
   const tables = tablesOfStar(binding, scope, star);
   binding.context.onStar?.(
     star,
-    tables.flatMap((table) => table.columns.map(({ name }) => ({ table: table.name, name }))),
+    tables
+      .flatMap((table) => {
+        const isShared = scope.tables.some((it) => it !== table && it.name === table.name);
+        return table.columns.map(({ name }) => ({
+          table: table.name,
+          schema: isShared ? table.schema : undefined,
+          name,
+        }));
+      })
+      .filter(({ name }) => name !== ""),
   );
-  const columns = tables.flatMap((table) => table.columns);
+  const all = tables.flatMap((table) => table.columns);
+  const columns = binding.bindings === undefined ? all : all.filter(({ name }) => name !== "");
+  if (binding.trace !== undefined && all.some((it) => it.currentName !== undefined))
+    binding.trace.stars.set(star, columns);
   for (const { expression } of columns) binding.recordColumn(expression);
   return columns;
 }

@@ -29,7 +29,7 @@ export interface FileCall {
 /** Undefined: it is another function. A user's function of the same name takes precedence, if it is on the path. */
 export function fileCallOf(
   { functions = [] }: RangeFunction,
-  lookup: Pick<Binding, "catalog" | "searchPath"> | undefined,
+  lookup: Parameters<typeof visibleRoutines>[0] | undefined,
 ): FileCall | undefined {
   const node = as(as(functions[0], "List")?.items?.[0], "FuncCall");
   const names = namesOf(node?.funcname);
@@ -142,7 +142,6 @@ function versionsOf(statement: object): Map<string, string> {
 
 export function fileScan(binding: Binding, scope: NameScope, range: RangeFunction, call: FileCall): QueryNode {
   const { name, node } = call;
-  binding.context.onCall?.(binding.text, node.location, undefined); // routines/stored-calls-stable
   if (range.is_rowsfrom === true || range.ordinality === true)
     throw notSupported(`${name} with ROWS FROM or WITH ORDINALITY`);
   const options = binding.at(node.location, () => fileOptionsOf(call));

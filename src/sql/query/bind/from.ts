@@ -4,8 +4,10 @@
  */
 
 import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } from "@pgsql/types";
+import { nameKey } from "../../catalog/bindings.ts";
 import { withDeclaredCollation } from "../../catalog/collations.ts";
-import type { Relation, Table, View } from "../../catalog/relation.ts";
+import { extensionViews } from "../../catalog/extensions.ts";
+import type { Relation, Sequence, Table, View } from "../../catalog/relation.ts";
 import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf } from "../../syntax/node-tag.ts";
@@ -32,9 +34,12 @@ import { operation } from "./operations.ts";
 import { guardReads, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
+import { visibleRoutines } from "./routine-resolution.ts";
+import { fieldsOfType } from "./routine-variables.ts";
 import { readableRows, viewRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 import { sessionSet } from "./session-sets.ts";
+import { type Layout, layoutOf, layoutOfType, lookUp, schemaInText, withNames } from "./stored-names.ts";
 
 export interface FromItem {
   readonly node: QueryNode;
@@ -145,31 +150,34 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
   const virtual = findVirtual(binding, schemaname, relname);
   if (virtual !== undefined) return bindVirtual(binding, virtual, alias);
   const relation = findRelation(binding, schemaname, relname, location);
-  binding.context.onRelation?.(range, relation.oid, binding.text);
-  const schema = binding.catalog.schemaOf(relation.schema)?.name;
+  binding.recordRelation(range, relation.oid);
+  const schema = schemaInText(binding, relation);
   const requireSelect = (): void =>
     target === undefined ? requireOnColumns(binding.authority, relation, "r") : undefined;
   if (relation.kind !== "table") requireSelect();
-  if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
+  if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), range, schema);
   if (relation.kind === "view" && binding.context.skipsViews === true)
-    return viewColumns(binding, relation as View, alias, schema);
+    return viewColumns(binding, relation as View, range, schema);
   if (relation.kind === "view") {
-    const item = withViewOwner(binding, relation as View, () => bindView(binding, relation as View, alias, schema));
+    const item = withViewOwner(binding, relation as View, () => bindView(binding, relation as View, range, schema));
     guardReads(binding, relation, idsInOrder(variablesOf(item.node)), target);
     return item;
   }
   const { materialized, partitioning, ...own } = relation as Table;
   if (materialized !== undefined && range.relpersistence === REFRESHED && range.inh === true) {
     binding.reads.delete(relation.oid); // refresh/no-own-rows: only its query is read
-    return bindView(binding, { ...own, ...materialized }, alias, schema);
+    return bindView(binding, { ...own, ...materialized }, range, schema);
   }
   // ONLY reads the storage of a partitioned table, which is empty.
   const isOnly = partitioning !== undefined && range.inh !== true && location !== undefined;
-  const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relname);
+  const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relation.name);
   const rows = target === undefined ? readableRows(binding, node) : node;
   requireSelect();
   guardReads(binding, relation, idsInOrder([...node.columns, node.identity.key]), target);
-  const table = { ...tableOf(binding, alias, relname, node.columns), relation: node.table };
+  const table = {
+    ...tableOf(binding, alias, relname, node.columns, layoutOf(binding, relation as Table)),
+    relation: node.table,
+  };
   const presence = node.identity.key;
   return { node: rows, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };
 }
@@ -177,7 +185,14 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
 const idsInOrder = (variables: readonly Variable[]): readonly number[] => variables.map(({ id }) => id);
 
 function findVirtual(binding: Binding, schema: string | undefined, name: string): VirtualTable | undefined {
-  const schemas = schema === undefined ? withSystemSchema(binding.searchPath) : [schema];
+  const { bindings, catalog } = binding;
+  let schemas = schema === undefined ? withSystemSchema(binding.searchPath) : [schema];
+  if (bindings !== undefined) {
+    if (bindings.names?.[nameKey("relation", name, schema)] !== undefined) return undefined;
+    // No table has hidden it then. The view of an extension may have been moved.
+    const moved = extensionViews(catalog).flatMap((it) => (it.name === name ? it.schema : []));
+    schemas = [...schemas.filter((it) => catalog.schema(it) === undefined), ...moved];
+  }
   return binding.context.findVirtualTable?.(binding.catalog, name, schemas);
 }
 
@@ -229,6 +244,18 @@ export function scanOf(binding: Binding, table: Table, alias: string): QueryNode
   return { type: "scan", table, alias, columns, identity };
 }
 
+export const relationNamed = (
+  binding: Binding,
+  schema: string | undefined,
+  name: string,
+): Table | View | Sequence | undefined =>
+  lookUp(
+    binding,
+    ["relation", name, schema],
+    () => binding.catalog.relation(name, schema === undefined ? binding.searchPath : [schema]),
+    (oid) => binding.catalog.relationOf(oid),
+  );
+
 export function findRelation(
   binding: Binding,
   schema: string | undefined,
@@ -237,7 +264,7 @@ export function findRelation(
 ): Relation {
   const isQualified = schema !== undefined && schema !== "";
   if (isQualified && !binding.isStored) binding.authority?.requireUsage(binding.catalog, schema);
-  const relation = binding.catalog.relation(name, isQualified ? [schema] : binding.searchPath);
+  const relation = relationNamed(binding, isQualified ? schema : undefined, name);
   if (relation === undefined && findVirtual(binding, isQualified ? schema : undefined, name) !== undefined)
     throw notSupported(`changing the system catalog "${name}"`);
   if (relation === undefined)
@@ -261,9 +288,14 @@ const sequenceView = (oid: number, name: string): BoundView => ({
   columns: ["last_value", "log_cnt", "is_called"].map((column, i) => ({ number: i + 1, name: column })),
 });
 
-function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, schema: string | undefined): FromItem {
-  const { sql, searchPath } = view.query;
-  const query = binding.within(sql, searchPath, () => {
+function bindView(
+  binding: Binding,
+  view: BoundView,
+  { alias, relname }: RangeVar,
+  schema: string | undefined,
+): FromItem {
+  const { sql } = view.query;
+  const query = binding.within(sql, view.query, () => {
     const select = as(parseStatements(sql)[0]?.node, "SelectStmt");
     if (select === undefined) throw new SqlError("XX000", `view "${view.name}" has no query`);
     return binding.binders.query(binding, new NameScope(undefined), select);
@@ -276,16 +308,14 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
   });
   const variables = outputs.map(({ variable }) => variable);
   const stored = binding.catalog.relationOf(view.oid);
-  const table = {
-    ...tableOf(binding, alias, view.name, variables),
-    view: stored?.kind === "view" ? stored : undefined,
-  };
+  const own = stored?.kind === "view" ? stored : undefined;
+  const table = { ...tableOf(binding, alias, relname, variables, layoutOf(binding, own)), view: own };
   const node: QueryNode = { type: "project", input: viewRows(binding, view, query.node), outputs };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
 
 /** A view without its rows. */
-function viewColumns(binding: Binding, view: View, alias: Alias | undefined, schema: string | undefined): FromItem {
+function viewColumns(binding: Binding, view: View, { alias, relname }: RangeVar, schema: string | undefined): FromItem {
   const { catalog } = binding;
   const variables = view.columns.map(({ name, number, type, typmod, collation }) => {
     const origin = { tableName: alias?.aliasname ?? view.name, tableOid: view.oid, columnNumber: number };
@@ -296,7 +326,7 @@ function viewColumns(binding: Binding, view: View, alias: Alias | undefined, sch
       origin,
     );
   });
-  const table = { ...tableOf(binding, alias, view.name, variables), view };
+  const table = { ...tableOf(binding, alias, relname, variables, layoutOf(binding, view)), view };
   const node: QueryNode = { type: "values", rows: [], variables };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
@@ -317,18 +347,16 @@ function tableOf(
   alias: Alias | undefined,
   name: string | undefined,
   variables: readonly Variable[],
+  layout?: Layout,
 ): ScopeTable {
   const names = namesOf(alias?.colnames);
   const visibleName = alias?.aliasname ?? name;
-  if (names.length > variables.length) {
+  if (names.length > (layout ?? variables).length) {
     const message = `table "${visibleName ?? ""}" has ${variables.length} columns available but ${names.length} columns specified`;
     throw binding.error("42P10", message);
   }
-  const columns = variables.map((variable, i) => ({
-    name: names[i] ?? variable.name,
-    expression: variableOf(variable),
-  }));
-  return { name: visibleName, columns, hasPlainColumns: true };
+  const columns = variables.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
+  return { name: visibleName, columns: withNames(columns, names, layout), hasPlainColumns: true };
 }
 
 // Subqueries and functions
@@ -389,7 +417,8 @@ function bindFunctions(
   const sets = bound.map((it) => ("call" in it ? it : scalarSet(binding, it.name, it.expression)));
   const results = sets.flatMap(({ variables }) => variables);
   const count = ordinality === true ? binding.variable("ordinality", binding.type("int8")) : undefined;
-  const name = alias?.aliasname ?? columnName(as(functions[0], "List")?.items?.[0] as Node);
+  const written = columnName(as(functions[0], "List")?.items?.[0] as Node);
+  const name = alias?.aliasname ?? written;
   const [only, result] = [bound.length === 1 ? bound[0] : undefined, results[0]];
   // A projection would repeat a volatile call on each rescan.
   const node: QueryNode =
@@ -401,7 +430,7 @@ function bindFunctions(
       ? { type: "functions", functions: sets, ordinality: count, alias: name }
       : { type: "project", input: { type: "one-row" }, outputs: [{ variable: result, expression: only.expression }] };
   const expanded = withFields(binding, node, results);
-  const table = tableOf(binding, alias, name, variablesOf(expanded));
+  const table = tableOf(binding, alias, name, variablesOf(expanded), layoutOfResults(binding, variablesOf(node)));
   if (expanded !== node) {
     const isWhole = results.length === 1 && count === undefined && result?.type.kind === "composite";
     const view = isWhole ? { rowType: result.type.oid, columns: variablesOf(expanded) } : undefined;
@@ -409,10 +438,22 @@ function bindFunctions(
   }
   // FROM generate_series(1, 3) g: the column is called g too, unless it has a name of its own
   const isScalar = results.length === 1;
-  const isUnnamed = isScalar && result?.name === sets[0]?.call.name && alias?.colnames === undefined;
+  const isUnnamed =
+    isScalar && (result?.name === sets[0]?.call.name || result?.name === written) && alias?.colnames === undefined;
   const columns = table.columns.map((column, i) => (i === 0 && isUnnamed ? { ...column, name } : column));
   if (isScalar && count === undefined) return { node, tables: [{ ...table, columns, isScalar }] };
   return withPresence(binding, node, [{ ...table, columns }]);
+}
+
+/** For the columns that `withFields` makes of these. */
+function layoutOfResults(binding: Binding, results: readonly Variable[]): Layout {
+  let width = 0;
+  return results.flatMap((result) => {
+    const [start, fields] = [width, fieldsOfType(result.type)];
+    width += fields?.length ?? 1;
+    const own: Layout = fields === undefined ? [[result.name, 0]] : layoutOfType(binding, result.type, fields);
+    return own.map(([name, at]) => [name, at < 0 ? at : start + at] as const);
+  });
 }
 
 /** One item of ROWS FROM. It is several for `unnest(a, b)`, which means `ROWS FROM (unnest(a), unnest(b))`. */
@@ -461,11 +502,7 @@ function userFunction(
   const [call, definitions] = as(item, "List")?.items ?? [item];
   const node = as(call, "FuncCall");
   const names = namesOf(node?.funcname);
-  if (node === undefined) return undefined;
-  if (binding.catalog.routines(names.at(-1) ?? "").length === 0) {
-    binding.context.onCall?.(binding.text, node.location, undefined); // routines/stored-calls-stable
-    return undefined;
-  }
+  if (node === undefined || visibleRoutines(binding, names).length === 0) return undefined;
   const args = (node.args ?? []).map((arg) =>
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
@@ -502,7 +539,13 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
   const [lefts, rights] = [plain(left.tables), plain(right.tables)];
   const common =
     node.isNatural === true
-      ? [...new Set(lefts.map(({ name }) => name).filter((name) => rights.some((column) => column.name === name)))]
+      ? [
+          ...new Set(
+            lefts
+              .map(({ name }) => name)
+              .filter((name) => name !== "" && rights.some((column) => column.name === name)),
+          ),
+        ]
       : node.usingClause?.map(nameOf);
 
   let condition: Expression | undefined;
@@ -542,7 +585,11 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
       const counts = `${columns.length} columns available but ${names.length} columns specified`;
       throw binding.error("42P10", `join expression "${node.alias.aliasname}" has ${counts}`);
     }
-    const renamed = columns.map((column, i) => ({ ...column, name: names[i] ?? column.name }));
+    const unused = names.values();
+    const renamed = columns.map((column) => {
+      const name = column.name === "" ? undefined : unused.next().value;
+      return name === undefined ? column : { name, expression: column.expression };
+    });
     tables = [{ name: node.alias.aliasname, columns: renamed, hasPlainColumns: true, joined: tables }];
   }
   return { node: join(kind, left.node, right.node, condition), tables };

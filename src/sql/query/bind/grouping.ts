@@ -268,7 +268,7 @@ class GroupedScope implements Grouping {
     if (table === undefined) throw this.#ungrouped(variable, location, isInner);
     const constraint = table.constraints.find(({ type }) => type === "primary-key");
     // A view depends on it.
-    if (constraint !== undefined) this.#binding.context.onObject?.(constraint.oid, this.#binding.text);
+    if (constraint !== undefined) this.#binding.recordObject(constraint.oid);
     const key = { variable: this.#binding.copy(variable), expression: variableOf(variable) };
     const number = this.#keys.push(key) - 1;
     for (const set of this.#sets) set.push(number);

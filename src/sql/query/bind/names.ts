@@ -33,8 +33,7 @@ export function findOwnColumn(
 ): Expression | undefined {
   const found = scope.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-  if (found.length > 0) binding.context.onDepth?.([...ancestors(scope)].length, binding.text);
-  return found[0] && located(binding.recordColumn(found[0].expression, location), location);
+  return found[0] && located(binding.recordColumn(found[0].expression), location);
 }
 
 function columnsNamed(binding: Binding, table: ScopeTable, name: string): ScopeTable["columns"] {
@@ -66,10 +65,10 @@ export function findTable(
       table = found[0];
       break;
     }
-    // A rename leaves an alias in stored SQL. Even there, `public.t` prefers an outer table to an inner alias `t`.
+    // A rename in 0.1.0 left an alias in stored SQL. Even there, `public.t` prefers an outer table.
     if (!checksQualifiers(binding)) table ??= found[0];
   }
-  if (table !== undefined && location !== undefined) binding.onTable?.(table, location);
+  if (table?.isOwnRow === true) binding.recorder?.useRow({ name, schema: table.currentSchema });
   return table;
 }
 
@@ -81,7 +80,7 @@ export function findQualified(
 ): Expression | undefined {
   const found = columnsNamed(binding, table, name);
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-  return found[0] && located(binding.recordColumn(found[0].expression, location), location);
+  return found[0] && located(binding.recordColumn(found[0].expression), location);
 }
 
 function located(expression: Expression, location: number | undefined): Expression {

@@ -194,7 +194,7 @@ function fieldColumns(
   return fields.map(({ name, type, typmod }, index) => {
     const field: Expression = { type: "field", argument, index, dataType: type, typmod };
     return {
-      variable: binding.markAsField(binding.variable(name, type, typmod), record.type, index),
+      variable: binding.onUse(binding.variable(name, type, typmod), () => binding.recordField(record.type, index)),
       expression: isInput ? checkedInput(binding, field) : field,
     };
   });

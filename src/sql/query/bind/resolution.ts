@@ -1,7 +1,7 @@
 /** Resolves calls for the binder, among the built-ins in `functions/` and the session functions. */
 
 import type { Node } from "@pgsql/types";
-import { visibleExtensions } from "../../catalog/extensions.ts";
+import { hasQualifier } from "../../catalog/bindings.ts";
 import { findCast } from "../../functions/casts.ts";
 import type { FunctionDefinition } from "../../functions/define-function.ts";
 import { functionsNamed, operatorsNamed } from "../../functions/function-catalog.ts";
@@ -18,7 +18,7 @@ import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
 import { isRangeType } from "../../values/range-types.ts";
-import { isUnknownType } from "../../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import { signatureNameOf } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -26,6 +26,7 @@ import type { SessionFunction } from "../query-plan.ts";
 import { ALTHING_SCHEMA, findAlthingFunction } from "./althing-calls.ts";
 import type { Binding } from "./binding.ts";
 import { isPostgresCall, isPostgresFunction } from "./postgres-builtins.ts";
+import { extensionsFor, lookUp } from "./stored-names.ts";
 
 export type FoundRoutine =
   | ResolvedFunction
@@ -39,21 +40,22 @@ function visibleDefinitions(
   name: string,
   builtins: readonly FunctionDefinition[],
 ): readonly FunctionDefinition[] {
-  const system = withConstructors(binding, schema, name, isUserSchema(binding, schema) ? [] : builtins);
-  const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
+  const range = rangeNamed(binding, schema, name);
+  const own = isUserSchema(binding, schema) ? [] : builtins;
+  const system = range !== undefined && isRangeType(range) ? [...own, ...constructorsOf(range)] : own;
+  const extensions = extensionsFor(binding, schema);
   return extensions.length === 0 ? system : [...system, ...extensions.flatMap(({ contents }) => contents.named(name))];
 }
 
-/** Adds the constructors of a user-defined range or multirange type with this name. */
-function withConstructors(
-  { catalog, searchPath }: Binding,
-  schema: string | undefined,
-  name: string,
-  others: readonly FunctionDefinition[],
-): readonly FunctionDefinition[] {
-  const found = catalog.userType(name, schema === undefined ? searchPath : [schema]);
-  const type = found && catalog.types.byOid(found.oid);
-  return type !== undefined && isRangeType(type) ? [...others, ...constructorsOf(type)] : others;
+/** A user-defined range or multirange type has constructors with its name. */
+function rangeNamed(binding: Binding, schema: string | undefined, name: string): SqlType | undefined {
+  const { catalog, searchPath } = binding;
+  const byOid = (oid: number | undefined): SqlType | undefined => {
+    const type = oid === undefined ? undefined : catalog.types.byOid(oid);
+    return type !== undefined && isRangeType(type) ? type : undefined;
+  };
+  const byName = () => byOid(catalog.userType(name, schema === undefined ? searchPath : [schema])?.oid);
+  return lookUp(binding, ["range", name, schema], byName, byOid);
 }
 
 /** The signatures with which user-defined functions of this name compete. */
@@ -76,8 +78,12 @@ export function builtinCandidates(
   ];
 }
 
-const isUserSchema = ({ catalog }: Binding, schema: string | undefined): boolean =>
-  schema !== undefined && catalog.schema(schema) !== undefined;
+/** With bindings, the schema may have another name by now. */
+const isUserSchema = ({ catalog, bindings }: Binding, schema: string | undefined): boolean =>
+  schema !== undefined &&
+  (bindings === undefined
+    ? catalog.schema(schema) !== undefined
+    : schema !== "pg_catalog" && hasQualifier(bindings, schema));
 
 /** `public.=` for `OPERATOR(public.=)`. No operator contains a period. */
 export const qualifiedOperator = (names: readonly Node[] | undefined): string => namesOf(names).slice(-2).join(".");
@@ -97,7 +103,7 @@ export function findOperator(
   const definitions = visibleDefinitions(binding, schema, name, operatorsNamed(name));
   try {
     const call = resolveOperator(name, left?.dataType, right.dataType, types, definitions);
-    if (call.oid !== undefined) binding.context.onObject?.(call.oid, binding.text);
+    if (call.oid !== undefined) binding.recordObject(call.oid);
     return call;
   } catch (error) {
     const operands = left === undefined ? [right.dataType] : [left.dataType, right.dataType];
@@ -124,7 +130,7 @@ export function findFunction(
   const schema = names.at(-2);
   const own = schema === ALTHING_SCHEMA ? findAlthingFunction(binding, name, args, form) : undefined;
   if (own !== undefined) return { type: "session", call: own };
-  const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
+  const extensions = extensionsFor(binding, schema);
   const isVisible = (extension: string | undefined): boolean =>
     extension === undefined ? !isUserSchema(binding, schema) : extensions.some((it) => it.object.name === extension);
   const acceptsArguments = ({ argumentTypes, extension }: SessionFunction): boolean =>
@@ -140,15 +146,16 @@ export function findFunction(
     binding.hasSideEffects ||= call.hasSideEffects === true;
     binding.readsSequence ||= call.readsSequence === true;
     const owner = extensions.find(({ object }) => object.name === call.extension);
-    if (owner !== undefined)
-      binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid, binding.text);
+    if (owner !== undefined) binding.recordObject(owner.contents.named(name)[0]?.oid ?? owner.object.oid);
     return { type: "session", call };
   }
   const types = args.map(({ dataType }) => dataType);
   try {
     const definitions = visibleDefinitions(binding, schema, name, functionsNamed(name));
     const found = resolveFunction(name, types, binding.catalog.types, { ...form, schema, definitions });
-    if (found.call.oid !== undefined) binding.context.onObject?.(found.call.oid, binding.text);
+    if (found.call.oid !== undefined) binding.recordObject(found.call.oid);
+    const made = found.type === "scalar" && isRangeType(found.call.resultType) ? found.call.resultType : undefined;
+    if (made !== undefined && made.oid === rangeNamed(binding, schema, name)?.oid) binding.recordObject(made.oid);
     return found;
   } catch (error) {
     if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;

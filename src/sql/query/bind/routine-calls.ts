@@ -73,7 +73,8 @@ export function routineSet(binding: Binding, resolved: ResolvedRoutine, location
   const { call, args } = resolved;
   const { routine, resultType } = call;
   const [output, other] = routine.parameters.filter(isOutput);
-  const name = output !== undefined && other === undefined && output.name !== "" ? output.name : routine.name;
+  const name =
+    output !== undefined && other === undefined && output.name !== "" ? output.name : (resolved.name ?? routine.name);
   const columns = [{ name, type: resultType }];
   const use = resultCollation(binding, resultType, args);
   return {
@@ -112,7 +113,7 @@ export function onlyExpression(node: Node | undefined): Node | undefined {
 
 function mayInline(binding: Binding, routine: Routine): boolean {
   // Dependencies and printed definitions need the call itself.
-  if (binding.context.onObject !== undefined || binding.trace !== undefined) return false;
+  if ((binding.context.onObject ?? binding.context.definition?.recorder ?? binding.trace) !== undefined) return false;
   if (routine.language !== "sql" || routine.routineKind !== "function" || routine.resultType === RECORD_TYPE)
     return false;
   return !routine.isSecurityDefiner && routine.settings.length === 0 && !binding.inlining.includes(routine.oid);
@@ -166,7 +167,7 @@ function boundBody(
     binding.inlining = [...inlining, routine.oid];
     const scope = new NameScope(undefined);
     scope.clause = "WHERE"; // rejects aggregates, window functions and sets
-    return binding.within(statement.text, routine.standardBody?.searchPath ?? binding.searchPath, () => {
+    return binding.within(statement.text, statement.stored ?? { searchPath: binding.searchPath }, () => {
       binding.isStored = routine.standardBody !== undefined;
       return resolveUnknown(binding, binding.binders.expression(binding, scope, node));
     });

@@ -4,15 +4,15 @@
  * Source  PostgreSQL 15, sections 10.3 and 38.5 of its documentation.
  */
 
+import { nameKey } from "../../catalog/bindings.ts";
 import { extensionOfMember } from "../../catalog/extensions.ts";
 import { isInput, isOutput, RECORD_TYPE, type Routine, type RoutineParameter } from "../../catalog/routine.ts";
 import { chooseCandidate, type OverloadCandidate } from "../../functions/choose-candidate.ts";
 import { actualType, isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
 import type { CallForm } from "../../functions/function-resolution.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as } from "../../syntax/node-tag.ts";
-import { parseStatements } from "../../syntax/parse-statement.ts";
-import { requireType, type SqlType } from "../../values/sql-type.ts";
+import { parseStored } from "../../syntax/stored-text.ts";
+import { isUnknownType, requireType, type SqlType } from "../../values/sql-type.ts";
 import { signatureNameOf } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -29,6 +29,8 @@ export interface ResolvedRoutine {
   readonly args: readonly Expression[];
   /** For each argument as written, the index of its parameter. */
   readonly positions: readonly number[];
+  /** As the call has it. The routine may have been renamed since. */
+  readonly name?: string;
 }
 
 interface Match {
@@ -44,10 +46,14 @@ type Candidate = OverloadCandidate<Match | undefined> & { readonly extensionSche
 
 /** The routines with this name in the given schema or on the search path, in the order of the path. */
 export function visibleRoutines(
-  { catalog, searchPath }: Pick<Binding, "catalog" | "searchPath">,
+  { catalog, searchPath, bindings }: Pick<Binding, "catalog" | "searchPath"> & Partial<Pick<Binding, "bindings">>,
   names: readonly string[],
 ): readonly Routine[] {
   const [name = "", schema] = names.toReversed();
+  if (bindings !== undefined) {
+    const oids = new Set(Object.values(bindings.routines?.[nameKey("routine", name, schema)] ?? {}));
+    return [...oids].map((oid) => catalog.objectOf(oid)).filter((it) => it?.kind === "routine");
+  }
   const all = catalog.routines(name);
   if (all.length === 0) return all;
   spend(all.length);
@@ -67,6 +73,23 @@ export function resolveRoutine(
   binding.requireUsage(names.at(-2));
   const routines = visibleRoutines(binding, names);
   if (routines.length === 0) return undefined;
+  const [name = "", schema] = names.toReversed();
+  const [key, types] = [nameKey("routine", name, schema), args.map(({ dataType }) => dataType.oid).join()];
+  const signature = `${types}${form.isVariadic === true ? " variadic" : ""} ${form.argumentNames?.join() ?? ""}`.trim();
+  const known = routines.find(({ oid }) => oid === binding.bindings?.routines?.[key]?.[signature]);
+  const match = (known && matchOf(known, args.length, form)) ?? bestMatch(binding, routines, names, args, form);
+  if (match === undefined) return undefined;
+  if (binding.recorder !== undefined) (binding.recorder.routines[key] ??= {})[signature] = match.routine.oid;
+  return { ...arranged(binding, match, args), name };
+}
+
+function bestMatch(
+  binding: Binding,
+  routines: readonly Routine[],
+  names: readonly string[],
+  args: readonly Expression[],
+  form: CallForm & { readonly isCall?: boolean },
+): Match | undefined {
   const candidates = new Map<string, Candidate>();
   const keyOf = ({ arguments: declared }: Candidate): string =>
     declared.map((name) => binding.catalog.types.byName(name)?.oid).join();
@@ -78,6 +101,7 @@ export function resolveRoutine(
   }
   const hiding = new Set<Routine>();
   const hides = (routine: Routine, { definition, extensionSchema }: Candidate): boolean => {
+    if (binding.bindings !== undefined) return false; // or the call would have found it then
     const at = searchPath.indexOf(catalog.schemaOf(routine.schema)?.name ?? "");
     if (extensionSchema !== undefined) return at < searchPath.indexOf(extensionSchema);
     if (definition !== undefined || at >= searchPath.indexOf("pg_catalog")) return false;
@@ -107,12 +131,12 @@ export function resolveRoutine(
   if (match !== undefined && hiding.has(match.routine)) {
     // Existing indexes and views depend on the built-in function, so DDL rejects such a call in a new definition.
     if (binding.isStored || binding.context.authority === undefined) {
-      binding.context.onHiddenBuiltin?.(match.routine.name, binding.text);
+      if (binding.recorder !== undefined) binding.recorder.hidingRoutine = match.routine.name;
       return undefined;
     }
     binding.usesSession = true; // a query thread plans without an authority
   }
-  return match && arranged(binding, match, args);
+  return match;
 }
 
 /** Resolves the types of a call whose routine is known, with positional arguments. */
@@ -169,7 +193,7 @@ function arranged(binding: Binding, match: Match, args: readonly Expression[]): 
   const { types } = binding.catalog;
   binding.requireInlinedUsage(binding.catalog.schemaOf(routine.schema)?.name);
   (binding.context.authority ?? binding.context.routineAuthority)?.require(routine, "X", routine.routineKind);
-  binding.context.onObject?.(routine.oid, binding.text);
+  binding.recordObject(routine.oid);
   binding.resolvesNames = true; // the routine may have been replaced, also if the statement reads no table
   const declared = routine.parameters.map(({ type }) => requireType(types, type));
   const omitted = inputPositions(routine).filter((at) => !positions.includes(at));
@@ -216,11 +240,14 @@ function convert(binding: Binding, arg: Expression, to: SqlType): Expression {
 }
 
 function boundDefault(binding: Binding, parameter: RoutineParameter | undefined): Expression {
-  const { sql = "NULL", searchPath = [] } = parameter?.default ?? {};
-  const text = `SELECT ${sql}`;
-  const node = as(as(parseStatements(text)[0]?.node, "SelectStmt")?.targetList?.[0], "ResTarget")?.val;
-  if (node === undefined) throw new SqlError("XX000", `the catalog has no expression in "${sql}"`);
+  const stored = parameter?.default ?? { sql: "NULL", searchPath: [] };
+  const { node, text } = parseStored(stored.sql);
   const scope = new NameScope(undefined);
   scope.clause = "DEFAULT expressions";
-  return binding.within(text, searchPath, () => binding.binders.expression(binding, scope, node));
+  return binding.within(text, stored, () => {
+    const e = binding.binders.expression(binding, scope, node);
+    // The value of a literal is in the bindings of this text.
+    const type = binding.catalog.types.byOid(parameter?.type ?? 0);
+    return type === undefined || type.kind === "pseudo" || !isUnknownType(e.dataType) ? e : convert(binding, e, type);
+  });
 }

@@ -3,7 +3,8 @@
  * Source  PostgreSQL 15, sections 38.5.1 and 43.11.1 of its documentation.
  */
 
-import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
+import type { StoredExpression } from "../../catalog/bindings.ts";
+import { bodyTexts, inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { hasState } from "../../sql-error.ts";
 import { LARGE_TEXT, type ParsedStatement, type ParseText, parseStatements } from "../../syntax/parse-statement.ts";
 import { checkBodyLength } from "../../syntax/plpgsql/parse-body.ts";
@@ -12,6 +13,7 @@ import type { CompositeField, CompositeType } from "../../values/record-type.ts"
 import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { Binding, RoutineVariables } from "./binding.ts";
+import { layoutOfType, positionIn } from "./stored-names.ts";
 
 /** The fields of a composite type, or of a `record` whose fields are known. */
 export const fieldsOfType = (type: SqlType): readonly CompositeField[] | undefined =>
@@ -26,7 +28,6 @@ export function columnOrVariable(
 ): Expression {
   const find = (isOptional: boolean): Expression | undefined => {
     const found = binding.at(location, () => variables.find(binding, names, isOptional));
-    if (found !== undefined) binding.context.onParameter?.(location, found.type === "field");
     return found && { ...found, location };
   };
   if (variables.conflicts === "use_variable") return find(false) ?? bindColumn();
@@ -44,9 +45,10 @@ export function columnOrVariable(
   });
 }
 
-export function fieldNamed(argument: Expression, name: string): Expression | undefined {
+export function fieldNamed(binding: Binding, argument: Expression, name: string): Expression | undefined {
   const fields = fieldsOfType(argument.dataType) ?? [];
-  const index = fields.findIndex((field) => field.name === name);
+  const index = positionIn(layoutOfType(binding, argument.dataType, fields), name);
+  if (index >= 0) binding.recordField(argument.dataType, index);
   const field = fields[index];
   return field && { type: "field", argument, index, dataType: field.type, typmod: field.typmod };
 }
@@ -61,14 +63,15 @@ export function sqlVariables(
   const find = (binding: Binding, [name = "", field, more]: readonly string[]): Expression | undefined => {
     const index = /^\$\d+$/.test(name) ? Number(name.slice(1)) - 1 : inputs.indexOf(name);
     if (index < 0 || index >= inputs.length || more !== undefined) return undefined;
-    return field === undefined ? argument(binding, index) : fieldNamed(argument(binding, index), field);
+    return field === undefined ? argument(binding, index) : fieldNamed(binding, argument(binding, index), field);
   };
   return {
     text,
     conflicts: "use_column",
     find: (binding, names) =>
-      (names[0] === routineName && names.length > 1 ? find(binding, names.slice(1)) : undefined) ??
-      find(binding, names),
+      (names[0] === (binding.bindings?.routine ?? routineName) && names.length > 1
+        ? find(binding, names.slice(1))
+        : undefined) ?? find(binding, names),
   };
 }
 
@@ -90,7 +93,12 @@ export function currentType({ catalog }: Binding, type: SqlType): SqlType {
   return type.collationUse === undefined ? current : collatedType(current, type.collationUse);
 }
 
-const bodies = new WeakMap<object, readonly ParsedStatement[]>();
+export interface BodyStatement extends ParsedStatement {
+  /** Absent for a body in quotes. */
+  readonly stored?: StoredExpression;
+}
+
+const bodies = new WeakMap<object, readonly BodyStatement[]>();
 
 /** A quoted body that is too long for the main thread. It is not inlined, and needs `parseLongBody`. */
 export const hasLongBody = ({ source, standardBody }: Routine): boolean =>
@@ -103,13 +111,25 @@ export async function parseLongBody(routine: Routine, parse: ParseText): Promise
 }
 
 /** The statements of an SQL routine. */
-export function statementsOf(routine: Pick<Routine, "source" | "standardBody">): readonly ParsedStatement[] {
+export function statementsOf(routine: Pick<Routine, "source" | "standardBody">): readonly BodyStatement[] {
   let statements = bodies.get(routine);
   if (statements === undefined) {
-    const { form, statements: texts = [routine.source] } = routine.standardBody ?? {};
+    const { statements: texts = [routine.source] } = routine.standardBody ?? {};
     checkBodyLength(texts.reduce((sum, { length }) => sum + length, 0));
-    statements = texts.flatMap((text) => parseStatements(form === "return" ? `SELECT ${text}` : text));
+    statements =
+      routine.standardBody === undefined
+        ? parseStatements(routine.source)
+        : bodyTexts(routine).flatMap((stored) => parseBodyText(routine, stored));
     bodies.set(routine, statements);
   }
   return statements;
 }
+
+export const parseBodyText = (
+  routine: Pick<Routine, "standardBody">,
+  stored: StoredExpression,
+): readonly (ParsedStatement & { readonly stored: StoredExpression })[] =>
+  parseStatements(routine.standardBody?.form === "return" ? `SELECT ${stored.sql}` : stored.sql).map((it) => ({
+    ...it,
+    stored,
+  }));

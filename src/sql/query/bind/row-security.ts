@@ -12,16 +12,16 @@ import type { Authority } from "../../catalog/authority.ts";
 import type { Policy, Table, View } from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as } from "../../syntax/node-tag.ts";
-import { parseStatements } from "../../syntax/parse-statement.ts";
+import { parseStored } from "../../syntax/stored-text.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { conjunction, constantOf, mapChildren, mapSubqueries, variableOf } from "../bound/expression.ts";
+import { conjunction, constantOf, mapChildren, mapSubqueries } from "../bound/expression.ts";
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { toBoolean } from "./coercion.ts";
 import { isOn, requireOnColumns } from "./privileges.ts";
 import { NameScope } from "./scope.ts";
+import { ownRow } from "./stored-names.ts";
 
 export type PolicyCommand = Exclude<Policy["command"], "all">;
 type Scan = QueryNode & { readonly type: "scan" };
@@ -46,9 +46,7 @@ export function isRestricted(authority: Authority | undefined, table: Table): au
 /** `row`: a variable for each column of the table. */
 export function bindPolicy(binding: Binding, table: Table, row: readonly Variable[], node: Node): Expression {
   const scope = new NameScope(undefined);
-  const columns = row.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
-  const currentSchema = binding.catalog.schemaOf(table.schema)?.name;
-  scope.tables = [{ name: table.name, currentSchema, columns, hasPlainColumns: true, relation: table }];
+  scope.tables = [{ ...ownRow(binding, table, row), relation: table }];
   scope.clause = "policy expressions";
   return toBoolean(binding, binding.binders.expression(binding, scope, node), "POLICY");
 }
@@ -85,11 +83,10 @@ function bindStoredPolicy(
   binding: Binding,
   table: Table,
   row: readonly Variable[],
-  { sql, searchPath }: NonNullable<Policy["using"]>,
+  stored: NonNullable<Policy["using"]>,
 ): Expression {
   const isEntered = binding.enclosing.some(({ relation }) => relation.oid === table.oid);
-  const text = `SELECT ${sql}`;
-  const node = as(as(parseStatements(text)[0]?.node, "SelectStmt")?.targetList?.[0], "ResTarget")?.val ?? { List: {} };
+  const { node, text } = parseStored(stored.sql);
   if (isEntered && JSON.stringify(node).includes('"SubLink":'))
     throw new SqlError("42P17", `infinite recursion detected in policy for relation "${table.name}"`);
   binding.enclosing.push({ relation: table, authority: undefined });
@@ -97,7 +94,7 @@ function bindStoredPolicy(
     const bind = (): Expression => bindPolicy(binding, table, row, node);
     return withStableCalls(
       binding,
-      binding.unguarded(() => binding.within(text, searchPath, bind)),
+      binding.unguarded(() => binding.within(text, stored, bind)),
     );
   } finally {
     binding.enclosing.pop();

@@ -22,7 +22,10 @@ import type {
 import { variablesInAll } from "../bound/expression.ts";
 
 export interface ScopeColumn {
+  /** Empty for a column that stored SQL does not know. It cannot be referenced, and is not part of `*`. */
   readonly name: string;
+  /** Set if stored SQL knows the column by another name, or not at all. */
+  readonly currentName?: string | undefined;
   readonly expression: Expression;
 }
 
@@ -44,6 +47,8 @@ export interface ScopeTable {
   readonly view?: { readonly rowType: number; readonly columns: readonly { readonly name: string }[] } | undefined;
   /** Whether the columns can be referenced unqualified and are part of `*`. */
   readonly hasPlainColumns: boolean;
+  /** The row of the table that the expression belongs to. */
+  readonly isOwnRow?: boolean;
   /** A variable that is null where an outer join found no match. */
   readonly presence?: Variable | undefined;
   /** The item is on the nullable side of an outer join. */

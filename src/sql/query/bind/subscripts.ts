@@ -16,6 +16,10 @@ import { coerce } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
 import { operation } from "./operations.ts";
 import type { NameScope } from "./scope.ts";
+import { type Layout, layoutOfType, positionIn } from "./stored-names.ts";
+
+/** The rows whose fields have the names that the text uses. */
+const scopeRows = new WeakSet<Expression>();
 
 /** Binds the `t` of `(t).a` and `(t).*`. These see the column aliases of a table, although its row type does not. */
 export function bindSubscripted(binding: Binding, scope: NameScope, node: Node): Expression {
@@ -25,7 +29,10 @@ export function bindSubscripted(binding: Binding, scope: NameScope, node: Node):
   if (row.type !== "row" || name === undefined) return e;
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     const table = at.tables.find((it) => it.name === nameOf(name) && it.columns[0]?.expression === row.args[0]);
-    if (table !== undefined) return { ...row, names: table.columns.map((column) => column.name) };
+    if (table === undefined) continue;
+    const named = { ...row, args: table.columns.map((it) => it.expression), names: table.columns.map((it) => it.name) };
+    scopeRows.add(named);
+    return named;
   }
   return e; // the argument of an inlined function
 }
@@ -40,7 +47,7 @@ export function bindSubscripts(
   for (let i = 0; i < indirection.length; ) {
     const node = indirection[i] as Node;
     if ("String" in node) {
-      e = fieldOf(binding, e, nameOf(node));
+      e = fieldOf(binding, e, nameOf(node), node);
       i++;
       continue;
     }
@@ -158,12 +165,15 @@ function isOptionalRow({ branches: [first], otherwise }: Expression & { readonly
   return otherwise.type === "row" && tested?.type === "variable" && tested.location === undefined;
 }
 
-export function fieldOf(binding: Binding, e: Expression, name: string): Expression {
-  if (e.dataType.base !== undefined) return fieldOf(binding, asBaseType(e), name);
-  if (e.type === "case" && isOptionalRow(e)) return fieldOf(binding, e.otherwise, name);
+/** `node` has the name. */
+export function fieldOf(binding: Binding, e: Expression, name: string, node?: Node): Expression {
+  if (e.dataType.base !== undefined) return fieldOf(binding, asBaseType(e), name, node);
+  if (e.type === "case" && isOptionalRow(e)) return fieldOf(binding, e.otherwise, name, node);
+  const index = positionIn(layoutOfRow(binding, e), name);
   if (e.type === "row") {
-    const index = e.names?.indexOf(name) ?? (/^f\d+$/.test(name) ? Number(name.slice(1)) - 1 : -1);
     const found = e.args[index];
+    if (found !== undefined && node !== undefined)
+      binding.trace?.fields.set(node, scopeRows.has(e) ? found : (e.names?.[index] ?? name));
     if (found !== undefined) return binding.recordColumn(found);
     const [first] = e.args;
     const table = e.names !== undefined && first?.type === "variable" ? first.variable.tableName : undefined;
@@ -178,12 +188,12 @@ export function fieldOf(binding: Binding, e: Expression, name: string): Expressi
         : `column notation .${name} applied to type ${e.dataType.sqlName}, which is not a composite type`;
     throw binding.error(builtinNameOf(e.dataType) === "record" ? "42703" : "42809", message, e.location);
   }
-  const index = fields.findIndex((field) => field.name === name);
   const field = fields[index];
   if (field === undefined) {
     throw binding.error("42703", `column "${name}" not found in data type ${e.dataType.sqlName}`, e.location);
   }
   binding.recordField(e.dataType, index);
+  if (node !== undefined) binding.trace?.fields.set(node, field.name);
   return { type: "field", argument: e, index, dataType: field.type, typmod: field.typmod, location: e.location };
 }
 
@@ -193,9 +203,31 @@ export function fieldsOf(
   e: Expression,
 ): readonly { readonly name: string; readonly expression: Expression }[] {
   if (e.type === "case" && isOptionalRow(e)) return fieldsOf(binding, e.otherwise);
-  if (e.type === "row")
-    return e.args.map((arg, i) => ({ name: e.names?.[i] ?? `f${i + 1}`, expression: binding.recordColumn(arg) }));
-  const { fields } = e.dataType as Partial<CompositeType>;
-  if (fields === undefined) throw binding.error("42809", `type ${e.dataType.sqlName} is not composite`, e.location);
-  return fields.map(({ name }) => ({ name, expression: fieldOf(binding, e, name) }));
+  if (e.type !== "row" && (e.dataType as Partial<CompositeType>).fields === undefined)
+    throw binding.error("42809", `type ${e.dataType.sqlName} is not composite`, e.location);
+  return layoutOfRow(binding, e).flatMap(([name, at]) => {
+    const arg = e.type === "row" ? e.args[at] : undefined;
+    if (name === "" || at < 0) return [];
+    return { name, expression: arg === undefined ? fieldOf(binding, e, name) : binding.recordColumn(arg) };
+  });
+}
+
+/** The row with another value in the field `name`. */
+export function withFieldValue(binding: Binding, row: Expression, name: string, value: Expression): Expression {
+  const { dataType } = row;
+  const { fields = [] } = dataType as Partial<CompositeType>;
+  const old =
+    row.type === "row"
+      ? row.args
+      : fields.map(
+          ({ type, typmod }, index): Expression => ({ type: "field", argument: row, index, dataType: type, typmod }),
+        );
+  const args = old.with(positionIn(layoutOfRow(binding, row), name), value);
+  return { type: "row", args, names: fields.map((it) => it.name), dataType, typmod: -1 };
+}
+
+function layoutOfRow(binding: Binding, e: Expression): Layout {
+  if (e.type !== "row") return layoutOfType(binding, e.dataType, (e.dataType as Partial<CompositeType>).fields ?? []);
+  const fields = e.args.map((_, i) => ({ name: e.names?.[i] ?? `f${i + 1}` }));
+  return scopeRows.has(e) ? fields.map(({ name }, i) => [name, i]) : layoutOfType(binding, e.dataType, fields);
 }

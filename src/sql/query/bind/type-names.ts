@@ -1,11 +1,13 @@
 /** Resolves type names: `varchar(20)`, `int[]`, `my_schema.mood`. */
 import type { TypeName } from "@pgsql/types";
 import { visibleExtensions } from "../../catalog/extensions.ts";
+import { extensionOfOid } from "../../extensions/available.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Binding } from "./binding.ts";
 import { isPostgresType } from "./postgres-builtins.ts";
+import { lookUp } from "./stored-names.ts";
 
 export function typeOf(
   binding: Binding,
@@ -22,7 +24,7 @@ export function typeOf(
     throw binding.error("0A000", `type ${name} is not supported`, location);
   if (base === undefined) throw binding.error("42704", `type "${parts.join(".")}" does not exist`, location);
   binding.requireInlinedUsage(base.schema);
-  binding.context.onObject?.(base.oid, binding.text);
+  binding.recordObject(base.oid);
   binding.usesCatalogType ||= base.schema !== "pg_catalog" || base.name.startsWith("reg");
   const modifiers = typmods.map((typmod) => {
     const constant = as(typmod, "A_Const");
@@ -59,10 +61,15 @@ const STANDARD_DOMAINS: ReadonlyMap<string, string> = new Map([
 export function findType(binding: Binding, schema: string | undefined, name: string): SqlType | undefined {
   const { types } = binding.catalog;
   if (schema === "information_schema") return types.byName(STANDARD_DOMAINS.get(name) ?? "");
-  if (schema !== undefined) return types.byName(name, schema);
-  for (const path of ["pg_catalog", ...binding.searchPath]) {
-    const type = types.byName(name, path);
-    if (type !== undefined) return type;
-  }
-  return undefined;
+  const system = (schema ?? "pg_catalog") === "pg_catalog" ? types.byName(name, "pg_catalog") : undefined;
+  const builtin = system === undefined || extensionOfOid(system.oid) === undefined ? system : undefined;
+  const byName = (): SqlType | undefined => {
+    if (builtin !== undefined) return undefined;
+    for (const each of schema === undefined ? ["pg_catalog", ...binding.searchPath] : [schema]) {
+      const type = types.byName(name, each);
+      if (type !== undefined) return type;
+    }
+    return undefined;
+  };
+  return lookUp(binding, ["type", name, schema], byName, (oid) => types.byOid(oid)) ?? builtin;
 }

@@ -86,7 +86,7 @@ export class Planner implements Planning {
     this.#binding = binding;
     this.#context = context;
     this.catalog = context.catalog;
-    this.isAnalysis = (context.onRelation ?? context.onColumn ?? context.onStar) !== undefined;
+    this.isAnalysis = (context.onRelation ?? context.definition?.recorder ?? context.onStar) !== undefined;
     this.types = context.catalog.types;
     this.environment = context.environment;
   }
