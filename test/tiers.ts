@@ -50,7 +50,7 @@ const long: readonly string[] = [
  */
 const extended: readonly string[] = [
   "src/cli/commands/{saga,tx-in-doubt}.test.ts",
-  "src/embedded/{node-thread,result-limits}.test.ts",
+  "src/embedded/node-thread.test.ts",
   "src/jobs/{cluster-jobs,sql-jobs}.test.ts",
   "src/protocols/{http2/floods,pg/random-schemas,tiny-chunks}.test.ts",
   "src/server/events.test.ts",

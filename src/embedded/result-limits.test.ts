@@ -1,4 +1,5 @@
 /** sql-session/deliverable-result, for both clients: a statement that throws has changed nothing. */
+// @slow
 import { describe, expect, onTestFinished, test } from "vitest";
 import { remoteSqlSessions } from "../client/sql/remote-sql.ts";
 import { openSql } from "../client/sql/sql.ts";

@@ -154,7 +154,8 @@ export class PointRunner implements PointFrame {
       const rows: SqlRow[] = [];
       count = statement.program(execution, rows);
       run = runOf(statement, count, rows);
-      if (run.type === "rows" && (statement.isWriting || changes.hasNestedWrites) && delivery !== undefined)
+      if (run.type === "rows" && changes.hasNestedWrites) run = { ...run, isComplete: true };
+      if (run.type === "rows" && run.isComplete === true && delivery !== undefined)
         atOnce(runCoroutine(checkResult(this.#session, run, delivery)));
       if (statement.isWriting) changes.finish(execution);
       bytes = changes.bytes;
