@@ -4,6 +4,8 @@ import { findCollation } from "../catalog/collations.ts";
 import { extensionOfMember, extensionViews, installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import { operatorClasses } from "../catalog/operator-classes.ts";
 import type { CollationId, Oid } from "../catalog/relation.ts";
+import { inputTypesOf, type Routine } from "../catalog/routine.ts";
+import { functionsNamed } from "../functions/function-catalog.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -68,9 +70,16 @@ export function hiddenSchemaOf(
     const isShadowed = catalog
       .routines(name)
       .some(({ schema }) => positionOf(schema) >= 0 && positionOf(schema) < position);
-    return position < 0 || isShadowed ? catalog.schemaOf(object.schema)?.name : undefined;
+    const isHidden = position < 0 || isShadowed || (object.kind === "routine" && hasBuiltinTwin(catalog, object));
+    return isHidden ? catalog.schemaOf(object.schema)?.name : undefined;
   }
   return undefined;
+}
+
+/** A call without a schema would find the built-in function. */
+function hasBuiltinTwin({ types }: NameContext["catalog"], routine: Routine): boolean {
+  const own = inputTypesOf(routine).map((oid) => types.byOid(oid)?.name);
+  return functionsNamed(routine.name).some((it) => it.arguments.join() === own.join());
 }
 
 /** `objects`: what the binder resolved the call to. It reports nothing for a built-in function. */
