@@ -243,7 +243,11 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
     await overwrite(client, "y");
     expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
     await lead(client, tablet, 2); // a follower has not read the row so far
-    await call(client, 2, ({ database }) => database.transaction((tx) => Array.fromAsync(tx.scan({ from: "y" }))));
+    await call(client, 2, ({ database }) =>
+      database.transaction(async (tx) => {
+        for await (const _ of tx.scan({ from: "y" }));
+      }),
+    );
     await client.sleep(3_000);
     expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
   }),
