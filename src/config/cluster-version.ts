@@ -12,8 +12,6 @@ import { AlthingError } from "../base/errors.ts";
 
 /** The cluster version that enables each feature. CONTRIBUTING.md says how to add one. */
 export const featureVersions = {
-  /** ALTER TABLE and CREATE INDEX do not block writers, which must record their keys in the table's change log. */
-  "change-log": 2,
   /** The records, commands and calls that 0.2.0 adds. docs/guide/upgrades.md lists what depends on them. */
   "safe-defaults": 3,
 } as const;
@@ -26,7 +24,10 @@ export interface VersionRange {
   readonly max: number;
 }
 
-/** The cluster versions of this build. Raising `min` ends upgrades from the releases before it, and their gates. */
+/**
+ * The cluster versions of this build. Raising `min` ends upgrades from the releases before it, and their gates.
+ * Versions 1 and 2 have the same formats: 0.1.0 could be held at either, and understands both.
+ */
 export const supportedVersions: VersionRange = { min: 1, max: Math.max(...Object.values(featureVersions)) };
 
 export interface FeatureGates {

@@ -7,7 +7,7 @@ import { hasCode } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";
 import { AlarmType } from "../../src/coordination/messages.ts";
 import { StoreSpace } from "../../src/group/snapshots/store-space.ts";
-import { MixedCluster } from "./lib/mixed-builds.ts";
+import { MixedCluster, OLD_VERSION } from "./lib/mixed-builds.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
 
@@ -28,6 +28,11 @@ const reaches = (cluster: MixedCluster, at: number, version: number): Promise<vo
   cluster.until(`node ${at} has version ${version}`, () =>
     cluster.at(at, ({ node }) => node.version.known === version),
   );
+
+const allRespond = (cluster: MixedCluster): Promise<void> =>
+  cluster.until("all members respond", async () => {
+    return (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
+  });
 
 /** Node 1 inserts rows while node 3 changes the table. Returns how many acknowledged rows `condition` misses. */
 async function missingAfter(cluster: MixedCluster, ddl: string, condition: string): Promise<number> {
@@ -51,16 +56,34 @@ describe.each([
   ["alter table stock add tag uuid default gen_random_uuid()", "lot + 0 = -7"],
   ["create index on stock (lot)", "lot = -7"],
 ])("an old node writes while a new one runs %s", (ddl, condition) => {
-  const builds = ["old", "old", "new"] as const;
-
-  test("no row is lost", async () => {
-    await MixedCluster.run({ builds }, async (cluster) => expect(await missingAfter(cluster, ddl, condition)).toBe(0));
-  });
-
-  test("rows are lost if the new node ignores the gate", async () => {
-    await MixedCluster.run({ builds, ignoresGates: true }, async (cluster) => {
-      expect(await missingAfter(cluster, ddl, condition)).toBeGreaterThan(0);
+  test.each([1, OLD_VERSION])("no row is lost at version %i", async (oldVersion) => {
+    await MixedCluster.run({ builds: ["old", "old", "new"], oldVersion }, async (cluster) => {
+      expect(await missingAfter(cluster, ddl, condition)).toBe(0);
     });
+  });
+});
+
+test.each([
+  { ignoresGates: false, misreaders: [] },
+  { ignoresGates: true, misreaders: [1, 2] },
+])("only the gate keeps a new format from old nodes: %j", async ({ ignoresGates, misreaders }) => {
+  await MixedCluster.run({ builds: ["old", "old", "new"], ignoresGates }, async (cluster) => {
+    await reaches(cluster, 3, OLD_VERSION);
+    expect(await cluster.writeNewFormat(3)).toBe(ignoresGates);
+    await cluster.client.sleep(2_000);
+    expect([...cluster.misreaders].sort((a, b) => a - b)).toEqual(misreaders);
+  });
+});
+
+test("a cluster that was held at version 1 opens with the new build, and is finalized to the newest", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "old"], oldVersion: 1 }, async (cluster) => {
+    await query(cluster, 1, "create table t as select 7 as n");
+    for (const node of [1, 2, 3]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    expect(await cluster.writeNewFormat(1)).toBe(false);
+    expect(await finalize(cluster, 1)).toEqual({ from: 1, to: NEWEST });
+    expect(await cluster.writeNewFormat(1)).toBe(true);
+    expect(Number(await query(cluster, 2, "select n from t"))).toBe(7);
   });
 });
 
@@ -74,9 +97,7 @@ test("sequence/in-order begins with the finalized upgrade, and repeats no value 
     await query(cluster, 1, "create sequence s");
     for (const node of [1, 2, 3]) await cluster.restart(node, "new");
     expect(await values()).toEqual([1, 33, 2]);
-    await cluster.until("all members respond", async () => {
-      return (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
-    });
+    await allRespond(cluster);
     await finalize(cluster, 1);
     for (const node of [1, 2]) await reaches(cluster, node, NEWEST);
     expect(await values()).toEqual([65, 66, 67]);
@@ -101,9 +122,7 @@ test("catalog/object-locks: unrelated DDL waits until the upgrade is finalized, 
     };
     expect([await overlaps("a", 1, 2), await overlaps("b", 2, 1), await overlaps("c", 2, 3)]).not.toContain(true);
     await cluster.restart(1, "new");
-    await cluster.until("all members respond", async () => {
-      return (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
-    });
+    await allRespond(cluster);
     await finalize(cluster, 1);
     for (const node of [1, 2]) await reaches(cluster, node, NEWEST);
     expect(await overlaps("d", 1, 2)).toBe(true);
@@ -114,7 +133,7 @@ test("a full disk raises no alarm that an old node does not know", async () => {
   using isFull = vi.spyOn(StoreSpace.prototype, "isFull", "get");
   await MixedCluster.run({ builds: ["old", "new", "new"] }, async (cluster) => {
     const alarms = () => cluster.at(1, ({ node }) => node.store.alarms.map(({ alarm }) => alarm));
-    await reaches(cluster, 2, 1);
+    await reaches(cluster, 2, OLD_VERSION);
     isFull.mockReturnValue(true);
     await cluster.until("each node has raised an alarm", async () => (await alarms()).length >= 3);
     expect(await alarms()).toEqual([AlarmType.NOSPACE, AlarmType.NOSPACE, AlarmType.NOSPACE]);
@@ -142,17 +161,17 @@ test.each(["raft", "paxos"] as const)(
         }
       }
       for (const node of [1, 2]) await cluster.restart(node, "new");
-      await expect(finalize(cluster, 1)).rejects.toThrow(/node 3 \(unknown\) supports only 1; nothing was changed/);
+      await expect(finalize(cluster, 1)).rejects.toThrow(
+        /node 3 \(unknown\) supports only 1 to \d; nothing was changed/,
+      );
       await cluster.restart(3, "new");
       await cluster.install(3, "new");
       await expect(finalize(cluster, 1)).rejects.toThrow(/node 3 does not respond; nothing was changed/);
       await cluster.restart(2, "old");
       await cluster.restart(2, "new");
-      const isPossible = async (): Promise<boolean> =>
-        (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
-      await cluster.until("all members respond", isPossible);
+      await allRespond(cluster);
       expect(cluster.refusals).toEqual([]);
-      expect(await finalize(cluster, 1)).toEqual({ from: 1, to: NEWEST });
+      expect(await finalize(cluster, 1)).toEqual({ from: OLD_VERSION, to: NEWEST });
 
       await cluster.install(3, "old");
       await cluster.until("the old build refuses", () => cluster.refusals.length > 0);
@@ -184,7 +203,7 @@ testSeeds(
     const outcomes: string[] = [];
     await MixedCluster.run({ seed, builds: ["new", "new", "old"] }, async (cluster) => {
       const { client } = cluster;
-      await reaches(cluster, 3, 1);
+      await reaches(cluster, 3, OLD_VERSION);
       await cluster.restart(3, "new");
       await client.sleep(1_500);
       const downgrade = client.sleep(1.6 ** (seed % 12) - 1).then(() => cluster.install(3, "old"));

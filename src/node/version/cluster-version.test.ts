@@ -66,7 +66,7 @@ test("cluster-version/floors-first: a full disk keeps the version pending", asyn
   const [first, second] = [join(2), join(2)];
   second.identity.storeClusterVersion = () => Promise.reject(new AlthingError("DISK_FULL", "Cannot write"));
   await expect(first.version.finalize()).rejects.toThrow("node 2 cannot store the version");
-  expect(first.version.isActive("change-log")).toBe(false);
+  expect(first.version.active).toBe(1);
 });
 
 test("version-floor/too-old-stops: an old node that joins after the check stops, and blocks until it is removed", async () => {

@@ -16,9 +16,9 @@
  * cluster-version/new-cluster. A cluster without tablets starts at the newest version of its connected members at
  *     once. A founder that is absent and older is rejected before it has seen a tablet.
  *
- * Example for cluster-version/floors-first: node 3 reports version 2 in step 1, and is then restarted on its old build.
- * Without step 2 the other nodes would enable change logs, and the writes of node 3 would be missing from a new index.
- * With it node 3 stops, and version 2 stays pending until node 3 is upgraded or removed.
+ * Example for cluster-version/floors-first: node 3 reports version 3 in step 1, and is then restarted on its old build.
+ * Without step 2 the other nodes would run DDL concurrently, while node 3 expects that it locks the whole catalog.
+ * With it node 3 stops, and version 3 stays pending until node 3 is upgraded or removed.
  */
 import { assert } from "../../base/assert.ts";
 import * as c from "../../base/codec.ts";

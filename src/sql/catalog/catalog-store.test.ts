@@ -1,13 +1,11 @@
 import { expect, test } from "vitest";
-import { featureVersions, supportedVersions } from "../../config/cluster-version.ts";
+import { supportedVersions } from "../../config/cluster-version.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 import { CHUNK_STORAGES } from "../storage/row-keys.ts";
 import {
   CLUSTER,
-  decodeCatalogValue,
   decodeObject,
   encodeCatalogValue,
-  encodeObject,
   FIRST_OID,
   headerKey,
   objectKey,
@@ -15,15 +13,9 @@ import {
 } from "./catalog-store.ts";
 import { type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 
-test("catalog/known-formats: a table is stored with a cluster version only while it has a change log", () => {
-  const plain = { kind: "table", name: "stock" } as Table;
-  const logged = { ...plain, changeLog: 7 };
-  expect(decodeCatalogValue(encodeObject(plain))).toEqual(plain);
-  expect(decodeCatalogValue(encodeObject(logged))).toEqual({
-    ...logged,
-    clusterVersion: featureVersions["change-log"],
-  });
-  expect(decodeObject(encodeObject(logged))).toEqual(logged);
+test("catalog/known-formats: a table that 0.1.0 has stored with its cluster version is read without it", () => {
+  const logged = { kind: "table", name: "stock", changeLog: 7 } as Table;
+  expect(decodeObject(encodeCatalogValue({ ...logged, clusterVersion: 2 }))).toEqual(logged);
 });
 
 test("catalog/known-formats: an object of a newer cluster version is rejected", () => {

@@ -119,10 +119,8 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 
 /** catalog/known-formats */
 export function encodeObject(object: CatalogObject): Uint8Array {
-  if (partsOf(object).texts.some(({ bindings }) => bindings !== undefined))
-    return encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] });
-  const hasLog = object.kind === "table" && (object.changeLog ?? object.oldLogs) !== undefined;
-  return encodeCatalogValue(hasLog ? { ...object, clusterVersion: featureVersions["change-log"] } : object);
+  const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
+  return encodeCatalogValue(hasBindings ? { ...object, clusterVersion: featureVersions["safe-defaults"] } : object);
 }
 
 /** catalog/known-formats. Fails with 55000. */

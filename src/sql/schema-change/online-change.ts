@@ -109,8 +109,6 @@ function onlineStart(session: SessionContext, ddl: DdlContext): OnlineStart {
   return async (table) => {
     await ddl.change.lockObject(table); // online-ddl/log-withdrawn
     if (table.changeLog === undefined) {
-      // An older node would not log its writes, so the statement locks the table instead.
-      if (session.services.features?.isActive("change-log") === false) return undefined;
       if (await ddl.rows.hasMoreRows(table, batchRows)) throw new LogNeeded(table.oid);
       return undefined;
     }

@@ -1,12 +1,15 @@
 /**
- * A simulated cluster whose nodes run one of two builds. The *old* build supports only cluster version 1. Like a
- * release from before online schema changes, it does not know the field `changeLog` of a table, and logs no writes.
+ * A simulated cluster whose nodes run one of two builds. The *old* build does not support the newest cluster version.
+ *
+ * A feature of that version exists only here: the new build writes the directory entry `NEW_FORMAT` once the gate is
+ * open. The old build would misread it, so each of its nodes that receives the entry is listed in `misreaders`.
  */
 import { crc32 } from "node:zlib";
 import { assert } from "../../../src/base/assert.ts";
-import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
+import { utf8 } from "../../../src/base/bytes.ts";
 import { Deferred } from "../../../src/base/deferred.ts";
 import { AlthingError, hasCode } from "../../../src/base/errors.ts";
+import { supportedVersions } from "../../../src/config/cluster-version.ts";
 import type { ConsensusEngine, NodeConfig } from "../../../src/config/node-config.ts";
 import { AlthingNode } from "../../../src/node/node.ts";
 import { sleep } from "../../../src/ports/clock.ts";
@@ -19,8 +22,10 @@ import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
-import type { TransactionService } from "../../../src/txn/transaction-service.ts";
 import { configOf } from "./keyspace-scenario.ts";
+
+export const OLD_VERSION: number = supportedVersions.max - 1;
+const NEW_FORMAT = "test/new-format";
 
 export type BuildName = "old" | "new";
 
@@ -46,6 +51,8 @@ export interface MixedOptions {
   readonly founders?: number;
   /** With Paxos. */
   readonly acceptor?: number;
+  /** The newest version of the old build. Default: `OLD_VERSION`. */
+  readonly oldVersion?: number;
   /** The fault of a new build that uses a feature without asking. */
   readonly ignoresGates?: boolean;
 }
@@ -53,6 +60,7 @@ export interface MixedOptions {
 export class MixedCluster {
   /** The reasons for which nodes have rejected to start or to continue, with the node's number. */
   readonly refusals: string[] = [];
+  readonly misreaders: Set<number> = new Set();
   readonly #options: MixedOptions;
   readonly #builds: BuildName[];
   readonly #starts = new Map<number, number>();
@@ -115,6 +123,14 @@ export class MixedCluster {
       assert(this.client.nowMs - startMs < 70_000, what, { refusals: this.refusals });
   }
 
+  /** Uses the feature of the test on a node with the new build. False: its gate is closed. */
+  writeNewFormat(at: number): Promise<boolean> {
+    return this.at(at, async ({ node: { version, coordination } }) => {
+      if (version.active < supportedVersions.max && this.#options.ignoresGates !== true) return false;
+      return await coordination.directory.update({ expect: [], changes: [{ name: NEW_FORMAT, bytes: utf8("new") }] });
+    });
+  }
+
   /** Kills the node, if it runs. It starts again with `build`. */
   async install(node: number, build: BuildName): Promise<void> {
     this.#builds[node - 1] = build;
@@ -142,16 +158,16 @@ export class MixedCluster {
     );
     this.#starts.set(number, (this.#starts.get(number) ?? 0) + 1);
     node.coordination.directory.onChange(() => {
-      if (node.version.isActive("change-log")) this.#wasActivated = true;
+      if (node.version.active === supportedVersions.max) this.#wasActivated = true;
+      if (build === "old" && node.coordination.directory.get(NEW_FORMAT) !== undefined) this.misreaders.add(number);
     });
     let sql: SqlServer | undefined;
     const openSql = (): SqlServer => {
       assert(node.keyspace !== undefined, "the node stores data");
-      const { service } = node.keyspace;
       return new LocalSqlServer({
         ...ports,
-        transactions: build === "old" ? withoutChangeLogs(service) : service,
-        features: this.#options.ignoresGates === true ? { isActive: () => true } : node.version,
+        transactions: node.keyspace.service,
+        features: node.version,
         timeZones: simTimeZones,
         node: number,
         firstDatabase: { name: "althing", owner: "althing" },
@@ -182,14 +198,14 @@ export class MixedCluster {
   }
 
   #configOf(number: number, build: BuildName): NodeConfig {
-    const { consensus = "raft", founders = this.#builds.length, acceptor } = this.#options;
+    const { consensus = "raft", founders = this.#builds.length, acceptor, oldVersion = OLD_VERSION } = this.#options;
     const config = configOf(number, founders, { consensus });
     const members = config.initialMembers?.map((one) => ({ ...one, acceptor: one.id === acceptor }));
     return {
       ...config,
       initialMembers: number <= founders ? members : undefined,
       acceptor: number === acceptor,
-      ...(build === "old" ? { clusterVersionMax: 1 } : {}),
+      ...(build === "old" ? { clusterVersionMax: oldVersion } : {}),
     };
   }
 }
@@ -202,28 +218,5 @@ function failSyncsIf(disk: Ports["disk"], isBroken: () => boolean): void {
     const sync = file.sync.bind(file);
     file.sync = () => (isBroken() ? Promise.reject(new AlthingError("DISK_FAILED", `Cannot sync ${path}`)) : sync());
     return file;
-  };
-}
-
-function withoutChangeLogs(service: TransactionService): TransactionService {
-  const hide = <T>(value: T): T => {
-    if (value instanceof Uint8Array) {
-      const text = fromUtf8(value);
-      return text.includes('"changeLog":') ? (utf8(text.replace('"changeLog":', '"unknown":')) as T) : value;
-    }
-    if (Array.isArray(value)) return value.map(hide) as T;
-    if (typeof value !== "object" || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value;
-    return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, hide(field)])) as T;
-  };
-  return {
-    limits: service.limits,
-    begin: (options) => {
-      const begun = service.begin(options);
-      return {
-        run: async (writes, step) => hide(await begun.run(writes, step)),
-        commit: (writes) => begun.commit(writes),
-        abort: () => begun.abort(),
-      };
-    },
   };
 }
