@@ -48,9 +48,9 @@ const RUN_ROW = 6;
 const SKIPPED_KEYS_MAX = 1_024;
 
 /** The replicated state of a tablet. */
-export type StateView = Pick<TabletView, "range" | "horizon" | "versions" | "versionMerge"> &
-  Pick<RowView, "rows"> &
-  RunReader;
+type StateRows = Pick<TabletView, "range" | "horizon" | "versions"> & Pick<RowView, "rows"> & RunReader;
+
+export type StateView = StateRows & Pick<TabletView, "versionMerge">;
 
 export interface RunRow {
   readonly key: Uint8Array;
@@ -71,14 +71,14 @@ export type StateRow =
  * The rows of a view in the order of the stream. With `range`: only the versions and intents in it. An undefined
  * element means that much garbage was skipped, and that the caller should yield to the event loop.
  */
-export function* stateRows(view: StateView, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
+export function* stateRows(view: StateRows, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
   for (const row of view.versions(range ?? view.range))
     yield row && { type: "version", key: row.key, timestamp: row.timestamp, stored: row.stored };
   yield* transactionRows(view, range);
 }
 
 /** The rows of `stateRows` after the versions. */
-export function* transactionRows(view: StateView, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
+export function* transactionRows(view: StateRows, range?: KeyRange): Generator<StateRow | undefined, void, undefined> {
   for (const space of spaces) {
     if (range !== undefined && space !== "intent") continue;
     for (const [key, bytes] of view.rows(space, space === "intent" ? (range ?? view.range) : undefined))
@@ -87,7 +87,7 @@ export function* transactionRows(view: StateView, range?: KeyRange): Generator<S
   if (range === undefined) for (const run of view.runs) yield* runRows(view, run);
 }
 
-function* runRows(view: StateView, run: ProvisionalRun): Generator<StateRow | undefined, void, undefined> {
+function* runRows(view: StateRows, run: ProvisionalRun): Generator<StateRow | undefined, void, undefined> {
   const out = new ByteWriter();
   encodeRun(out, run);
   yield { type: "run", key: EMPTY_BYTES, bytes: out.finish(), run };
@@ -106,7 +106,7 @@ function* runRows(view: StateView, run: ProvisionalRun): Generator<StateRow | un
 const ROW_BYTES = 64;
 
 /** The size of all rows, `ROW_BYTES` each in addition to their content. Stops once it is above `bytesMax`. */
-export function contentBytesOf(view: StateView, bytesMax: number): number {
+export function contentBytesOf(view: StateRows, bytesMax: number): number {
   let bytes = 0;
   for (const row of stateRows(view)) {
     if (row === undefined) continue;
@@ -143,7 +143,7 @@ type Crc32 = Pick<Kernels, "crc32">;
 
 /** The stream in chunks of at most 256 KiB. */
 export async function* encodeTablet(
-  view: StateView,
+  view: StateRows,
   kernels: Crc32,
   pause: () => Promise<void>,
 ): AsyncGenerator<Uint8Array> {
@@ -154,11 +154,11 @@ export async function* encodeTablet(
 }
 
 /** The stream as one array, built in one step. For tablets that are known to be small. */
-export function packTablet(view: StateView, kernels: Crc32): Uint8Array {
+export function packTablet(view: StateRows, kernels: Crc32): Uint8Array {
   return concatBytes([...chunksOf(view, kernels)].filter((chunk) => chunk !== undefined));
 }
 
-function* chunksOf(view: StateView, kernels: Crc32): Generator<Uint8Array | undefined, void, undefined> {
+function* chunksOf(view: StateRows, kernels: Crc32): Generator<Uint8Array | undefined, void, undefined> {
   const head = new ByteWriter(64);
   encodeRange(head, view.range);
   head.u53(view.horizon);

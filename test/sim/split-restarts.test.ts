@@ -26,7 +26,7 @@ test.each(cases)(
       {
         consensus,
         durationMs: 6_000,
-        network: { meanMs: 0.5, datagram: undefined },
+        network: { datagram: undefined },
         engines: slowWrites((node) => (node === 3 ? 0 : writeMs)),
         faults,
         observe: (node, event) => {

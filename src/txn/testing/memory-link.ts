@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { AlthingError } from "../../base/errors.ts";
-import { term } from "../../base/ids.ts";
+import { logIndex, term } from "../../base/ids.ts";
 import { runToEnd, unlimited } from "../../base/slices.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { Outcome } from "../../group/outcome.ts";
@@ -60,6 +60,7 @@ const TERM = term(1);
 const TICK_MS = 50;
 const RECOVERY_TIMEOUT_MS = 2_000;
 const UNKNOWN: TabletResponse = { type: "unknown" };
+const LOST: Outcome<TabletResult> = { type: "unknown", reason: "result-lost" };
 /** in-flight/until-applied */
 const FENCE: TabletRequest = {
   type: "resolve",
@@ -319,10 +320,10 @@ class MemoryTablet {
       const end = (fault: LocalFault): void => {
         if (fault === "rejected" || !isCurrent())
           return done({ type: "rejected", reason: "overloaded", leader: undefined });
-        if (fault === "lost") return done({ type: "unknown" });
+        if (fault === "lost") return done(LOST);
         const result = this.#participant.apply(command, TERM);
         if (command.type !== "commit") this.#runEffects(leader.step({ type: "applied", command, result }));
-        done(fault === undefined ? { type: "committed", result } : { type: "unknown" });
+        done(fault === undefined ? { type: "committed", index: logIndex(1), result } : LOST);
       };
       link.localCommits++;
       const fault = link.onLocalCommit(command);
