@@ -165,7 +165,7 @@ async function load(system: System, { rows, padding, report }: Setup): Promise<v
   const prng = new Prng(1);
   const words = Array.from({ length: 1_000 }, () => prng.below(2 ** 30).toString(36));
   const text = Buffer.alloc(padding === 0 ? 0 : TEXT_BYTES + padding, " ");
-  for (let at = 0; at < text.length; ) at += 1 + text.write(prng.pick(words), at, "latin1");
+  for (let at = 0; at < text.length;) at += 1 + text.write(prng.pick(words), at, "latin1");
   let offset = 0;
   const lineEnd = (): string => {
     offset = (offset + padding) % TEXT_BYTES;

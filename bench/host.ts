@@ -90,7 +90,7 @@ async function network(): Promise<void> {
     const ms = await timed(async () => {
       const done = Promise.withResolvers<void>();
       onCount = { at: count, resolve: done.resolve };
-      for (let sent = 0; sent < count; ) {
+      for (let sent = 0; sent < count;) {
         for (let i = 0; i < perTurn && sent < count; i++, sent++) client.send(frame);
         await nextTurn();
         while (client.bufferedBytes > 8 * 1024 * 1024) await nextTurn();

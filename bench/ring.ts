@@ -79,7 +79,7 @@ function processorMs(): number {
 /** Millions of operations per second of CPU time. The first 150 ms are a warm-up. */
 function perSecond(run: () => number, operations: number): number {
   let sink = 0;
-  for (const end = processorMs() + 150; processorMs() < end; ) sink += run();
+  for (const end = processorMs() + 150; processorMs() < end;) sink += run();
   let rounds = 0;
   const start = processorMs();
   let now = start;

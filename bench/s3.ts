@@ -217,7 +217,7 @@ async function measure(
 ): Promise<void> {
   const took: number[] = [];
   const isWanted = what.includes(ONLY);
-  for (let left = SECONDS * 1_000; (isWanted && left > 0) || took.length < (isWanted ? ROUNDS_MIN : 1); ) {
+  for (let left = SECONDS * 1_000; (isWanted && left > 0) || took.length < (isWanted ? ROUNDS_MIN : 1);) {
     const run = await round();
     const beganMs = cpuMs();
     await run();

@@ -93,7 +93,7 @@ async function measure(system: StepSystem | AlthingSystem, options: Options): Pr
   const loads = Object.values(starts).map((start) => () => system.order(start));
   await warmUp(system, loads, options);
   const delaysMs: number[] = [];
-  for (const endMs = performance.now() + 2 * options.loadMs; performance.now() < endMs; )
+  for (const endMs = performance.now() + 2 * options.loadMs; performance.now() < endMs;)
     delaysMs.push(await system.firstStepMs());
   column.set("commit to first step (p50)", `${median(delaysMs).toFixed(1)} ms`);
   for (const atOnce of concurrencies) {

@@ -82,7 +82,7 @@ async function fill(engine: SagaEngine, count: number): Promise<number> {
   // Runs that found the worker full are claimed in id order, so the last ones are evicted last.
   const from = idOf(Math.max(0, count - 20_000));
   const isAsleep = async (): Promise<boolean> => {
-    for (let page = await engine.list({ from }); page.length > 0; ) {
+    for (let page = await engine.list({ from }); page.length > 0;) {
       if (page.some(({ wakeMs }) => wakeMs === undefined)) return false;
       page = await engine.list({ from: page.at(-1)?.id ?? from });
     }

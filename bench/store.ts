@@ -43,7 +43,7 @@ for (let round = 0; round < rounds; round++) {
   applyMs = 0;
   let checkpoints = 0;
   let checkpointMs = 0;
-  for (let i = 0; i < KEYS; ) {
+  for (let i = 0; i < KEYS;) {
     const start = performance.now();
     const end = Math.min(i + 5_000, KEYS);
     for (; i < end; i++) {

@@ -72,7 +72,7 @@ async function fill(ports: WalPorts): Promise<number> {
   const body = new Uint8Array(bodyBytes).map((_, i) => (i * 131) & 0xff);
   const bodyCrc = ports.kernels.crc32(body);
   let index = 0;
-  for (let written = 0; written < bytesWanted; ) {
+  for (let written = 0; written < bytesWanted;) {
     const batch: LogRecord[] = [];
     for (let size = 0; size < FLUSH_BYTES; size += bodyBytes) {
       index++;

@@ -19,7 +19,7 @@ if (import.meta.url.includes("/node_modules/") || !existsSync(new URL("../src/cl
 } else {
   process.stderr.write(
     `error: Cannot run althing from source: Node.js ${process.versions.node} does not run TypeScript. ` +
-      "Next: in the clone, run `npm ci`, which installs a current Node.js, and then `npx althing`\n",
+      "Next: install a current Node.js from https://nodejs.org\n",
   );
   process.exitCode = 1;
 }

@@ -1,5 +1,5 @@
 # Build from the root of the repository: docker build -f deploy/Dockerfile -t althing:0.1.0 .
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src

@@ -16,12 +16,12 @@ import { dirname, join } from "node:path";
 import { repositoryTree } from "../test/repository/lib/tree.ts";
 import { type Project, type Tier, testFiles } from "../test/tiers.ts";
 import { changedFiles, testSelector } from "./lib/changes.ts";
+import { lowestNode } from "./lib/manifest.ts";
 import { root } from "./lib/repository.ts";
 import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/step.ts";
 import { missingPackages, missingPackagesText, neededPackages } from "./lib/system-packages.ts";
 import { readTestReport, type TestFile } from "./lib/test-report.ts";
 
-const NODE_MAJOR_MIN = 24;
 const PARALLEL_MAX = 2;
 const UNIT_SHARDS = 2;
 const PROGRESS_MS = 10_000;
@@ -222,10 +222,10 @@ function fail(line: string): never {
 
 if (import.meta.main) {
   const major = Number(process.versions.node.split(".")[0]);
-  if (major < NODE_MAJOR_MIN) {
+  if (major < lowestNode()) {
     fail(
-      `Cannot check under Node.js ${process.versions.node}: the tests need ${NODE_MAJOR_MIN}. ` +
-        "Run it as npm test: npm ci brings Node.js 24 and npm scripts find it first",
+      `Cannot check under Node.js ${process.versions.node}: the tests need ${lowestNode()}. ` +
+        "Install it from https://nodejs.org",
     );
   }
   const reports = mkdtempSync(join(tmpdir(), "althing-check-"));

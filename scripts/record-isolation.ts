@@ -68,7 +68,7 @@ class RecordedServer implements ScriptedServer {
    * effect.
    */
   async settle(running: readonly Running[]): Promise<void> {
-    for (let quiet = 0; quiet < 2; ) {
+    for (let quiet = 0; quiet < 2;) {
       await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
       const pids = running
         .filter(({ result }) => result === undefined)

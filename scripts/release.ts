@@ -18,7 +18,7 @@ import { filesIn, INSTALLED_BYTES_MAX, INSTALLED_FILES_MAX, sizeOf } from "./lib
 import { entryPoints, lowestNode, manifest } from "./lib/manifest.ts";
 import { root } from "./lib/repository.ts";
 
-const { name, version, devDependencies } = manifest();
+const { name, version } = manifest();
 const output = join(root, "dist/release");
 const tarballName = `${name}-${version}.tgz`;
 const tarball = join(output, tarballName);
@@ -105,7 +105,7 @@ run(["attw", tarball, "--profile", "esm-only", "--format", "table-flipped"]);
 const project = install(tarball);
 const size = checkSize(project);
 checkTypes(project);
-const nodeVersions = [`${lowestNode().join(".")}.0`, devDependencies["node"] ?? process.versions.node];
+const nodeVersions = [`${lowestNode()}.0.0`, process.versions.node];
 for (const nodeVersion of nodeVersions) checkOnNode(project, nodeVersion);
 
 const checksum = `${hash("sha256", readFileSync(tarball))}  ${tarballName}`;

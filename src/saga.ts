@@ -111,8 +111,7 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * with this URL, which requires the `pg` package.
  */
 export type JournalSource =
-  | { readonly db: Database; readonly sql?: Sql; readonly endpoints?: readonly string[] }
-  | string;
+  { readonly db: Database; readonly sql?: Sql; readonly endpoints?: readonly string[] } | string;
 
 /** The members that an embedded node has and a client lacks. */
 interface Embedded {

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # The full tier needs Debian 12's packages, and root for mounts and network namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -29,25 +29,18 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest]
-        node: ["22", "24", "26"]
-        include:
-          - os: macos-latest
-            node: "24"
+        os: [ubuntu-latest, macos-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: npm ci
       - run: npm run check
-      # npm scripts use the Node.js 24 in node_modules. These steps run on the matrix's version.
       - run: npm run build && node dist/bundle/main.js demo
-      - if: matrix.node == '22'
-        run: node scripts/lower-using.ts
-      - run: node node_modules/vitest/vitest.mjs run --project unit
+      - run: npx vitest run --project unit
         env:
           ALTHING_TIER: quick

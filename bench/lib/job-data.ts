@@ -117,7 +117,7 @@ function write(
   for (let written = 0; written < megabytes * MB; at = 0) {
     const wanted = Math.min(PAGE_BYTES, megabytes * MB - written);
     while (at < wanted) at = put(page, at, random);
-    for (let done = 0; done < at; ) done += writeSync(fd, page, done, at - done);
+    for (let done = 0; done < at;) done += writeSync(fd, page, done, at - done);
     written += at;
   }
   closeSync(fd);

@@ -23,7 +23,7 @@ function record(line: string): void {
 }
 
 const [file, block, decoder] = [openSync(path, "r"), Buffer.alloc(BLOCK_BYTES), new TextDecoder()];
-for (let position = 0; ; ) {
+for (let position = 0; ;) {
   const length = block.subarray(0, readSync(file, block, 0, BLOCK_BYTES, position)).lastIndexOf(NEWLINE) + 1;
   if (length === 0) break;
   const text = decoder.decode(block.subarray(0, length));

@@ -170,7 +170,7 @@ async function prepareLarge(job: LargeObject): Promise<() => Promise<S3Measure>>
 
 /** Whether a part of a large object, which begins at `offset`, is what was written. */
 function isBlock(part: Buffer, offset: number): boolean {
-  for (let at = 0; at < part.length; ) {
+  for (let at = 0; at < part.length;) {
     const from = (offset + at) % block.length;
     const length = Math.min(part.length - at, block.length - from);
     if (block.compare(part, at, at + length, from, from + length) !== 0) return false;

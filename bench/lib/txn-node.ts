@@ -56,7 +56,7 @@ async function measure(job: TxnJob): Promise<TxnMeasure> {
   const endMs = beganMs + job.seconds * 1_000;
   let next = 0;
   const client = async (): Promise<void> => {
-    for (let nowMs = performance.now(); nowMs < endMs; ) {
+    for (let nowMs = performance.now(); nowMs < endMs;) {
       await transaction(next++);
       const doneMs = performance.now();
       latenciesMs.push(doneMs - nowMs);

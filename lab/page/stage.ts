@@ -7,8 +7,7 @@ import { type Exhibit, type NodeView, type PacketView, packetView } from "../sys
 import { set, svg, write } from "./dom.ts";
 
 export type Selection =
-  | { readonly type: "node"; readonly node: number }
-  | { readonly type: "link"; readonly a: number; readonly b: number };
+  { readonly type: "node"; readonly node: number } | { readonly type: "link"; readonly a: number; readonly b: number };
 
 export interface StageActions {
   select(selection: Selection | undefined): void;

@@ -94,6 +94,9 @@ export async function makeBundle(): Promise<void> {
   writeLicenses(bundleFolder, packages);
 }
 
+/** Without `using`, which is a syntax error to older bundlers, and to an old Node.js before it reaches `versionCheck`. */
+const target = "es2025";
+
 async function bundle(
   entries: readonly string[],
   plugins: readonly Plugin[],
@@ -109,7 +112,7 @@ async function bundle(
     plugins: [onlyAscii, peersOutside, ...plugins],
     build: {
       ssr: true,
-      target: "node22",
+      target,
       outDir: bundleFolder,
       emptyOutDir: false,
       minify: false, // keeps stack traces readable; the compile cache offsets the size
@@ -144,7 +147,7 @@ async function bundleLmdb(plugin: Plugin): Promise<void> {
     plugins: [onlyAscii, plugin],
     build: {
       ssr: true,
-      target: "node22",
+      target,
       outDir,
       minify: false,
       rolldownOptions: {
@@ -160,12 +163,11 @@ async function bundleLmdb(plugin: Plugin): Promise<void> {
 
 /** npm only warns about `engines`, and an old Node.js would otherwise fail at the first use of a missing function. */
 function versionCheck(): string {
-  const [major, minor] = lowestNode();
+  const major = lowestNode();
   return `const { node, bun, deno } = globalThis.process?.versions ?? {};
-const [major, minor] = (node ?? "").split(".").map(Number);
-if (node !== undefined && (bun ?? deno) === undefined && (major < ${major} || (major === ${major} && minor < ${minor}))) {
+if (node !== undefined && (bun ?? deno) === undefined && Number.parseInt(node) < ${major}) {
   const next = "Next: install a current Node.js from https://nodejs.org";
-  throw new Error(\`Cannot load althing: it needs Node.js ${major}.${minor} or newer, this is \${node}. \${next}\`);
+  throw new Error(\`Cannot load althing: it needs Node.js ${major} or newer, this is \${node}. \${next}\`);
 }
 `;
 }

@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { compile } from "watr";
-import { toBase64 } from "../../src/base/base64.ts";
 import { root } from "./repository.ts";
 
 /** The paths without an extension. */
@@ -12,7 +11,7 @@ export const kernelCodePath = (kernel: string): string => `${kernel}-code.ts`;
 
 export function kernelCode(kernel: string): string {
   const name = basename(kernel);
-  const code = toBase64(compile(readFileSync(join(root, `${kernel}.wat`), "utf8")));
+  const code = compile(readFileSync(join(root, `${kernel}.wat`), "utf8")).toBase64();
   return [
     `/** Written by scripts/generate.ts from ${name}.wat; a test compares the two. */`,
     `export const ${name}Code: string =`,

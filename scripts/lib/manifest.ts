@@ -37,9 +37,9 @@ export function entryPoints(): readonly EntryPoint[] {
   });
 }
 
-/** The lowest version of Node.js that `engines` allows. */
-export function lowestNode(): readonly [major: number, minor: number] {
-  const [, major, minor] = /^>=(\d+)\.(\d+)$/.exec(manifest().engines.node) ?? [];
-  if (major === undefined) throw new Error("Cannot read engines.node in package.json: write it as >=MAJOR.MINOR");
-  return [Number(major), Number(minor)];
+/** The lowest major version of Node.js that `engines` allows. */
+export function lowestNode(): number {
+  const [, major] = /^>=(\d+)$/.exec(manifest().engines.node) ?? [];
+  if (major === undefined) throw new Error("Cannot read engines.node in package.json: write it as >=MAJOR");
+  return Number(major);
 }

@@ -12,7 +12,7 @@
  * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
  *     principal's sessions and streams before it applies the next one.
  */
-import { BytesError, hexOf } from "../base/bytes.ts";
+import { BytesError } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { AuditEvent, AuditLog } from "./audit/audit-log.ts";
@@ -314,7 +314,7 @@ export class Authorizer implements AccessControl {
     const owner = this.ownerOf(principal);
     const { restrictions } = principal;
     if (restrictions.length === 0) return owner;
-    const text = restrictionTexts.get(restrictions) ?? hexOf(encodePrincipal({ ...ANONYMOUS, restrictions }));
+    const text = restrictionTexts.get(restrictions) ?? encodePrincipal({ ...ANONYMOUS, restrictions }).toHex();
     restrictionTexts.set(restrictions, text);
     return `${owner} ${text}`;
   }

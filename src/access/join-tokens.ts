@@ -9,7 +9,7 @@
  * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
  *     deposit is also encrypted with the cluster secret.
  */
-import { fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import { fromUtf8, utf8 } from "../base/bytes.ts";
 import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Directory } from "../coordination/directory.ts";
@@ -101,7 +101,7 @@ export class JoinTokens {
   #nameOf(claim: string): string {
     const hash = this.#options.ports.kernels.sha256();
     hash.update(utf8(claim));
-    return PREFIX + hexOf(hash.digest());
+    return PREFIX + hash.digest().toHex();
   }
 
   #box(): SecretBox {

@@ -8,7 +8,6 @@
  */
 import { BoundedMap } from "../base/bounded-map.ts";
 import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
-import { getOrAdd } from "../base/maps.ts";
 import type { Clock } from "../ports/clock.ts";
 
 /** Without either field: a client without credentials. */
@@ -47,7 +46,9 @@ export class MemberVerdicts {
     const text = textOf(claim);
     const known = this.#verdicts.get(text);
     if (known !== undefined && this.#clock.monotonicMs() - known.atMs < FRESH_MS) return undefined;
-    return getOrAdd(this.#asking, text, () => this.#update(claim, text).finally(() => this.#asking.delete(text)));
+    return this.#asking.getOrInsertComputed(text, () =>
+      this.#update(claim, text).finally(() => this.#asking.delete(text)),
+    );
   }
 
   async #update(claim: Claim, text: string): Promise<void> {

@@ -6,7 +6,6 @@
  *     signed request is not valid for another operation or path.
  * signature/expiry. Signatures expire, so a captured request cannot be replayed much later.
  */
-import { toBase64 } from "../base/base64.ts";
 import { equalBytes, utf8 } from "../base/bytes.ts";
 import { hmacSha256, sha256 } from "../base/sha256.ts";
 
@@ -73,11 +72,11 @@ export class MessageSignature {
       ...this.#covered.map((name) => `"${name}": ${headers[name] ?? ""}`),
       `"@signature-params": ${parameters}`,
     ];
-    return `${this.#label}=:${toBase64(hmacSha256(utf8(secret), utf8(lines.join("\n"))))}:`;
+    return `${this.#label}=:${(hmacSha256(utf8(secret), utf8(lines.join("\n")))).toBase64()}:`;
   }
 }
 
-const digestOf = (body: Uint8Array): string => `sha-256=:${toBase64(sha256(body))}:`;
+const digestOf = (body: Uint8Array): string => `sha-256=:${(sha256(body)).toBase64()}:`;
 
 /** A timing-safe comparison: it compares the hashes of both strings. */
 const isSame = (a: string, b: string): boolean => equalBytes(sha256(utf8(a)), sha256(utf8(b)));

@@ -5,7 +5,7 @@
  *
  *     SCRAM-SHA-256$<rounds>:<salt>$<stored key>:<server key>        salt and keys in base64
  */
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { utf8 } from "../base/bytes.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { equalSecrets } from "./equal-secrets.ts";
@@ -49,5 +49,5 @@ export function mockVerifier(seed: Uint8Array, kernels: Kernels): string {
 }
 
 function format(iterations: number, salt: Uint8Array, storedKey: Uint8Array, serverKey: Uint8Array): string {
-  return `SCRAM-SHA-256$${iterations}:${toBase64(salt)}$${toBase64(storedKey)}:${toBase64(serverKey)}`;
+  return `SCRAM-SHA-256$${iterations}:${(salt).toBase64()}$${(storedKey).toBase64()}:${(serverKey).toBase64()}`;
 }

@@ -9,8 +9,6 @@
  * temporary-key/current-role. A key of a role may do only what the role allows now, and only while its user may assume
  *     the role.
  */
-import { toBase64 } from "../base/base64.ts";
-import { hexOf } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Random } from "../ports/random.ts";
 import type { Authorizer } from "./authorizer.ts";
@@ -67,7 +65,7 @@ export class TemporaryKeys {
     }: Pick<TokenOptions, "ttlMs"> & { role?: Role | undefined; policy?: string | undefined },
   ): TemporaryKey {
     const { access, random } = this.#options;
-    const id = `ASIA${hexOf(random.bytes(ID_BYTES)).toUpperCase()}`;
+    const id = `ASIA${random.bytes(ID_BYTES).toHex().toUpperCase()}`;
     const permissions = role?.permissions.filter(({ resource }) => resource.type === "bucket");
     const audience = audienceOf(id) + policy + (role === undefined ? "" : `\0${role.name}`);
     const token = access.issueToken(issuer, { ttlMs, permissions, audience });
@@ -101,7 +99,7 @@ export class TemporaryKeys {
     const restrictions = role === undefined ? principal.restrictions : [...principal.restrictions, role.permissions];
     return {
       principal: atAddress({ ...principal, restrictions }, address),
-      secret: toBase64(digest.subarray(0, SECRET_BYTES)),
+      secret: digest.subarray(0, SECRET_BYTES).toBase64(),
       policy: policy === "" ? undefined : policy,
       hasLostRole: roleName !== undefined && role === undefined,
     };

@@ -12,7 +12,7 @@
  * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
  *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.
  */
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/bytes.ts";
 import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -89,7 +89,7 @@ export class TokenSigner {
     }
     const out = new ByteWriter().varint(isLocal ? LOCAL_KEY : this.version);
     const body = out.raw(encodePrincipal({ ...principal, address: "" })).finish();
-    const text = toBase64(concatBytes([body, this.#kernels.hmacSha256(key, body)]));
+    const text = concatBytes([body, this.#kernels.hmacSha256(key, body)]).toBase64();
     const token = TOKEN_PREFIX + text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
     if (token.length <= TOKEN_LENGTH_MAX) return token;
     const reason = `it would exceed ${TOKEN_LENGTH_MAX} characters; restrict it to fewer or shorter resources`;

@@ -53,12 +53,7 @@ export interface TokenInfo {
 
 /** `details.reason` of the errors that etcd's clients distinguish. */
 export type UserErrorReason =
-  | "user-exists"
-  | "no-such-user"
-  | "role-exists"
-  | "no-such-role"
-  | "role-not-granted"
-  | "permission-not-granted";
+  "user-exists" | "no-such-user" | "role-exists" | "no-such-role" | "role-not-granted" | "permission-not-granted";
 
 export interface Roles {
   role(name: string): Role | undefined;

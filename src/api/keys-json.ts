@@ -16,15 +16,6 @@ import { BytesError, equalBytes, fromValidUtf8, utf8 } from "../base/bytes.ts";
 import { decodeKey, encodeKey, type Key } from "../database/database-key.ts";
 import { float64, type Tuple, type TupleElement } from "../keyspace/tuple.ts";
 
-/** Only Node.js runs this module, and its base64 is many times faster than `base/base64.ts`. */
-declare const Buffer: {
-  from(text: string, encoding: "base64"): Uint8Array & { toString(encoding: "base64"): string };
-  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(encoding: "base64"): string };
-};
-
-const toBase64 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
-
 export type BytesJson = { readonly text: string } | { readonly base64: string };
 export type PartJson =
   | null
@@ -39,15 +30,15 @@ export type KeyJson = BytesJson | { readonly tuple: readonly PartJson[] } | { re
 
 export function valueToJson(bytes: Uint8Array): BytesJson {
   const text = fromValidUtf8(bytes);
-  return text === undefined ? { base64: toBase64(bytes) } : { text };
+  return text === undefined ? { base64: bytes.toBase64() } : { text };
 }
 
 /** The JSON of a stored key. */
 export function keyToJson(stored: Uint8Array): KeyJson {
   const key = keyOf(stored);
-  if (key === undefined) return { stored: toBase64(stored) };
+  if (key === undefined) return { stored: stored.toBase64() };
   if (typeof key === "string") return { text: key };
-  return key instanceof Uint8Array ? { base64: toBase64(key) } : { tuple: key.map(partToJson) };
+  return key instanceof Uint8Array ? { base64: key.toBase64() } : { tuple: key.map(partToJson) };
 }
 
 /** undefined: these stored bytes are not the encoding of any key. */
@@ -64,7 +55,7 @@ function keyOf(stored: Uint8Array): Key | undefined {
 function partToJson(part: TupleElement): PartJson {
   if (typeof part === "bigint") return { integer: String(part) };
   if (part === null || typeof part !== "object") return part;
-  if (part instanceof Uint8Array) return { base64: toBase64(part) };
+  if (part instanceof Uint8Array) return { base64: part.toBase64() };
   return "type" in part ? { float64: floatToJson(part.value) } : part.map(partToJson);
 }
 
@@ -107,6 +98,10 @@ export function bytesOfText(text: string): Uint8Array | undefined {
 
 /** undefined: the string is not canonical base64 with padding (RFC 4648). */
 export function fromBase64(text: string): Uint8Array | undefined {
-  const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? bytes : undefined;
+  try {
+    const bytes = Uint8Array.fromBase64(text);
+    return bytes.toBase64() === text ? bytes : undefined;
+  } catch {
+    return undefined;
+  }
 }

@@ -1,5 +1,4 @@
 /** What the rows of a backup refer to outside themselves: the blobs of files, and the storages of dropped tables. */
-import { toBase64 } from "../base/base64.ts";
 import { compareBytes } from "../base/bytes.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import { BlobFinder } from "../fs/objects/blob-finder.ts";
@@ -93,7 +92,7 @@ export async function droppedRanges(backup: BackupData, pause: Pause): Promise<C
   await eachVersion(backup, databaseRange(garbageDatabase), pause, (key, at, value) => {
     if (value !== undefined) return;
     for (const { from, to } of [storageRange(oidOfKey(key)), chunkRange(oidOfKey(key))])
-      if (to !== undefined) dropped.push({ from: toBase64(from), to: toBase64(to), at });
+      if (to !== undefined) dropped.push({ from: from.toBase64(), to: to.toBase64(), at });
   });
   return dropped;
 }

@@ -71,24 +71,6 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && compareBytes(a, b) === 0;
 }
 
-const HEX_DIGITS = "0123456789abcdef";
-
-export function hexOf(bytes: Uint8Array): string {
-  if (bytes.length <= 32) {
-    let text = "";
-    for (const byte of bytes) text += HEX_DIGITS.charAt(byte >>> 4) + HEX_DIGITS.charAt(byte & 15);
-    return text;
-  }
-  // Appending allocates an object for each byte.
-  const digits = new Uint8Array(2 * bytes.length);
-  for (let i = 0; i < bytes.length; i++) {
-    const byte = bytes[i] ?? 0;
-    digits[2 * i] = HEX_DIGITS.charCodeAt(byte >>> 4);
-    digits[2 * i + 1] = HEX_DIGITS.charCodeAt(byte & 15);
-  }
-  return decoder.decode(digits);
-}
-
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const part of parts) length += part.length;

@@ -1,6 +1,6 @@
 /**
  * Owns    several resources: pass each to `own` once it is open. If the scope ends before `move`, all are closed in
- *         reverse order. Node 22 has no `AsyncDisposableStack`; this is the subset that we need.
+ *         reverse order. Unlike `AsyncDisposableStack`, it calls `close`, and hides no error in a `SuppressedError`.
  */
 export interface AsyncCloseable {
   close(): Promise<void> | void;

@@ -3,13 +3,9 @@
  * The first file that runs. It uses only old syntax and loads the rest later, so that an older Node.js prints a clear
  * error instead of a syntax error.
  */
-const found = process.versions.node.split(".");
-const major = Number(found[0]);
-const minor = Number(found[1]);
-
-if (major < 22 || (major === 22 && minor < 18)) {
+if (Number(process.versions.node.split(".")[0]) < 26) {
   process.stderr.write(
-    "error: Cannot run althing: it needs Node.js 22.18 or newer, this is " +
+    "error: Cannot run althing: it needs Node.js 26 or newer, this is " +
       process.versions.node +
       ". Next: install a current Node.js from https://nodejs.org\n",
   );

@@ -35,5 +35,5 @@ export function setSqlFlags(): void {
   // The parser is one large WebAssembly function. Optimizing it gains little, and the allocator retains 30 MiB.
   setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
   // A transaction calls most functions once, and by default TurboFan compiles a function only after 3,000 calls.
-  if (process.versions.node.startsWith("24.")) setFlagsFromString("--invocation-count-for-turbofan=1000");
+  if (process.versions.node.startsWith("26.")) setFlagsFromString("--invocation-count-for-turbofan=1000");
 }

@@ -130,7 +130,7 @@ export class HttpInodes implements InodeService {
     const to = Math.min(request.to, attributes.size);
     let { response } = first;
     let failures = 0;
-    for (let at = request.from; ; ) {
+    for (let at = request.from; ;) {
       let cause: unknown;
       try {
         for await (const chunk of response.chunks()) {

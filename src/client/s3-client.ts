@@ -176,7 +176,7 @@ export class S3Client {
   /** The objects whose keys begin with `prefix`, in key order. Fails as `send` does, and with REQUEST_INVALID. */
   async *list(call: S3Call, prefix: string, pageSize = 1_000): AsyncGenerator<S3Object, void, undefined> {
     const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(prefix)}`;
-    for (let target = first; ; ) {
+    for (let target = first; ;) {
       const text = await this.#request({ ...call, target }, textIn);
       const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
         const message = `Cannot ${call.action}: the response is not from an S3 server`;

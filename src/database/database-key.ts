@@ -6,7 +6,7 @@
  *   form in which it was written, and `"a"` is a different key from `["a"]`.
  * - Strings sort by code points, bytes as with memcmp.
  */
-import { compareBytes, EMPTY_BYTES, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import { compareBytes, EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { type KeyRange, prefixRange } from "../keyspace/key-range.ts";
 import {
   decodeTuple,
@@ -153,6 +153,6 @@ export function formatKey(key: Key): string {
 function plainOf(part: TupleElement): unknown {
   if (typeof part === "bigint") return String(part);
   if (part === null || typeof part !== "object") return part;
-  if (part instanceof Uint8Array) return `0x${hexOf(part)}`;
+  if (part instanceof Uint8Array) return `0x${(part).toHex()}`;
   return "type" in part ? part.value : part.map(plainOf);
 }

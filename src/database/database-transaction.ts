@@ -211,7 +211,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     let left = limit;
     let snapshot: { readonly at?: Timestamp } = {};
     const { pageRowsMax = PAGE_ROWS_MAX } = this.#calls.limits;
-    for (let rows = Math.min(pageRows, pageRowsMax); left > 0 && rest !== undefined; ) {
+    for (let rows = Math.min(pageRows, pageRowsMax); left > 0 && rest !== undefined;) {
       const requested = Math.min(rows, left);
       const step: TransactionStep = { type: "scan", range: rest, limit: requested, ...snapshot, ...stepOptions };
       const found: ScanResult = await this.#calls.call("scan", () => step, pageIn);

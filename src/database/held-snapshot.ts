@@ -160,7 +160,7 @@ export async function* rowsAt(
   const { pageRowsMax = PAGE_ROWS_MAX } = service.limits;
   const rowsMax = Math.min(PAGE_ROWS_MAX, pageRowsMax);
   let limit = Math.min(PAGE_ROWS, rowsMax);
-  for (let rest: KeyRange | undefined = range; rest !== undefined && !isEmptyRange(rest); ) {
+  for (let rest: KeyRange | undefined = range; rest !== undefined && !isEmptyRange(rest);) {
     const page: ScanResult = await pageAt(service, { range: rest, limit }, at);
     if (page.rows.length > 0) yield page.rows;
     const last = page.rows.at(-1);

@@ -24,7 +24,6 @@
  *     9.0 s   A resumes. Its fenced writes fail, and its next heartbeat aborts `lost`
  */
 import { assert } from "../base/assert.ts";
-import { hexOf } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
@@ -282,7 +281,7 @@ export class Liveness<Data extends object> {
 }
 
 /** Returns a random id. Ids are never reused, so a session that has ended stays ended. */
-export const newSessionId = (random: Pick<Random, "bytes">): string => hexOf(random.bytes(12));
+export const newSessionId = (random: Pick<Random, "bytes">): string => random.bytes(12).toHex();
 
 export function ignoreOperatingError(error: unknown): undefined {
   if (!(error instanceof AlthingError)) throw error;

@@ -8,16 +8,7 @@ export type Int8Type = "number" | "bigint" | "string";
 
 /** The value of a parameter. Objects become JSON. */
 export type SqlParameter =
-  | null
-  | undefined
-  | boolean
-  | number
-  | bigint
-  | string
-  | Date
-  | Uint8Array
-  | readonly unknown[]
-  | object;
+  null | undefined | boolean | number | bigint | string | Date | Uint8Array | readonly unknown[] | object;
 
 /** The rows of a statement, with its command tag. */
 export type SqlRows<Row> = readonly Row[] & {

@@ -64,7 +64,7 @@ export function* tokensOf(script: string): Generator<string> {
 
 /** As `tokensOf`, and also yields each character of punctuation and operators. */
 function* lexemesOf(script: string, hasEscapes = false): Generator<string> {
-  for (let at = 0; at < script.length; ) {
+  for (let at = 0; at < script.length;) {
     const character = script.charAt(at);
     const word = matchAt(WORD, script, at);
     const quote = character === "$" ? matchAt(DOLLAR_QUOTE, script, at) : undefined;
@@ -110,7 +110,7 @@ function afterEscapeString(script: string, from: number): number {
 /** Comments nest. */
 function afterComment(script: string, from: number): number {
   let at = from + 2;
-  for (let depth = 1; depth > 0 && at < script.length; ) {
+  for (let depth = 1; depth > 0 && at < script.length;) {
     const step = script.startsWith("/*", at) ? 1 : script.startsWith("*/", at) ? -1 : 0;
     depth += step;
     at += step === 0 ? 1 : 2;

@@ -94,7 +94,7 @@ describe("CallServer", () => {
     };
     const port = connect({
       echo: (_, call) => {
-        for (const endMs = performance.now() + 0.1; performance.now() < endMs; );
+        for (const endMs = performance.now() + 0.1; performance.now() < endMs;);
         call.respond(bytes());
       },
     });

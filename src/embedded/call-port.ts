@@ -26,7 +26,7 @@ import { decodeError, encodeError } from "./error-wire.ts";
 
 /** A `MessagePort`, a `Worker`, or the `parentPort` of one. */
 export interface Port {
-  postMessage(batch: Uint8Array, transferList: readonly ArrayBuffer[]): void;
+  postMessage(batch: Uint8Array, transferList: ArrayBuffer[]): void;
   on(event: "message", listener: (batch: Uint8Array) => void): unknown;
 }
 

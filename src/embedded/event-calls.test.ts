@@ -9,7 +9,7 @@ function take(queue: EventQueue): Promise<readonly ObservedEvent[]> {
   return new Promise((resolve, reject) => {
     const respond = (body: Uint8Array): void => {
       const events: ObservedEvent[] = [];
-      for (const input = new ByteReader(body); input.remaining > 0; ) events.push(decodeData(input.bytes()));
+      for (const input = new ByteReader(body); input.remaining > 0;) events.push(decodeData(input.bytes()));
       resolve(events);
     };
     queue.take({ options: undefined, respond, fail: reject });

@@ -31,7 +31,7 @@ class Pipe {
     this.#chunks = this.#clientEnd[Symbol.asyncIterator]();
     this.serverEnd.once("close", () => {
       this.#writing?.();
-      // After `end()` the last error is still to be read. Node.js 22.18 omits the EOF if writes were queued.
+      // After `end()` the last error is still to be read.
       if (this.serverEnd.writableEnded) this.#clientEnd.push(null);
       else this.#clientEnd.destroy();
     });

@@ -67,7 +67,7 @@ export class SocketPort implements Port {
   }
 
   #receive(chunk: Buffer, listener: (batch: Uint8Array) => void): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const target = this.#target;
       const copied = chunk.copy(target, this.#filled, at);
       at += copied;

@@ -43,7 +43,7 @@ async function runCopy(
 ): Promise<Uint8Array> {
   const send = (name: SqlCallName, chunk?: Uint8Array): Promise<Uint8Array> => port.call(name, numberedBody(id, chunk));
   const pump = async (): Promise<void> => {
-    for (let isOpen = true; isOpen; ) {
+    for (let isOpen = true; isOpen;) {
       const chunk = read === undefined ? await send("readCopy") : ((await read()) ?? EMPTY_BYTES);
       isOpen = chunk.length > 0;
       if (read !== undefined) await send("writeCopy", chunk);

@@ -272,7 +272,7 @@ function expand(block: Uint8Array, piece: Uint8Array, state: { at: number; last:
   while (at < block.length && length < PIECE_BYTES) {
     const byte = block[at++] as number;
     if (run === 4) {
-      for (const end = length + byte; length < end; ) piece[length++] = last;
+      for (const end = length + byte; length < end;) piece[length++] = last;
       run = 0;
     } else {
       run = byte === last ? run + 1 : 1;

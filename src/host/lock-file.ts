@@ -59,29 +59,18 @@ interface Database {
 }
 
 function openDatabase(path: string): Database {
-  const sqlite = withoutExperimentalWarning(() => process.getBuiltinModule("node:sqlite"));
+  const sqlite = process.getBuiltinModule("node:sqlite");
   // A Node.js that was built without SQLite has no such module, although the types say so.
   if ((sqlite as typeof sqlite | undefined) === undefined) {
     throw new AlthingError(
       "CONFIG_INVALID",
-      `Cannot lock ${path}: this build of Node.js has no node:sqlite; use an official build from version 22.18`,
+      `Cannot lock ${path}: this build of Node.js has no node:sqlite; use an official build`,
     );
   }
   try {
     return new sqlite.DatabaseSync(path, { timeout: 0 });
   } catch (error) {
     throw lockFailure(path, error);
-  }
-}
-
-/** Node 22 warns at the first use that its SQLite is experimental. We depend on a single statement of it. */
-function withoutExperimentalWarning<T>(action: () => T): T {
-  const emitWarning = process.emitWarning.bind(process);
-  process.emitWarning = () => undefined;
-  try {
-    return action();
-  } finally {
-    process.emitWarning = emitWarning;
   }
 }
 

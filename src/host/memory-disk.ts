@@ -4,7 +4,6 @@
  */
 import { totalmem } from "node:os";
 import { AlthingError } from "../base/errors.ts";
-import { getOrAdd } from "../base/maps.ts";
 import type { Disk, DiskFile, DiskLock } from "../ports/disk.ts";
 
 /** A file has only the pages that were written: logs reserve far more than they use. */
@@ -29,7 +28,7 @@ class MemoryFile implements DiskFile {
   async write(buffers: readonly Uint8Array[], offset: number): Promise<void> {
     let at = offset;
     for (const buffer of buffers) {
-      for (let done = 0; done < buffer.length; ) {
+      for (let done = 0; done < buffer.length;) {
         const inPage = at % this.#pageBytes;
         const part = buffer.subarray(done, done + this.#pageBytes - inPage);
         this.#page(Math.floor(at / this.#pageBytes)).set(part, inPage);
@@ -46,7 +45,7 @@ class MemoryFile implements DiskFile {
 
   readNow(target: Uint8Array, offset: number): number {
     const count = Math.max(0, Math.min(target.length, this.#length - offset));
-    for (let done = 0; done < count; ) {
+    for (let done = 0; done < count;) {
       const inPage = (offset + done) % this.#pageBytes;
       const size = Math.min(count - done, this.#pageBytes - inPage);
       const page = this.#pages.get(Math.floor((offset + done) / this.#pageBytes));
@@ -73,7 +72,7 @@ class MemoryFile implements DiskFile {
   async close(): Promise<void> {}
 
   #page(number: number): Uint8Array {
-    return getOrAdd(this.#pages, number, () => new Uint8Array(this.#pageBytes));
+    return this.#pages.getOrInsertComputed(number, () => new Uint8Array(this.#pageBytes));
   }
 }
 

@@ -203,7 +203,7 @@ class NodeFile implements DiskFile {
     for (const buffer of left) length += buffer.length;
     this.#inProgress++;
     try {
-      for (let at = offset; length > 0; ) {
+      for (let at = offset; length > 0;) {
         const direct =
           options?.isCold === true ? await this.#health.direct.write(this.#fd, left, at, length) : undefined;
         const written =
@@ -347,7 +347,7 @@ class NodeFile implements DiskFile {
   }
 
   async #writeZeroes(from: number, to: number): Promise<void> {
-    for (let at = from; at < to; ) at += await this.#writeInPool([ZEROES.subarray(0, to - at)], at);
+    for (let at = from; at < to;) at += await this.#writeInPool([ZEROES.subarray(0, to - at)], at);
   }
 
   /** XFS preallocates up to twice the size of a growing file. Truncating the file to its own length frees that. */

@@ -1,5 +1,4 @@
 /** The TimeZones port with the time zone database that ships with Node.js. */
-import { getOrAdd } from "../base/maps.ts";
 import type { TimeZones, ZoneOffset } from "../ports/time-zones.ts";
 import { zoneAliases } from "./zone-aliases.ts";
 
@@ -116,7 +115,7 @@ const formats = new Map<string, Intl.DateTimeFormat>();
 
 function formatOf(locale: string, timeZone: string, timeZoneName: "longOffset" | "short"): Intl.DateTimeFormat {
   const key = `${locale} ${timeZone} ${timeZoneName}`;
-  return getOrAdd(formats, key, () => new Intl.DateTimeFormat(locale, { timeZone, timeZoneName }));
+  return formats.getOrInsertComputed(key, () => new Intl.DateTimeFormat(locale, { timeZone, timeZoneName }));
 }
 
 const partOf = (format: Intl.DateTimeFormat, at: Date): string =>

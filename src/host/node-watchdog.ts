@@ -53,9 +53,7 @@ export class NodeWatchdog implements Watchdog {
   }
 
   cpuMs(): number {
-    // Before 22.19 Node.js reports only the whole process, which includes the threads of the garbage collector.
-    const { user, system } =
-      typeof process.threadCpuUsage === "function" ? process.threadCpuUsage() : process.cpuUsage();
+    const { user, system } = process.threadCpuUsage();
     return (user + system) / 1_000;
   }
 

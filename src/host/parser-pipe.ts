@@ -21,7 +21,7 @@ export function receiveMessages(pipe: Socket, onMessage: (message: Buffer) => vo
   let target = length;
   let filled = 0;
   pipe.on("data", (chunk: Buffer) => {
-    for (let at = 0; at < chunk.length || filled === target.length; ) {
+    for (let at = 0; at < chunk.length || filled === target.length;) {
       const copied = chunk.copy(target, filled, at);
       at += copied;
       filled += copied;

@@ -56,7 +56,7 @@ async function frameOf(input: Input, magic: Buffer): Promise<ZstdFrame> {
 /** Yields the header, and then one block at a time. */
 async function* chunksOf(input: Input, head: Buffer, flags: number): AsyncGenerator<Uint8Array, void, undefined> {
   yield head;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const front = await input.read(3);
     const header = front.readUIntLE(0, 3);
     isLast = (header & 1) === 1;

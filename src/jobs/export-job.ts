@@ -53,7 +53,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
       ssr: { noExternal: true },
       build: {
         ssr: entry,
-        target: "node22",
+        target: "node26",
         write: false, // vite reports an unresolved import only after it has written the bundle
         minify: false,
         rolldownOptions: {

@@ -314,7 +314,7 @@ function readSome(page: Uint8Array): number {
 /** Diagnostics are dropped if stderr has no reader. */
 function writeAll(fd: 1 | 2, bytes: Uint8Array): void {
   try {
-    for (let at = 0; at < bytes.length; ) at += retryAgain(() => writeSync(fd, bytes, at));
+    for (let at = 0; at < bytes.length;) at += retryAgain(() => writeSync(fd, bytes, at));
   } catch (error) {
     const isClosed = errnoOf(error) === "EPIPE";
     if (isClosed && fd === 2) return;

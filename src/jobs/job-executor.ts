@@ -16,7 +16,6 @@ import { pathToFileURL } from "node:url";
 import { Worker } from "node:worker_threads";
 import { constants, crc32, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { AlthingError, hasCode } from "../base/errors.ts";
-import { getOrAdd } from "../base/maps.ts";
 import { moduleTypeAdvice } from "../host/module-type.ts";
 import { KeySample } from "../mapreduce/engine/key-sample.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
@@ -386,7 +385,7 @@ class AttemptFiles {
   }
 
   open(name: string): OutputFile {
-    return getOrAdd(this.#open, name, () => new OutputFile(join(this.#directory, name), this.#disk));
+    return this.#open.getOrInsertComputed(name, () => new OutputFile(join(this.#directory, name), this.#disk));
   }
 
   /** Returns the names of the files that were open. */

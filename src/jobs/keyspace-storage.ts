@@ -3,7 +3,7 @@
  * table or query. All come from one snapshot (`database/held-snapshot.ts`), which tasks read in one range per tablet.
  */
 import { snapshotRoutes } from "../api/jobs.ts";
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { timestamp } from "../base/timestamp.ts";
@@ -88,7 +88,7 @@ export class KeyspaceStorage implements JobStorage {
   async #filesIn(path: string, snapshot: HeldSnapshot, requested: KeyRange): Promise<readonly StoredFile[]> {
     const { from, to = from } = requested; // both kinds of input are bounded
     // Tablets that split meanwhile are read through the same ranges.
-    const request = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at: snapshot.at };
+    const request = { from: { stored: from.toBase64() }, to: { stored: to.toBase64() }, at: snapshot.at };
     const { parts } = await this.#api.call(snapshotRoutes.parts, request);
     const files = parts.map((part) => {
       const range = { from: fromBase64(part.from), to: fromBase64(part.to) };
@@ -246,7 +246,7 @@ async function* pagesIn(
 
 /** A snapshot and key range are encoded in the version of their file. */
 const versionOf = (snapshot: HeldSnapshot, { from, to }: KeyRange): string =>
-  JSON.stringify([snapshot, toBase64(from), to === undefined ? null : toBase64(to)]);
+  JSON.stringify([snapshot, from.toBase64(), to === undefined ? null : to.toBase64()]);
 
 function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly range: KeyRange } {
   const [snapshot, from, to] = JSON.parse(version) as [HeldSnapshot, string, string | null]; // written above

@@ -44,7 +44,7 @@ export class LocalStorage implements JobStorage {
     const fd = opened(file);
     try {
       const page = new Uint8Array(Math.min(PAGE_BYTES, to - from));
-      for (let at = from; at < to; ) {
+      for (let at = from; at < to;) {
         const length = readSync(fd, page, 0, page.length, at);
         // Check after each read, because most splits end before their file does.
         if (versionOf(fstatSync(fd)) !== file.version) throw inputChanged(file.path);

@@ -1,6 +1,6 @@
 /** A view or a query as the input of a job. A node runs it (`protocols/api/job-sql.ts`), and sends JSON lines. */
 import { jobSqlRoutes } from "../api/jobs.ts";
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import type { ApiClient } from "../client/http/api-client.ts";
@@ -33,7 +33,7 @@ export class QueryInput {
 
   /** If the node fails after the first bytes, the task fails: another node may return the rows in another order. */
   async *lines(input: string, at: number, part: KeyRange | undefined): AsyncGenerator<Uint8Array, void, undefined> {
-    const range = part && { from: { stored: toBase64(part.from) }, to: { stored: toBase64(part.to ?? part.from) } };
+    const range = part && { from: { stored: part.from.toBase64() }, to: { stored: (part.to ?? part.from).toBase64() } };
     const body = Buffer.from(JSON.stringify({ input, at, range }));
     const headers = { "content-type": "application/json" };
     const request = { method: "POST", path: `${API_PREFIX}job-sql/rows`, headers, body, readOnly: true };

@@ -62,7 +62,7 @@ test.each([
     for (let seed = 1; seed <= 12; seed++) {
       const prng = new Prng(seed);
       const frames: Uint8Array[] = [];
-      for (let at = 0; at <= text.length; ) {
+      for (let at = 0; at <= text.length;) {
         const length = prng.pick([0, 1, 4, prng.below(60), 260]);
         frames.push(frameOf(text.slice(at, at + length), seed % 2 === 0 || prng.below(2) === 0));
         if (prng.below(4) === 0) frames.push(skippable);

@@ -181,7 +181,7 @@ export class S3Sink implements OutputSink {
       length = 0;
     };
     for await (const chunk of chunks) {
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         if (length === part.length) await flush();
         const piece = chunk.subarray(at, at + part.length - length);
         part.set(piece, length);
@@ -214,7 +214,7 @@ export class S3Sink implements OutputSink {
   /** Aborts the uploads whose names begin with `name`. Returns whether there were any. */
   async #abortListed(call: S3Call, name: string): Promise<boolean> {
     let hasFound = false;
-    for (let isTruncated = true; isTruncated; ) {
+    for (let isTruncated = true; isTruncated;) {
       const { text } = await this.#send(call, { target: `/?uploads=&prefix=${encode(this.#prefix + name)}` });
       const page = await readXml(text, "ListMultipartUploadsResult");
       const uploads = childrenOf(page, "Upload");

@@ -51,7 +51,7 @@ export class S3Storage implements JobStorage {
     const call = callFor(path);
     const rejected: S3Call["rejected"] = (status, reason) =>
       [404, 412, 416].includes(status) ? inputChanged(path) : call.rejected(status, reason);
-    for (let at = from, breaks = 0; at < (to ?? size); ) {
+    for (let at = from, breaks = 0; at < (to ?? size);) {
       const before = at;
       const headers = { range: `bytes=${at}-${to === undefined ? "" : to - 1}`, "if-match": version };
       const response = await this.#client.send({ ...call, rejected, target, headers });

@@ -42,7 +42,7 @@ export class TaskDisk {
   write(fd: number, bytes: Uint8Array): void {
     try {
       if (this.#reserveBytes > 0) this.#reserve(bytes.length);
-      for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at);
+      for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at);
     } catch (error) {
       throw this.#fail(error);
     }

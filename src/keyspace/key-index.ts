@@ -166,14 +166,14 @@ export class KeyIndex {
   #search(bytes: Uint8Array, start: number, length: number): void {
     const leaves = this.#leaves;
     let low = 0;
-    for (let high = leaves.length - 1; low < high; ) {
+    for (let high = leaves.length - 1; low < high;) {
       const middle = (low + high + 1) >>> 1;
       if (this.#compare((leaves[middle] as Int32Array)[1] as number, bytes, start, length) <= 0) low = middle;
       else high = middle - 1;
     }
     const leaf = leaves[low];
     let position = 1;
-    for (let end = (leaf?.[0] ?? 0) + 1; position < end; ) {
+    for (let end = (leaf?.[0] ?? 0) + 1; position < end;) {
       const middle = (position + end) >>> 1;
       if (this.#compare((leaf as Int32Array)[middle] as number, bytes, start, length) < 0) position = middle + 1;
       else end = middle;

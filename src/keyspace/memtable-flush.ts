@@ -23,8 +23,8 @@ export function* flushSteps(
   const sink = new SegmentSink({ ...options, limits, capacity, level: committed.topLevel + 1 });
   const retention = { horizon, cleared, others: committed.layers };
   let work = 0;
-  for (const merge = new VersionMerge(memtables, [], range, {}); merge.next(); ) {
-    for (let isLast = false; !isLast; ) {
+  for (const merge = new VersionMerge(memtables, [], range, {}); merge.next();) {
+    for (let isLast = false; !isLast;) {
       const row = merge.nextRetained(retention);
       isLast = row === undefined;
       if (row !== undefined) sink.add(merge.keyBytes, merge.keyLength, row);

@@ -51,7 +51,7 @@ export function* digestSteps(
   };
   const { merge, retention } = view.versionMerge(range ?? view.range);
   while (merge.next()) {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const row = merge.nextRetained(retention);
       isLast = row === undefined;
       if (row !== undefined) {

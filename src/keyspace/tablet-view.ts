@@ -98,7 +98,7 @@ export class TabletView implements VersionReader {
     const countOf = (): number => (live === undefined ? 0 : Math.min(live.count, live.table.count));
     const count = countOf();
     const layers = this.manifest.committed.layersIn(range);
-    for (const merge = new VersionMerge(this.memtables, layers, range, { reverse }); merge.next(); ) {
+    for (const merge = new VersionMerge(this.memtables, layers, range, { reverse }); merge.next();) {
       const row = merge.rowAt(at);
       if (row?.kind !== RowKind.put && !withDeleted) continue;
       const key = merge.key();
@@ -116,7 +116,7 @@ export class TabletView implements VersionReader {
     const { committed, cleared } = this.manifest;
     const merge = new VersionMerge(this.memtables, committed.layersIn(range), range, { reverse, isShort: true });
     const rows: ShortRows = [];
-    for (let gap = 0, bytes = 0; rows.length < limit && merge.next(); ) {
+    for (let gap = 0, bytes = 0; rows.length < limit && merge.next();) {
       const row = merge.rowAt(at);
       if (row?.kind !== RowKind.put || (cleared.length > 0 && !this.#visible(merge.key(), versionOf(row)))) {
         if (++gap > gapKeysMax) return undefined;
@@ -140,7 +140,7 @@ export class TabletView implements VersionReader {
       layer.filter((part) => newestOf(part) > after && oldestOf(part) <= upTo),
     );
     let left = keysMax;
-    for (const merge = new VersionMerge(memtables, layers, range, {}); merge.next(); )
+    for (const merge = new VersionMerge(memtables, layers, range, {}); merge.next();)
       if (left-- === 0 || (merge.rowAt(upTo)?.stamp ?? 0) > after) return merge.key();
     return undefined;
   }
@@ -152,7 +152,7 @@ export class TabletView implements VersionReader {
    */
   *versions(requested: KeyRange): Generator<VersionRow | undefined, void, undefined> {
     const { merge, retention } = this.versionMerge(requested);
-    for (let skipped = 0; merge.next(); ) {
+    for (let skipped = 0; merge.next();) {
       let key: Uint8Array | undefined;
       for (let row = merge.nextRetained(retention); row !== undefined; row = merge.nextRetained(retention)) {
         const { timestamp, value } = versionOf(row);

@@ -119,7 +119,7 @@ class PageWriter {
   #addKey(upTo: number): VersionPosition | undefined {
     const [out, merge, after] = [this.#out, this.#merge, this.#after];
     const { keyBytes: key, keyLength: length } = merge;
-    for (let bound = upTo; ; ) {
+    for (let bound = upTo; ;) {
       this.#units += INSPECT_UNITS;
       const row = merge.rowAt(bound);
       if (row === undefined) return undefined;

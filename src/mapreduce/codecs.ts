@@ -7,8 +7,7 @@
  *
  * Example: `tuple(str, desc(u32))` sorts ["ann", 9], ["ann", 7], ["bob", 8].
  */
-import { fromBase64, toBase64 } from "../base/base64.ts";
-import { hexOf } from "../base/bytes.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import { isOpaqueIterable } from "../base/opaque-iterable.ts";
 import { isPlain } from "../base/realm.ts";
@@ -192,7 +191,7 @@ export function toOutput(this: Readonly<Record<string, unknown>>, name: string, 
 }
 
 /** The text of a `bytea` in SQL. */
-export const bytesText = (value: Uint8Array): string => `\\x${hexOf(value)}`;
+export const bytesText = (value: Uint8Array): string => `\\x${(value).toHex()}`;
 
 /** As `jsonText`, for the `jsonl()` of a later stage: a large number remains a number. */
 export function jsonLine(value: unknown): string {
@@ -218,7 +217,7 @@ function rejectLossy(value: unknown, original: unknown): unknown {
 
 function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const original = this[name]; // before `toJSON`
-  if (original instanceof Uint8Array) return `b${toBase64(original)}`;
+  if (original instanceof Uint8Array) return `b${(original).toBase64()}`;
   if (typeof original === "bigint") return `i${original}`;
   if (typeof value === "string") return `s${value}`;
   return isNonFinite(value) ? `n${String(value)}` : rejectLossy(value, original);

@@ -62,7 +62,7 @@ export class Slice {
     if (action.takeWords?.(bytes, this.from, to, value) === true) return;
     const word = new Slice(bytes, 0, 0);
     const words = textWords();
-    for (let from = this.from; from < to; ) {
+    for (let from = this.from; from < to;) {
       const count = words.read(bytes, from, to);
       const { edges, shift, generation } = words;
       from = words.end;

@@ -27,7 +27,7 @@
  */
 
 import { assert } from "../base/assert.ts";
-import { BytesError, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, incarnation, logIndex, nodeId as nodeIdOf } from "../base/ids.ts";
@@ -359,7 +359,7 @@ function parseKey(identity: unknown, secret: unknown): { readonly key?: ClusterK
 
 async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, key } = identity;
-  const keys = key === undefined ? {} : { clusterIdentity: hexOf(key.identity), clusterSecret: hexOf(key.secret) };
+  const keys = key === undefined ? {} : { clusterIdentity: key.identity.toHex(), clusterSecret: key.secret.toHex() };
   const removedNodes = identity.removed && Object.fromEntries(identity.removed);
   const fields = {
     nodeId,

@@ -25,8 +25,7 @@ import { type Clock, named } from "./clock.ts";
 const SHORT_SLICES = 4;
 
 export type JobResult<T> =
-  | { readonly type: "done"; readonly value: T }
-  | { readonly type: "failed"; readonly error: unknown };
+  { readonly type: "done"; readonly value: T } | { readonly type: "failed"; readonly error: unknown };
 
 interface Job {
   /** Names the job in reports of a blocked event loop. */

@@ -158,7 +158,7 @@ export class Listener {
   async #catchUp(): Promise<void> {
     await nextIteration(); // the current one may have polled already
     const endMs = performance.now() + CATCH_UP_MS;
-    for (let backlog = BACKLOG; backlog > 0; ) {
+    for (let backlog = BACKLOG; backlog > 0;) {
       const [accepted, beganMs] = [this.#accepted, performance.now()];
       await nextIteration();
       if (this.#accepted !== accepted) backlog--;

@@ -83,7 +83,7 @@ function populate(nodes: readonly RingNode[], size: number, seed: number): Uint1
   const heaviest = nodes.reduce((max, { weight }) => Math.max(max, weight), 0);
   const rates = nodes.map(({ weight }) => weight / heaviest);
   const credits = new Float64Array(nodes.length);
-  for (let filled = 0; ; ) {
+  for (let filled = 0; ;) {
     for (let node = 0; node < nodes.length; node++) {
       const sum = (credits[node] as number) + (rates[node] as number); // every list has one item per node
       if (sum < 1) {

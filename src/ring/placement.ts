@@ -13,15 +13,7 @@ import { checkInteger, PlacementError } from "./placement-error.ts";
 import { NODES_MAX, type NodeChange, type RingNode } from "./ring-node.ts";
 
 export type PlacementType =
-  | "ring"
-  | "rendezvous"
-  | "jump"
-  | "multi-probe"
-  | "maglev"
-  | "anchor"
-  | "bounded-loads"
-  | "slot-table"
-  | "ketama";
+  "ring" | "rendezvous" | "jump" | "multi-probe" | "maglev" | "anchor" | "bounded-loads" | "slot-table" | "ketama";
 
 export interface SpreadOptions {
   /**

@@ -107,7 +107,7 @@ describe.each(cases)("on the %s journal with pages of %s, each of %i runs", (kin
     );
     expect(done.toSorted()).toEqual(ids);
     const listed: string[] = [];
-    for (let page = await rig.until(a.list({ limit: size ?? 100 })); page.length > 0; ) {
+    for (let page = await rig.until(a.list({ limit: size ?? 100 })); page.length > 0;) {
       listed.push(...page.map(({ id }) => id));
       page = await rig.until(a.list({ from: listed.at(-1) ?? "", limit: size ?? 100 }));
     }

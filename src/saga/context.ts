@@ -369,8 +369,7 @@ export interface StandardSchema<T> {
 }
 
 type SchemaResult<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly { readonly message: string }[] };
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly { readonly message: string }[] };
 
 export type SagaFunction<I, O> = (ctx: SagaContext<I>, input: I) => Promise<O>;
 

@@ -5,10 +5,10 @@
  *     process, finds the job of an earlier one instead of submitting another, and a cancellation needs no record of it.
  *     It ends with a hash of the run's namespace, whose workers alone may use it (job-access/saga-ids).
  */
-import { hexOf, utf8 } from "../base/bytes.ts";
+import { utf8 } from "../base/bytes.ts";
 import { sha256 } from "../base/sha256.ts";
 
-const hashOf = (text: string, digits: number): string => hexOf(sha256(utf8(text))).slice(0, digits);
+const hashOf = (text: string, digits: number): string => sha256(utf8(text)).toHex().slice(0, digits);
 
 export const jobIdSuffixOf = (namespace: string): string => `ns${hashOf(namespace, 16)}`;
 

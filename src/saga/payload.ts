@@ -10,7 +10,7 @@
  * their `count` and `command`. An array may contain undefined, as `Promise.all` of functions without a result does.
  */
 
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { objectFromEntries } from "../base/object-from-entries.ts";
 import { isDate, isPlain } from "../base/realm.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
@@ -124,7 +124,7 @@ function tagged(value: unknown, depth: number): unknown {
   }
   if (isDate(value)) return tag("Date", tagged(value.getTime(), depth));
   if (value instanceof Uint8Array)
-    return tag(BufferClass?.isBuffer(value) === true ? "Buffer" : "bytes", toBase64(value));
+    return tag(BufferClass?.isBuffer(value) === true ? "Buffer" : "bytes", value.toBase64());
   const data = dataOf(value);
   if (data === undefined) return value;
   const defined = Object.entries(data).filter(([, inner]) => inner !== undefined);

@@ -11,7 +11,7 @@ import { readFile } from "node:fs/promises";
 import { connect } from "node:http2";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { fromUtf8, hexOf } from "../base/bytes.ts";
+import { fromUtf8 } from "../base/bytes.ts";
 import { defaultLimits, defaultTimings } from "../config/limits.ts";
 import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
@@ -180,7 +180,7 @@ async function stateOf(): Promise<readonly string[]> {
   const { service } = node.server.node.keyspace ?? expect.unreachable();
   for await (const page of rowsAt(service, EVERY_KEY, await newSnapshot(service)))
     for (const [key, value] of page)
-      if (!hexOf(key).startsWith(CATALOG_LEASES)) state.push(`${fromUtf8(key)} ${hexOf(value)}`);
+      if (!key.toHex().startsWith(CATALOG_LEASES)) state.push(`${fromUtf8(key)} ${(value).toHex()}`);
   return state;
 }
 

@@ -4,7 +4,7 @@
  */
 // @slow
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { fromBase64, toBase64 } from "../base/base64.ts";
+import { fromBase64 } from "../base/base64.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
@@ -304,7 +304,7 @@ describe("rows as input", () => {
     const storage = storageOfKey(fromBase64(start));
     const statusOf = async (account: Account, last = storage): Promise<number> => {
       const [from, to] = [chunkRange(storage).from, chunkRange(last).to ?? expect.unreachable()];
-      const scan = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at };
+      const scan = { from: { stored: from.toBase64() }, to: { stored: to.toBase64() }, at };
       return (await node.post(account, "snapshots/parts", scan)).status;
     };
     expect(await statusOf(reader)).toBe(200);
@@ -386,8 +386,8 @@ describe("rows as input", () => {
     test("table-access/no-policies gets no tablet boundaries, which are keys of later rows", async () => {
       await asOwner("create table patients (name text primary key)");
       const { at, range } = await partOf("patients");
-      const [from, to] = [toBase64(range.from), toBase64(range.to)];
-      const key = toBase64(Buffer.concat([range.from, Buffer.from("secret")]));
+      const [from, to] = [range.from.toBase64(), range.to.toBase64()];
+      const key = Buffer.concat([range.from, Buffer.from("secret")]).toBase64();
       const holder = (await node.server.node.keyspace?.admin.tablets())?.find((one) =>
         containsKey(one.range, range.from),
       );

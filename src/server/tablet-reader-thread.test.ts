@@ -23,7 +23,7 @@ test("a large scan is added up in the reader thread: rows from the disk, and tho
   const ask = () => node.sql`select kind, count(*)::int as rows from t where kind > ${0} group by kind order by kind`;
   programs = 0;
   // A thread that is slow to start is done without.
-  for (const deadline = Date.now() + 120_000; programs === 0 && Date.now() < deadline; ) {
+  for (const deadline = Date.now() + 120_000; programs === 0 && Date.now() < deadline;) {
     expect([...(await ask())]).toEqual([
       { kind: 1, rows: 1665 },
       { kind: 2, rows: 1666 },

@@ -9,7 +9,6 @@
 
 import { setImmediate } from "node:timers/promises";
 import type { SessionJson, StatementJson } from "../api/sessions.ts";
-import { toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { ActivityReports, ActivityRequest, KeyName, QueryPeers, SessionReport } from "../sql/contract/activity.ts";
 import { sumStatements } from "../sql/services/statement-sums.ts";
@@ -57,9 +56,9 @@ export class ClusterSessions {
 
   /** Returns a function that names those of the keys that belong to SQL. */
   async keyNames(keys: readonly Uint8Array[], signal: AbortSignal): Promise<(key: Uint8Array) => KeyName | undefined> {
-    const { found } = await this.#ask({ type: "keys", keys: [...new Set(keys.map(toBase64))] }, signal);
+    const { found } = await this.#ask({ type: "keys", keys: [...new Set(keys.map((key) => key.toBase64()))] }, signal);
     const names = new Map(found.map(({ report: { key, name } }) => [key, name]));
-    return (key) => names.get(toBase64(key));
+    return (key) => names.get(key.toBase64());
   }
 
   /** Returns the session as it was before the signal. Fails with NOT_FOUND, UNREACHABLE or OUTCOME_UNKNOWN. */

@@ -13,7 +13,6 @@
  */
 import type { Authorizer } from "../access/authorizer.ts";
 import { CLUSTER, type Principal } from "../access/principal.ts";
-import { toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Database } from "../database/database.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
@@ -111,7 +110,7 @@ export class JobAccess {
     }
     const network = needsNetwork(given);
     // job-access/recorded-submitter
-    const submitter = { submitter: principal.user, delegation: toBase64(access.delegate(principal)) };
+    const submitter = { submitter: principal.user, delegation: access.delegate(principal).toBase64() };
     const header = { ...given, ...submitter, submitterId: access.ownerOf(principal), network, createdMs: Date.now() };
     const details = { queue: queueOf(header), network, output: outputOf(header), program: header.programHash };
     const event = { category: "admin", action: "job.submit", target: header.id, details } as const;

@@ -210,7 +210,7 @@ export class PermittedRuns implements RunStore {
     const { access, principal } = this.#options;
     const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
     if (!readsSome("read") && !readsSome("work")) throw this.#denial("read", "*", "list the runs");
-    for (let after = from; ; ) {
+    for (let after = from; ;) {
       const scanned: readonly RunView[] = await this.#journal.list({
         limit,
         ...(after === undefined ? {} : { from: after }),

@@ -116,7 +116,7 @@ export class SqlRunViews implements RunViews {
   /** saga-views/bounded: each page is a scan of its own, because the pages of one scan grow. */
   async *#ids(namespace: string): AsyncGenerator<readonly string[]> {
     const { from: first, to } = tupleRange([spaceOf(namespace), "run"]);
-    for (let from = first, isFull = true; isFull; ) {
+    for (let from = first, isFull = true; isFull;) {
       const keys: Uint8Array[] = [];
       for await (const page of this.#reads.scan({ from, to }, { limit: PAGE_RUNS })) keys.push(...page.map(([k]) => k));
       yield keys.map(partsOf).flatMap((parts) => (parts.length === 3 && isId(parts[2]) ? [parts[2]] : []));
@@ -128,7 +128,7 @@ export class SqlRunViews implements RunViews {
   /** Reads the first row of each namespace. */
   async #findNamespaces(): Promise<readonly string[]> {
     const names: string[] = [];
-    for (let from: Uint8Array | undefined = ALL_SPACES.from; from !== undefined; ) {
+    for (let from: Uint8Array | undefined = ALL_SPACES.from; from !== undefined;) {
       let first: Uint8Array | undefined;
       for await (const page of this.#reads.scan({ from, to: ALL_SPACES.to }, { limit: 1 })) first ??= page[0]?.[0];
       if (first === undefined) break;

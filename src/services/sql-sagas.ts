@@ -15,7 +15,6 @@
  */
 import type { Authorizer } from "../access/authorizer.ts";
 import { ANY, NODE } from "../access/principal.ts";
-import { hexOf } from "../base/bytes.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { checkShapesInSlices } from "../base/json-depth.ts";
 import { parseInPieces } from "../base/json-pieces.ts";
@@ -238,7 +237,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
   }
 
   #randomId(bytes: number): string {
-    return hexOf(this.#ports.random.bytes(bytes));
+    return this.#ports.random.bytes(bytes).toHex();
   }
 }
 

@@ -39,7 +39,7 @@ export function runCoroutine<T>(coroutine: Coroutine<T>): MaybePromise<T> {
 }
 
 async function resume<T>(coroutine: Coroutine<T>, first: Promise<unknown>): Promise<T> {
-  for (let pending = first; ; ) {
+  for (let pending = first; ;) {
     let [value, hasFailed]: [unknown, boolean] = [undefined, false];
     try {
       value = await pending;

@@ -64,7 +64,7 @@ class Waits {
   /** A transaction that can never continue: neither can those that it waits for. */
   isStuck(): boolean {
     const free = new Set(this.aborted);
-    for (let before = -1; before !== free.size; ) {
+    for (let before = -1; before !== free.size;) {
       before = free.size;
       for (const [transaction, holders] of this.#edges) {
         if (holders.every((holder) => free.has(holder) || !this.#edges.has(holder))) free.add(transaction);

@@ -416,8 +416,7 @@ export interface WatchedKey {
 }
 
 export type Decision =
-  | { readonly type: "committed"; readonly attempt: Attempt; readonly at: Timestamp }
-  | { readonly type: "aborted" };
+  { readonly type: "committed"; readonly attempt: Attempt; readonly at: Timestamp } | { readonly type: "aborted" };
 
 /** The reason why a tablet rejected a transaction's work. The tablet has written nothing. */
 export type Rejection =

@@ -10,8 +10,8 @@ export const encryptionMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/encryption/encrypted-contents.ts",
-        find: "toBase64(random.bytes(SALT_BYTES))",
-        replace: "toBase64(random.bytes(SALT_BYTES).fill(0))",
+        find: "random.bytes(SALT_BYTES).toBase64()",
+        replace: "random.bytes(SALT_BYTES).fill(0).toBase64()",
       },
     ],
     why: "two ciphertexts with one key reveal the XOR of their plaintexts",

@@ -4,7 +4,6 @@
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { hexOf } from "../../src/base/bytes.ts";
 import { decodePaxosMessage, encodePaxosMessage } from "../../src/consensus/paxos/messages.ts";
 import { decodeRaftMessage, encodeRaftMessage } from "../../src/consensus/raft/messages.ts";
 import { decodeCall, encodeCall } from "../../src/database/remote/call-wire.ts";
@@ -41,7 +40,7 @@ const codecs: Readonly<Record<string, AnyCodec>> = {
 const lines = readFileSync(new URL("messages.txt", import.meta.url), "utf8")
   .trim()
   .split("\n");
-const withHex = (_: string, value: unknown): unknown => (value instanceof Uint8Array ? hexOf(value) : value);
+const withHex = (_: string, value: unknown): unknown => (value instanceof Uint8Array ? value.toHex() : value);
 
 test.each(Object.entries(codecs))("%s reads and writes the recorded bytes", (name, codec) => {
   const recorded = lines.map((line) => line.split(" ")).filter(([first]) => first === name);
@@ -49,6 +48,6 @@ test.each(Object.entries(codecs))("%s reads and writes the recorded bytes", (nam
   for (const [, hex = "", meaning = ""] of recorded) {
     const message = codec.decode(Uint8Array.from(Buffer.from(hex, "hex")));
     expect(JSON.parse(JSON.stringify(message, withHex))).toEqual(JSON.parse(meaning));
-    if (codec.encode !== undefined) expect(hexOf(codec.encode(message as never))).toBe(hex);
+    if (codec.encode !== undefined) expect(codec.encode(message as never).toHex()).toBe(hex);
   }
 });

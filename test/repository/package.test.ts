@@ -204,10 +204,10 @@ describe("the bundle", () => {
   });
 
   it("fails with a clear error when an older Node.js imports it", () => {
-    const program = `Object.defineProperty(process.versions, "node", { value: "22.17.1" });
+    const program = `Object.defineProperty(process.versions, "node", { value: "24.21.0" });
       for (const name of ${JSON.stringify(entryPoints().map((it) => it.specifier))})
         console.log(await import(name).catch((error) => error.message));`;
-    const error = /^Cannot load althing: it needs Node\.js 22\.18 or newer, this is 22\.17\.1\. Next: /gm;
+    const error = /^Cannot load althing: it needs Node\.js 26 or newer, this is 24\.21\.0\. Next: /gm;
     expect(runProgram(program).match(error)).toHaveLength(entryPoints().length);
   });
 

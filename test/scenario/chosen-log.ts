@@ -126,7 +126,7 @@ export class ChosenLog {
       return;
     }
     this.#chosen.set(slot, chosen);
-    for (let next = this.#chosen.get(this.log.length + 1); next !== undefined; ) {
+    for (let next = this.#chosen.get(this.log.length + 1); next !== undefined;) {
       this.#appendChosen(next);
       next = this.#chosen.get(this.log.length + 1);
     }

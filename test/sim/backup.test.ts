@@ -18,7 +18,6 @@ import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
 import { verifyChain } from "../../src/backup/verify-backup.ts";
 import { assert } from "../../src/base/assert.ts";
-import { hexOf } from "../../src/base/bytes.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { type Timestamp, timestamp } from "../../src/base/timestamp.ts";
@@ -175,8 +174,9 @@ async function rowsOf({ backups, at }: BackupChain, keys: KeyRange): Promise<Rec
     for await (const { range, segment } of backup.segments(keys, at)) {
       for (const cursor = segmentCursor(segment, range); cursor.isValid; cursor.next()) {
         const row = cursor.rows.slice(0, cursor.count).find(({ stamp }) => stamp <= at);
-        if (row?.kind === RowKind.put) rows.set(hexOf(cursor.key()), hexOf(row.bytes.subarray(row.start + 1, row.end)));
-        else if (row !== undefined) rows.delete(hexOf(cursor.key()));
+        if (row?.kind === RowKind.put)
+          rows.set(cursor.key().toHex(), row.bytes.subarray(row.start + 1, row.end).toHex());
+        else if (row !== undefined) rows.delete(cursor.key().toHex());
       }
     }
   }
@@ -205,7 +205,7 @@ function writesAndSnapshots(snapshots: Map<Timestamp, Record<string, string>>): 
       const at = await newSnapshot(service);
       const rows: Record<string, string> = {};
       for await (const page of rowsAt(service, ACCOUNTS, at))
-        for (const [key, bytes] of page) rows[hexOf(key)] = hexOf(bytes);
+        for (const [key, bytes] of page) rows[key.toHex()] = bytes.toHex();
       snapshots.set(at, rows);
     });
     await client.sleep(100);

@@ -128,7 +128,7 @@ describe("files under faults", () => {
     async (what) => {
       const options = { consensus: "raft", durationMs: 700, busyMs: 400, clients: 1 } as const;
       let seed = 0;
-      for (let isFit = false; !isFit; ) {
+      for (let isFit = false; !isFit;) {
         const scenario = filesScenario(++seed, options);
         await runSimulation(scenario);
         const { appended, renamed, large } = scenario.tally;

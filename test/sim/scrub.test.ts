@@ -5,7 +5,6 @@
  */
 import { describe, expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
-import { hexOf } from "../../src/base/bytes.ts";
 import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
@@ -127,7 +126,7 @@ class DamagedDisks {
 
 const indexIn = (bytes: Uint8Array, text: string): number => Buffer.from(bytes).indexOf(text);
 
-const nameOf = (node: number, key: Uint8Array): string => `${node} ${hexOf(key)}`;
+const nameOf = (node: number, key: Uint8Array): string => `${node} ${(key).toHex()}`;
 const keyOf = (name: string): Uint8Array => encodeKey("split", name, 1_000);
 
 async function call<T>(client: Client, node: number, work: (at: KeyspaceNode) => Promise<T>): Promise<T> {

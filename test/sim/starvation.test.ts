@@ -20,7 +20,7 @@ function starvation(seed: number): readonly Fault[] {
   const prng = new Prng(seed);
   const faults: Fault[] = [];
   for (const node of [1, 2, 3]) {
-    for (let atMs = STARVED_MS.from; atMs < STARVED_MS.to; ) {
+    for (let atMs = STARVED_MS.from; atMs < STARVED_MS.to;) {
       // Even, because the injector defers a pause of odd length. The disk would then stall while the process runs.
       const forMs = 2 * Math.round(Math.min(1_500, -Math.log(1 - prng.unit()) * MEAN_PAUSE_MS) / 2);
       const runMs = prng.between(5, 60);

@@ -7,7 +7,7 @@
  *     └──────────────────────────── the hashed bytes ─────────────────────────────────────┘
  */
 import * as v from "valibot";
-import { concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
+import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { type AuditCategory, type AuditEvent, type AuditOutcome, auditCategories, auditOutcomes } from "./audit-log.ts";
 
@@ -124,5 +124,5 @@ export function linesOf(bytes: Uint8Array): readonly Uint8Array[] {
 function hashOf(kernels: Pick<Kernels, "sha256">, bytes: Uint8Array): string {
   const digest = kernels.sha256();
   digest.update(bytes);
-  return hexOf(digest.digest());
+  return digest.digest().toHex();
 }

@@ -84,7 +84,7 @@ async function addRows(env: BackupEnvironment, work: RowsWork, file: DataFileWri
   let from = positionOf(work.from);
   const range = { from: from.key, to: work.to === null ? undefined : fromBase64(work.to) };
   const source = await env.keyspace.openVersions({ range, at, history, pageBytes });
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     await env.pacer.pace();
     const { segment, rows, more } = await source.page(from);
     const to: VersionPosition | undefined = more ?? (source.range.to && startOfKey(source.range.to));

@@ -5,7 +5,7 @@
  *     merges and moves change only which node is asked, and the files cover every key exactly once.
  */
 import { assert } from "../../base/assert.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { compareBytes, EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { SNAPSHOT_HOLDS } from "../../database/held-snapshot.ts";
@@ -71,9 +71,9 @@ export async function copyRows(
   job.progress({ phase: "rows", doneBytes, totalBytes });
   const pool = new WorkerPool(env, job);
   await pool.each(pieces, async (piece) => {
-    const to = piece.to === undefined ? null : toBase64(piece.to);
+    const to = piece.to === undefined ? null : piece.to.toBase64();
     let leftBytes = piece.bytes;
-    for (let next: VersionPosition | undefined = piece.from; next !== undefined; ) {
+    for (let next: VersionPosition | undefined = piece.from; next !== undefined;) {
       const from = positionJson(next);
       const { file, end } = await pool.call(env.keyspace.replicasAt(next.key), { type: "rows", from, to, ...interval });
       if (file !== null) {

@@ -205,7 +205,7 @@ export class BackupCollection {
   ancestorsOf(last: Manifest, listing: BackupListing): readonly Manifest[] {
     const ancestors: Manifest[] = [];
     const byId = new Map(listing.manifests.map((manifest) => [manifest.id, manifest]));
-    for (let child = last; child.parent !== null; ) {
+    for (let child = last; child.parent !== null;) {
       const parent = byId.get(child.parent);
       if (parent === undefined || parent.to !== child.from || parent.to >= child.to) {
         const { parent: missing } = child;

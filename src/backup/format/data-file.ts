@@ -13,7 +13,7 @@
  * Buffers are freed right after their use. V8 would run a full garbage collection for every 64 MiB of them, which costs
  * more than the compression.
  */
-import { ByteReader, ByteWriter, hexOf } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { VersionPosition } from "../../keyspace/version-export.ts";
@@ -60,7 +60,7 @@ export class DataFileWriter {
 
   constructor({ target, codec, key }: TargetAccess, backup: string, type: "rows" | "blobs" | "meta") {
     this.#target = target;
-    this.#name = `${type}-${hexOf(codec.randomBytes(8))}`;
+    this.#name = `${type}-${(codec.randomBytes(8)).toHex()}`;
     this.#path = `${dataFolder(backup)}${this.#name}`;
     this.#frames = new FileFrames(codec, this.#path, key);
   }
@@ -107,7 +107,7 @@ export class DataFileReader {
     const at = bytes - indexBytes;
     const input = new ByteReader(await this.#frames.decode(await this.#read(at, indexBytes), at));
     const entries: FrameEntry[] = [];
-    for (let offset = 0; input.remaining > 0; ) {
+    for (let offset = 0; input.remaining > 0;) {
       if (entries.length >= FRAMES_MAX) throw damaged(`the backup file ${this.#path}`, "it has too many frames");
       const length = input.varint();
       entries.push({ offset, length, label: input.bytes() });

@@ -124,7 +124,7 @@ export class DirectoryTarget implements BackupTarget {
       if (length > READ_BYTES_MAX)
         throw damaged(`the backup file ${name}`, `${length} bytes are too many for one read`);
       const bytes = new Uint8Array(length);
-      for (let at = 0; at < length; ) {
+      for (let at = 0; at < length;) {
         const { bytesRead } = await handle.read(bytes, at, length - at, offset + at);
         if (bytesRead === 0) return bytes.subarray(0, at);
         at += bytesRead;

@@ -12,7 +12,7 @@
  * backup-frame/key-per-file. Each file has its own key, derived from the backup key and the file's name, so random
  *     nonces do not repeat under one key.
  */
-import { ByteReader, ByteWriter, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter, concatBytes, utf8 } from "../../base/bytes.ts";
 import type { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Cipher, Kernels } from "../../ports/kernels.ts";
@@ -33,7 +33,7 @@ const LENGTH_BYTES = 4;
 
 /** Identifies a key without revealing it. */
 export const keyIdOf = ({ kernels }: BackupCodec, key: Uint8Array): string =>
-  hexOf(kernels.hmacSha256(key, utf8("key id")).subarray(0, 8));
+  kernels.hmacSha256(key, utf8("key id")).subarray(0, 8).toHex();
 
 export const damaged = (what: string, reason: string, cause?: unknown): AlthingError =>
   backupError(

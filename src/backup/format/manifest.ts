@@ -18,7 +18,7 @@
  *     every timestamp in [from, to].
  */
 import * as v from "valibot";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { TIMESTAMP_MAX, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { VersionPosition } from "../../keyspace/version-export.ts";
 
@@ -101,7 +101,7 @@ export interface Contents {
 }
 
 export const positionJson = ({ key, upTo }: VersionPosition): PositionJson =>
-  upTo === TIMESTAMP_MAX ? { key: toBase64(key) } : { key: toBase64(key), upTo };
+  upTo === TIMESTAMP_MAX ? { key: key.toBase64() } : { key: key.toBase64(), upTo };
 
 export const positionOf = ({ key, upTo = TIMESTAMP_MAX }: PositionJson): VersionPosition => ({
   key: fromBase64(key),

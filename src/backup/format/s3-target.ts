@@ -4,7 +4,6 @@
  * s3-target/bounded-time. Every request has a deadline. A response that trickles is never idle, and would keep its job
  *     from failing.
  */
-import { toBase64 } from "../../base/base64.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { HttpResponse } from "../../client/http/transport.ts";
@@ -52,7 +51,8 @@ export class S3Target implements BackupTarget {
 
   /** The server verifies the checksum, which buckets with Object Lock require. WebCrypto computes it in a thread. */
   async #put(name: string, bytes: Uint8Array, condition: S3Request["headers"] = {}): Promise<void> {
-    const digest = toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
+    const unshared = bytes as Uint8Array<ArrayBuffer>; // the files of a backup are never in shared memory
+    const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", unshared)).toBase64();
     const headers = { ...condition, "x-amz-checksum-sha256": digest };
     (await this.#send("write to", name, { method: "PUT", body: bytes, headers })).close();
   }

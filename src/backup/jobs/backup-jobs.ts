@@ -12,7 +12,6 @@ import {
   type ScheduleView,
   scheduleViewSchema,
 } from "../../api/backups.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
@@ -260,7 +259,7 @@ export class BackupJobs {
   #newJob(fields: Pick<JobRow, "kind" | "target" | "request" | "schedule" | "sealed">): JobRow {
     const { random } = this.#options.ports;
     const createdAtMs = this.#options.time.nowMs();
-    const id = `${new Date(createdAtMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}-${hexOf(random.bytes(3))}`;
+    const id = `${new Date(createdAtMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}-${(random.bytes(3)).toHex()}`;
     const pending = { finishedAtMs: null, progress: null, error: null, result: null };
     return { id, state: "running", createdAtMs, attempt: 0, isCancellable: true, ...pending, ...fields };
   }

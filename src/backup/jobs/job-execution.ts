@@ -351,7 +351,7 @@ const stopped = (): AlthingError =>
   new AlthingError("ABORTED", "Cannot continue the job: it was canceled, or another node has taken it over");
 
 export async function deleteCheckpoints({ db }: BackupRows, id: string): Promise<void> {
-  for (let count = DELETED_PER_TRANSACTION; count === DELETED_PER_TRANSACTION; ) {
+  for (let count = DELETED_PER_TRANSACTION; count === DELETED_PER_TRANSACTION;) {
     count = await db.transaction(async (tx) => {
       const keys = [];
       for await (const [key] of tx.scan({ prefix: stepsKey(id), limit: DELETED_PER_TRANSACTION })) keys.push(key);

@@ -13,8 +13,8 @@
 import * as v from "valibot";
 import { SecretBox } from "../../access/secret-box.ts";
 import { type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "../../api/backups.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { fromBase64 } from "../../base/base64.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { Reader } from "../../database/database-transaction.ts";
@@ -137,13 +137,13 @@ export class BackupRows {
 
   /** Differs between a cluster and one that was restored or recovered from it. */
   get clusterId(): string {
-    return hexOf(this.#ports.kernels.hmacSha256(this.#secret, utf8("althing backups")).subarray(0, 12));
+    return this.#ports.kernels.hmacSha256(this.#secret, utf8("althing backups")).subarray(0, 12).toHex();
   }
 
   /** backup-rows/sealed-secrets. They are bound to the target, so a changed row cannot send them elsewhere. */
   seal(secrets: JobSecrets, target: string): string {
     const { kernels, random } = this.#ports;
-    return toBase64(new SecretBox(kernels, this.#secret).seal(JSON.stringify(secrets), ownerOf(target), random));
+    return new SecretBox(kernels, this.#secret).seal(JSON.stringify(secrets), ownerOf(target), random).toBase64();
   }
 
   /** Fails with DATA_FOREIGN. */

@@ -55,7 +55,7 @@ export class ChainRows implements RestoreSource {
     try {
       let heads: { readonly reader: (typeof readers)[number]; readonly current: BackupSegment }[] = [];
       let exhausted = readers;
-      for (let from: Uint8Array | undefined = range.from; from !== undefined; ) {
+      for (let from: Uint8Array | undefined = range.from; from !== undefined;) {
         let bytes = 0;
         for (const reader of exhausted) {
           const { value: current } = await reader.next();

@@ -5,7 +5,7 @@ import type { TargetInput } from "../../backup/backup-routes.ts";
 import { BackupCollection } from "../../backup/format/backup-collection.ts";
 import { KEY_BYTES } from "../../backup/format/frames.ts";
 import { caBundleOf, canonicalUrl, nodeCodec, openTarget } from "../../backup/format/node-backends.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { redactedUrl } from "../../base/redacted-url.ts";
 import { findS3Access, s3SourceOf } from "../../client/aws-credentials.ts";
 import { readPrivateFile } from "../../host/private-file.ts";
@@ -73,7 +73,7 @@ export async function withCollection<T>(
 
 function keyIn(file: string): string {
   const text = readPrivateFile("backup key", file).trim();
-  if (text.length === 2 * KEY_BYTES && /^[0-9a-f]+$/i.test(text)) return toBase64(Buffer.from(text, "hex"));
+  if (text.length === 2 * KEY_BYTES && /^[0-9a-f]+$/i.test(text)) return Buffer.from(text, "hex").toBase64();
   throw new CliFailure("usage", `Cannot use the key in ${file}: it must have ${2 * KEY_BYTES} hexadecimal digits`, {
     next: `for a new target, create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > NEW-FILE)`,
   });

@@ -158,7 +158,7 @@ async function* pages(
 ): AsyncGenerator<readonly RowJson[], void, undefined> {
   let remaining = limit;
   let after = {};
-  for (let more = true; more && remaining > 0; ) {
+  for (let more = true; more && remaining > 0;) {
     const page = { limit: Math.min(PAGE_ROWS, remaining), reverse: descend };
     const [result] = await run([{ type: "scan", ...range, ...after, ...page }]);
     const rows = result?.rows ?? [];

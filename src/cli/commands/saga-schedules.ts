@@ -27,7 +27,7 @@ const columns = ["SCHEDULE", "SAGA", "CRON", "OVERLAP", "NEXT (UTC)", right("MIS
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   await withSagas(context, options, async ({ schedules }) => {
     const all: ScheduleView[] = [];
-    for (let page = await schedules.list({ limit: PAGE }); page.length > 0; ) {
+    for (let page = await schedules.list({ limit: PAGE }); page.length > 0;) {
       all.push(...page);
       page = await schedules.list({ limit: PAGE, from: all.at(-1)?.id });
     }

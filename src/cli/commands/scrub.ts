@@ -29,7 +29,7 @@ export async function run(
     return "success";
   }
   const startedAtMs = current.running?.startedAtMs;
-  for (let shown = 0; current.running !== null && current.running.startedAtMs === startedAtMs; ) {
+  for (let shown = 0; current.running !== null && current.running.startedAtMs === startedAtMs;) {
     if (current.running.tablets > shown) output.note(`Tablets checked: ${current.running.tablets}`);
     shown = current.running.tablets;
     await sleep(POLL_MS, undefined, { signal });

@@ -21,11 +21,7 @@ import { type Finding, findingsOf, nearestExisting } from "./finding.ts";
 
 /** The supported versions are those of `engines` in package.json; `main.ts` has already rejected older ones. */
 export function checkNode(): Finding {
-  const { ok, warn } = findingsOf("node");
-  const [major = 0] = process.versions.node.split(".").map(Number);
-  const runtime = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}`;
-  if (major % 2 === 1) return warn(`${runtime}, a release without long-term support`, "use 22, 24 or 26");
-  return ok(runtime);
+  return findingsOf("node").ok(`Node.js ${process.versions.node} on ${process.platform} ${process.arch}`);
 }
 
 /** Opens the storage engine as a node does, and performs one durable write in a temporary directory. */

@@ -40,7 +40,7 @@ export async function* selectRuns(
 export async function* matchingRuns(engine: SagaEngine, given: RunFilter): AsyncGenerator<RunView> {
   const { status, saga, attribute = [], since: sinceMs, until: untilMs } = given;
   const filter = { status, saga, attributes: attributesIn(attribute), sinceMs, untilMs };
-  for (let from: string | undefined; ; ) {
+  for (let from: string | undefined; ;) {
     const page = await engine.list({ ...filter, limit: PAGE, ...(from === undefined ? {} : { from }) });
     yield* page;
     from = page.at(-1)?.id;

@@ -12,7 +12,7 @@ export function splitStatements(text: string): { readonly statements: readonly s
   let start = 0;
   let previous = ""; // the last word or punctuation mark
   let depth = 0; // of BEGIN ATOMIC, and of each CASE inside it
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = skipQuoted(text, at);
     if (end === undefined) return { statements, rest: text.slice(start) }; // a quote is still open
     if (end > at) {
@@ -57,7 +57,7 @@ export function lineOfError(text: string, start: number, position: number | unde
 /** The same statements on one line, without comments. undefined: a quote is open, or has a line break in it. */
 export function oneLine(text: string): string | undefined {
   let line = "";
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = skipQuoted(text, at);
     if (end === undefined) return undefined;
     const part = text.slice(at, Math.max(end, at + 1));

@@ -20,8 +20,7 @@ export interface KvEntry {
 
 /** A key that expires is reported as deleted. */
 export type KvEvent =
-  | ({ readonly type: "put" } & KvEntry)
-  | { readonly type: "delete"; readonly key: string; readonly revision: number };
+  ({ readonly type: "put" } & KvEntry) | { readonly type: "delete"; readonly key: string; readonly revision: number };
 
 export interface KvPutOptions extends WaitOptions {
   /**
@@ -136,7 +135,7 @@ export class KvClient implements KeyValue {
     const deadline = new Deadline(this.#clock, "watch", { signal });
     const ended = AbortSignal.any([deadline.signal, returned]);
     try {
-      for (let next = from; !ended.aborted; ) {
+      for (let next = from; !ended.aborted;) {
         const value = m.WatchCreateRequest.make({ ...range, startRevision: next, progressNotify: true });
         const request = m.WatchRequest.make({ requestUnion: { type: "createRequest", value } });
         for await (const response of this.#service.watch(request, ended)) {

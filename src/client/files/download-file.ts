@@ -117,7 +117,7 @@ async function fetchRanges(
       const { bytes } = await service.open({ path: of, from: at, to, ifMatch: etag }, { signal });
       for await (const chunk of bytes) {
         // A disk that fills up causes a short write, and only the next one fails.
-        for (let done = 0; done < chunk.length; )
+        for (let done = 0; done < chunk.length;)
           done += (await handle.write(chunk, done, chunk.length - done, at + done)).bytesWritten;
         at += chunk.length;
         progress.transferred(chunk.length);

@@ -29,7 +29,7 @@ export async function hasSameContents(
 export async function md5Of(handle: FileHandle, from: number, to: number): Promise<Buffer> {
   const hash = createHash("md5");
   const buffer = Buffer.allocUnsafe(Math.max(1, Math.min(READ_BYTES, to - from)));
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, to - at), at);
     if (bytesRead === 0) break;
     hash.update(buffer.subarray(0, bytesRead));

@@ -160,7 +160,7 @@ async function unfinishedUpload(
 
 async function readRange(handle: FileHandle, from: number, to: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(to - from);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const { bytesRead } = await handle.read(bytes, at, bytes.length - at, from + at);
     if (bytesRead === 0) return bytes.subarray(0, at); // the file was truncated, which upload/source-unchanged detects
     at += bytesRead;

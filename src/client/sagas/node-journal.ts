@@ -108,7 +108,7 @@ export class NodeJournal extends DatabaseJournal {
   override async list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     if (await this.#mayReadRows()) return await super.list(options);
     const runs: RunView[] = [];
-    for (let from: string | null | undefined = options.from; from !== null && runs.length < options.limit; ) {
+    for (let from: string | null | undefined = options.from; from !== null && runs.length < options.limit;) {
       const page: ResponseOf<typeof sagaRoutes.list> = await this.#call(sagaRoutes.list, { from });
       runs.push(...page.runs.map(complete));
       from = page.next;

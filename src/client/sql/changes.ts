@@ -90,7 +90,7 @@ async function* changesOf<Row>(
   /** The last commit that the loop has passed, until it is acknowledged automatically. */
   let passed: string | undefined;
   try {
-    for (let after = options.after ?? ""; ; ) {
+    for (let after = options.after ?? ""; ;) {
       const page = await connection.read(after);
       for (const item of page.items) {
         checkNotAborted(options.signal);

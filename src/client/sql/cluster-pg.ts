@@ -151,7 +151,7 @@ async function greet(url: string, startup: Buffer, credentials: Credentials, clo
     }
     stream.write(startup);
     if (startup.readUInt16BE(4) !== PROTOCOL_MAJOR) return { url, stream, isUnavailable: false };
-    for (let received = Buffer.alloc(0); received.length < GREETING_BYTES_MAX; ) {
+    for (let received = Buffer.alloc(0); received.length < GREETING_BYTES_MAX;) {
       received = Buffer.concat([received, await nextChunk(stream)]);
       const last = decisiveMessage(received);
       if (last === undefined) continue;
@@ -174,7 +174,7 @@ async function greet(url: string, startup: Buffer, credentials: Credentials, clo
 
 /** The first message after which the node waits for the client, or closes. */
 function decisiveMessage(bytes: Buffer): Buffer | undefined {
-  for (let at = 0; at + 5 <= bytes.length; ) {
+  for (let at = 0; at + 5 <= bytes.length;) {
     const end = at + 1 + Math.max(4, bytes.readUInt32BE(at + 1));
     if (end > bytes.length) break;
     const message = bytes.subarray(at, end);

@@ -132,7 +132,7 @@ export class FailoverSocket extends PgStream {
 
   /** Follows the boundaries of the server's messages, to find its state. */
   #follow(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#bodyBytesLeft === 0) {
         this.#header[this.#headerBytes++] = chunk[at++] ?? 0;
         if (this.#headerBytes < HEADER_BYTES) continue;

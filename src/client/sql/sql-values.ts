@@ -13,7 +13,6 @@
  * | arrays | arrays |
  */
 
-import { hexOf } from "../../base/bytes.ts";
 import { isOpaqueIterable } from "../../base/opaque-iterable.ts";
 import { isArrayBuffer, isDate, isPromise } from "../../base/realm.ts";
 import type { Int8Type, SqlParameter } from "../../database/sql-api.ts";
@@ -124,7 +123,8 @@ export function parameterText(value: SqlParameter): string | null {
     return dateText(value, "Z");
   }
   if (isArrayBuffer(value)) return parameterText(new Uint8Array(value));
-  if (ArrayBuffer.isView(value)) return `\\x${hexOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))}`;
+  if (ArrayBuffer.isView(value))
+    return `\\x${(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)).toHex()}`;
   if (Array.isArray(value)) return `{${Array.from(value, (item) => itemText(item as SqlParameter)).join(",")}}`;
   const text = JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner === "bigint") throw unsupported("a bigint inside JSON", "Convert it with String() or Number().");

@@ -101,12 +101,7 @@ export interface ReadGrant {
 }
 
 export type RejectionReason =
-  | "not-leader"
-  | "overloaded"
-  | "transferring"
-  | "change-pending"
-  | "not-ready"
-  | "invalid-members";
+  "not-leader" | "overloaded" | "transferring" | "change-pending" | "not-ready" | "invalid-members";
 
 export type StepOutcome =
   | { readonly type: "accepted"; readonly index: LogIndex; readonly term: Term }

@@ -78,13 +78,7 @@ export interface TimeoutNow {
 }
 
 export type RaftMessage =
-  | AppendRequest
-  | AppendResponse
-  | Heartbeat
-  | HeartbeatResponse
-  | VoteRequest
-  | VoteResponse
-  | TimeoutNow;
+  AppendRequest | AppendResponse | Heartbeat | HeartbeatResponse | VoteRequest | VoteResponse | TimeoutNow;
 
 const ENTRY_OVERHEAD = 24;
 

@@ -5,7 +5,7 @@
 // @slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { BytesError, ByteWriter, concatBytes, hexOf } from "../../base/bytes.ts";
+import { BytesError, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import { SliceMeter, unlimited } from "../../base/slices.ts";
 import { type BoltEntry, encodeMeta, PageType } from "./bolt-page.ts";
 import { BoltFile } from "./bolt-reader.ts";
@@ -29,7 +29,7 @@ function written(buckets: readonly BoltBucket[], meter: SliceMeter = unlimited):
 
 const readerOf = (file: Uint8Array): BoltFile => new BoltFile((at, length) => file.subarray(at, at + length));
 const plain = (entries: Iterable<BoltEntry | undefined>): readonly unknown[] =>
-  Array.from(entries, (one) => one && `${hexOf(one[0])}=${one[1].length}*${one[1][0] ?? 0}`);
+  Array.from(entries, (one) => one && `${(one[0]).toHex()}=${one[1].length}*${one[1][0] ?? 0}`);
 
 describe("boltFile() and BoltFile", () => {
   it("returns what was written: empty buckets, leaves of several pages, and trees with several levels", () => {

@@ -133,7 +133,7 @@ function* leavesOf(entries: Iterable<BoltEntry | undefined>): Generator<Leaf | u
 
 function pagesOf({ leaves, leafPages }: Tree): number {
   let pages = leafPages;
-  for (let level = leaves; level > 1; ) {
+  for (let level = leaves; level > 1;) {
     level = Math.ceil(level / FANOUT);
     pages += level;
   }

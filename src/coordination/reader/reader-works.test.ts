@@ -104,7 +104,7 @@ async function inThread<T>(rig: Rig, planning: Planning<T>, during: readonly Cha
   const plan = step.value as ReaderPlan<T>; // little is in memory
   await others();
   const output: Uint8Array[] = [];
-  for (let answer = rig.service.handle({ type: "begin", run: 1, work: plan.work, input: plan.input }); ; ) {
+  for (let answer = rig.service.handle({ type: "begin", run: 1, work: plan.work, input: plan.input }); ;) {
     if (answer.type === "failed") throw new Error(answer.message);
     if (output.length === 0) plan.release();
     output.push(answer.output);

@@ -47,8 +47,7 @@ import { type StoreResult, storeResultCodec } from "./store-result.ts";
 import { readTxn, readTxnInSlices, type TxnResult } from "./txn.ts";
 
 export type StoreQuery =
-  | { readonly type: "range"; readonly request: RangeRequest }
-  | { readonly type: "txn"; readonly request: TxnRequest };
+  { readonly type: "range"; readonly request: RangeRequest } | { readonly type: "txn"; readonly request: TxnRequest };
 
 export type StoreQueryResult = RangeResult | TxnResult;
 

@@ -109,7 +109,7 @@ function merge<T extends Interval>(before: Node<T> | undefined, after: Node<T> |
 }
 
 function holds<T extends Interval>(node: Node<T> | undefined, item: Interval): boolean {
-  for (let at = node; at !== undefined; ) {
+  for (let at = node; at !== undefined;) {
     const difference = order(item, at.item);
     if (difference === 0) return true;
     at = difference < 0 ? at.left : at.right;

@@ -163,7 +163,7 @@ function* collectEvents<W>(
     });
     return withPrevious === undefined ? units : units + ROW_UNITS + sizeOfEvent(withPrevious);
   };
-  for (let sub = 0, isCut = true; isCut; ) {
+  for (let sub = 0, isCut = true; isCut;) {
     isCut = false;
     // A scan must not outlive an event-loop iteration, so each slice has its own.
     for (const change of store.changes(revision, revision, sub)) {

@@ -19,7 +19,7 @@ async function setUp(bytesMax?: number) {
     cluster.until(db.transaction((tx) => void texts.map((text) => logs.append(tx, log, utf8(text)))));
   const readAll = async (reader = logs): Promise<string[]> => {
     const texts: string[] = [];
-    for (let after: LogPosition | undefined, hasMore = true; hasMore; ) {
+    for (let after: LogPosition | undefined, hasMore = true; hasMore;) {
       const page = await reader.read(log, { after });
       texts.push(...page.entries.map(({ bytes }) => fromUtf8(bytes)));
       [after, hasMore] = [page.end, page.hasMore];
@@ -73,7 +73,7 @@ describe("ChangeLogs", () => {
     const texts = Array.from({ length: 20 }, (_, i) => `entry ${i}`);
     for (const text of texts) await append(text);
     expect(await cluster.until(Promise.all([readAll(open()), readAll(open())]))).toEqual([texts, texts]);
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const page = await cluster.until(logs.read(log));
       const acknowledge = () => db.transaction((tx) => logs.acknowledge(tx, log, page));
       expect((await cluster.until(Promise.all([acknowledge(), acknowledge()]))).sort()).toEqual([false, true]);

@@ -170,7 +170,7 @@ export class ChangeLogs {
     const entries: LogEntry[] = [];
     const parts: Uint8Array[] = [];
     const limits = { ...this.#limits, rows: Math.min(entriesMax, this.#limits.rows) };
-    for (let rest = range; ; ) {
+    for (let rest = range; ;) {
       const page = await this.#sequencer.scan(calls, rest, limits);
       for (const [key, value] of page.rows) {
         parts.push(value.subarray(1));
@@ -272,7 +272,7 @@ export class ChangeLogs {
   async #listAndSweep(onError: (error: unknown) => void): Promise<string[]> {
     let logs: string[] | undefined;
     try {
-      for (let hasDeleted = true; hasDeleted; ) {
+      for (let hasDeleted = true; hasDeleted;) {
         hasDeleted = await this.#sequencer.transaction(async (calls) => {
           logs = [...(await this.#states(calls)).keys()];
           return await this.#sweep(calls, logs);
@@ -288,7 +288,7 @@ export class ChangeLogs {
   /** The encoded states, by log. */
   async #states(calls: TransactionCalls): Promise<ReadonlyMap<string, Uint8Array>> {
     const states = new Map<string, Uint8Array>();
-    for (let rest: KeyRange | undefined = areaRange("log"); rest !== undefined; ) {
+    for (let rest: KeyRange | undefined = areaRange("log"); rest !== undefined;) {
       const page = await this.#sequencer.scan(calls, rest);
       for (const [key, state] of page.rows) {
         const log = decodeTuple(key)[2];

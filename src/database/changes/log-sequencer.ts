@@ -82,7 +82,7 @@ export class LogSequencer {
       await this.#move(calls, log, page);
       return { page, end: last && successor(last[0]) };
     });
-    for (let { page } = first; page.hasMore; ) {
+    for (let { page } = first; page.hasMore;) {
       const rest = { from: afterPage(page), to: first.end };
       page = await this.transaction(async (calls) => await this.#move(calls, log, await this.scan(calls, rest)));
     }

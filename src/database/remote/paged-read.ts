@@ -32,7 +32,7 @@ export async function readInPages(
   const found = new Map<string, Uint8Array | undefined>();
   const safeCount = Math.max(1, Math.floor(READ_BYTES_MAX / valueBytesMax));
   let snapshot: { readonly at?: Timestamp } = {};
-  for (let count = safeCount; found.size < distinct.length; ) {
+  for (let count = safeCount; found.size < distinct.length;) {
     const page = distinct.slice(found.size, found.size + count);
     const result = await read({ ...step, ...snapshot, keys: page.map(([, key]) => key) });
     if (isOverLimit(result) && count > safeCount) {

@@ -137,7 +137,7 @@ export class ChunkReader {
   /** The entries of the next rows of a nested column. A row may continue on the next page. */
   async takeNested(rowCount: number): Promise<LeafEntries> {
     const [definitions, repetitions, values]: [number[], number[], unknown[]] = [[], [], []];
-    for (let rows = 0; !this.isDone; ) {
+    for (let rows = 0; !this.isDone;) {
       if (this.#levels.at === this.#levels.definitions.length) await this.#nextLevels();
       const levels = this.#levels;
       const from = levels.at;

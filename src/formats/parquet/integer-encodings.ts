@@ -39,7 +39,7 @@ export class RleDecoder {
 
   read(count: number): Uint32Array {
     const out = new Uint32Array(count);
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       if (this.#left === 0) this.#nextRun();
       const end = Math.min(count, at + this.#left);
       this.#left -= end - at;

@@ -50,7 +50,7 @@ export async function unpackPage(
 
 /** Hadoop precedes each block by its size and its compressed size. Ends at the first block that cannot be one. */
 function* hadoopBlocks(page: Uint8Array): Generator<{ readonly packed: Uint8Array; readonly size: number }> {
-  for (const input = new Cursor(page); input.at + 8 < page.length; ) {
+  for (const input = new Cursor(page); input.at + 8 < page.length;) {
     const [size, length] = [input.view.getUint32(input.skip(4)), input.view.getUint32(input.skip(4))];
     if (size === 0 || input.at + length > page.length) return;
     yield { packed: input.take(length), size };

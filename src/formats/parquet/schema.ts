@@ -4,7 +4,7 @@
  */
 import { ConvertedTypes, ParquetTypes } from "hyparquet/src/constants.js";
 import { parseFloat16 } from "hyparquet/src/convert.js";
-import { fromUtf8, hexOf } from "../../base/bytes.ts";
+import { fromUtf8 } from "../../base/bytes.ts";
 import { objectFromEntries } from "../../base/object-from-entries.ts";
 import type { ColumnType } from "../columns.ts";
 import { dateText, decimalText, timestampText, timeText } from "../value-text.ts";
@@ -157,7 +157,7 @@ function presentField(node: Node): Field {
 
 /** A key from the dictionary would be converted for each use, so its text must be short. */
 function keyText(key: unknown): string {
-  if (key instanceof Uint8Array && key.length <= KEY_BYTES_MAX) return hexOf(key);
+  if (key instanceof Uint8Array && key.length <= KEY_BYTES_MAX) return key.toHex();
   if (typeof key !== "object") return `${key as string}`; // or another primitive
   throw new RangeError(`the key of a map is null, nested, or binary with over ${KEY_BYTES_MAX} bytes`);
 }
@@ -250,13 +250,13 @@ function bytesMeaning(annotation: string, length: number): Meaning {
   if (annotation === "JSON") return { type: { type: "json" }, isText: true };
   if (annotation === "FLOAT16" && length === 2) return { type: { type: "float" }, convert: parseFloat16 };
   if (annotation !== "UUID" || length !== 16) return { type: { type: "bytes" } };
-  const convert = (bytes: Uint8Array): string => hexOf(bytes).replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  const convert = (bytes: Uint8Array): string => bytes.toHex().replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   return { type: { type: "uuid" }, convert };
 }
 
 function signedOf(bytes: Uint8Array, precision: number): bigint {
   if (bytes.length > 16 + precision / 2) throw new RangeError(`a decimal has ${bytes.length} bytes`);
-  return BigInt.asIntN(8 * bytes.length, BigInt(`0x0${hexOf(bytes)}`));
+  return BigInt.asIntN(8 * bytes.length, BigInt(`0x0${(bytes).toHex()}`));
 }
 
 /**

@@ -9,7 +9,6 @@
  *     Ada;31        name;city     Ada;Ulm       3,75
  *     skipped       skipped       error         one column
  */
-import { getOrAdd } from "../../base/maps.ts";
 import { PLACEHOLDER } from "./column-types.ts";
 import { CsvReader } from "./csv-reader.ts";
 import { type FileOptions, shown, UnclearError } from "./file-options.ts";
@@ -72,7 +71,7 @@ export function layoutOf(head: FileHead, options: LayoutOptions): CsvLayout {
   const mayHaveTitle = options.skip === undefined && header !== false && !isRaw;
   const samples = new Map<string, readonly SampleRow[]>();
   const sampleWith = (one: string): readonly SampleRow[] =>
-    getOrAdd(samples, one, () => sample(head, above, { delimiter: one, isPadded: false, isRaw }, ROWS_MAX));
+    samples.getOrInsertComputed(one, () => sample(head, above, { delimiter: one, isPadded: false, isRaw }, ROWS_MAX));
   const delimiter = options.delimiter ?? declared ?? detectedDelimiter(head, options.path, sampleWith, mayHaveTitle);
   const isPadded = !isRaw && delimiter !== " " && hasPadding(sampleWith(delimiter));
   const dialect = { delimiter, isPadded };

@@ -111,7 +111,7 @@ export class CsvReader extends LayeredReader {
         if (!reusesRow) fields = new Array<string | null>(fields.length);
         let count = 0;
         let numbers = 0;
-        for (let at = start; at <= end; ) {
+        for (let at = start; at <= end;) {
           let to = bytes === undefined ? -1 : numberEnd(bytes, at);
           if (to === end || bytes?.[to] === separator) numbers |= bitOf(count);
           else {
@@ -197,7 +197,7 @@ export class CsvReader extends LayeredReader {
     if (text === "") this.#blank();
     const hasReturn = text.includes("\r");
     const hasNewline = text.includes("\n");
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       const end = this.#parseRow(text, at, hasReturn);
       this.line += hasNewline || hasReturn ? text.slice(at, end).split(/\r\n?|\n/).length : 1;
       at = end + 1;

@@ -33,7 +33,6 @@ export function decoderOf(encoding: Encoding): (bytes: Uint8Array | undefined) =
   // To `TextDecoder`, "latin1" is Windows-1252. In ISO 8859-1, each byte is a UTF-16 code unit.
   const isLatin1 = encoding === "latin1";
   const decoder = new TextDecoder(isLatin1 ? "utf-16le" : encoding, { fatal: true });
-  // Without `stream`, Node.js 22.18 decodes Windows-1252 as ISO 8859-1.
   return (bytes) => decoder.decode(bytes && isLatin1 ? new Uint16Array(bytes) : bytes, { stream: bytes !== undefined });
 }
 

@@ -73,7 +73,7 @@ export class LineReader extends LayeredReader implements LineTarget {
   }
 
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const end = bytes.indexOf(NEWLINE, Math.min(at + BLOCK_BYTES, to - 1)) + 1;
       this.#block(bytes.subarray(at, end), offset + at - from);
       at = end;
@@ -84,7 +84,7 @@ export class LineReader extends LayeredReader implements LineTarget {
     const text = bytes.length > this.#bytesMax ? undefined : this.#decode(bytes, offset);
     if (text === undefined) {
       // Some line may be too long or not UTF-8, but the others are valid.
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = bytes.indexOf(NEWLINE, at);
         this.line(bytes.subarray(at, end), offset + at);
         at = end + 1;
@@ -132,7 +132,7 @@ export class LineReader extends LayeredReader implements LineTarget {
     const text = this.#decode(line, offset);
     if (text !== undefined) return this.#deliver(text);
     // A CSV row may have several lines. Each counts, so `badRecords.max` bounds the number of skipped lines.
-    for (let at = 0; at < line.length; ) {
+    for (let at = 0; at < line.length;) {
       const newline = line.indexOf(NEWLINE, at);
       const end = newline === -1 ? line.length : newline;
       if (end > at) this.#sink.bad(NOT_UTF8, excerptOf(line.subarray(at, end)));

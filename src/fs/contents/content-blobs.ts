@@ -87,7 +87,7 @@ export function* partsOf(
   for (const { session, first, skip = 0, byteCount } of extents) {
     assert(skip < blobBytes, "an extent begins in its first blob", { skip });
     const end = Math.min(range.to, extentStart + byteCount);
-    for (let at = Math.max(range.from, extentStart); at < end; ) {
+    for (let at = Math.max(range.from, extentStart); at < end;) {
       const inExtent = at - extentStart + skip;
       const blob = Math.floor(inExtent / blobBytes);
       const from = inExtent % blobBytes;

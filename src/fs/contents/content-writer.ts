@@ -126,7 +126,7 @@ export class BlobContentWriter implements ContentWriter {
 
   async #add(bytes: Uint8Array): Promise<void> {
     const { memory, blobBytes } = this.#parts;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const body = this.#body; // may change at each `await`, under memory pressure
       if (body?.hasSpace !== true) {
         const page = memory.take();

@@ -10,7 +10,6 @@
  * encryption/no-ciphertext-out. A read yields plaintext, or fails before its first byte if a key is missing.
  */
 import { assert } from "../../base/assert.ts";
-import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { BlockCipher } from "../../ports/kernels.ts";
@@ -74,7 +73,7 @@ export class EncryptedContents implements ContentStore {
     const { encryption } = options;
     if (encryption === undefined) return this.#inner.write(options);
     const { keyring, random, features } = this.#options;
-    const salt = toBase64(random.bytes(SALT_BYTES)).replaceAll("=", ""); // encryption/fresh-keystream
+    const salt = random.bytes(SALT_BYTES).toBase64().replaceAll("=", ""); // encryption/fresh-keystream
     const isAuthenticated = features.isActive("safe-defaults");
     let used: DataKey | undefined;
     const loadKey = async (): Promise<DataKey> =>

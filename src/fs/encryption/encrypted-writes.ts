@@ -4,8 +4,6 @@
  * encryption/key-before-bytes. A write to an encrypted file learns that before it stores a byte. So a node without the
  *     master key fails without leaving plaintext on the disks.
  */
-import { toBase64 } from "../../base/base64.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { isHole } from "../contents/content-blobs.ts";
@@ -106,9 +104,9 @@ export async function reencrypt(
       sum?.update(bytes);
       await writer.write(bytes);
     }
-    const written = { content: await writer.finish(), etag: hexOf(md5.digest()) };
+    const written = { content: await writer.finish(), etag: md5.digest().toHex() };
     if (algorithm === undefined || sum === undefined) return written;
-    return { ...written, checksum: { algorithm, type: "full-object", value: toBase64(sum.digest()) } };
+    return { ...written, checksum: { algorithm, type: "full-object", value: sum.digest().toBase64() } };
   } catch (error) {
     writer.abandon();
     throw error;

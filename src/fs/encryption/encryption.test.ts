@@ -1,7 +1,7 @@
 /** Encryption in the object store and the file API, with blobs of four bytes. */
 // @slow
 import { describe, expect, test, vi } from "vitest";
-import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { collected } from "../../database/testing/memory-database.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -103,7 +103,7 @@ describe("EncryptedContents", () => {
       const from = prng.below(all.length);
       const to = from + prng.below(all.length - from + 1);
       const parts = await world.until(collected(world.store.contents.read(content, from, to, CUSTOMER)));
-      expect(hexOf(concatBytes(parts))).toBe(hexOf(all.subarray(from, to)));
+      expect(concatBytes(parts).toHex()).toBe(all.subarray(from, to).toHex());
     }
   });
 
@@ -114,7 +114,7 @@ describe("EncryptedContents", () => {
       for (const name of (await world.content(new Uint8Array(20), key)).extents.flatMap((it) =>
         world.contents.namesOf(it),
       ))
-        blocks.push(...(hexOf(world.contents.blobs.get(name) ?? new Uint8Array()).match(/.{36}/g) ?? []));
+        blocks.push(...((world.contents.blobs.get(name) ?? new Uint8Array()).toHex().match(/.{36}/g) ?? []));
     }
     expect(new Set(blocks).size).toBe(40); // each has two bytes and a tag
   });

@@ -11,8 +11,8 @@
  * keyring/no-return. A rotation does not return to an earlier master key, which may have been replaced after a leak.
  */
 import { assert } from "../../base/assert.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromBase64 } from "../../base/base64.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -62,7 +62,7 @@ const FORMER_KEYS_MAX = 100;
 
 /** Identifies a master key in messages, and reveals nothing about it. */
 export const masterKeyId = (kernels: Pick<Kernels, "hmacSha256">, key: Uint8Array): string =>
-  hexOf(kernels.hmacSha256(key, utf8("althing master key id")).subarray(0, 8));
+  kernels.hmacSha256(key, utf8("althing master key id")).subarray(0, 8).toHex();
 
 const encode = (row: KeyringRow): Uint8Array => utf8(JSON.stringify(row));
 const decode = (bytes: Uint8Array | undefined): KeyringRow | undefined =>
@@ -176,7 +176,7 @@ export class Keyring {
     const { random, clock, kernels } = this.#options;
     const master = await this.#master(masterId);
     const keys = old === undefined ? [] : this.#unwrap(old, await this.#master(old.master));
-    const added = { id: toBase64(random.bytes(ID_BYTES)), key: random.bytes(KEY_BYTES) };
+    const added = { id: random.bytes(ID_BYTES).toBase64(), key: random.bytes(KEY_BYTES) };
     const isFull = old !== undefined && keys.length >= DATA_KEYS_MAX;
     return {
       master: masterKeyId(kernels, master),
@@ -233,7 +233,7 @@ export class Keyring {
   #wrap({ id, key }: DataKey, master: Uint8Array): readonly [string, string] {
     const nonce = this.#options.random.bytes(NONCE_BYTES);
     const wrapped = this.#options.kernels.encrypt({ key: master, nonce, context: utf8(id) }, key);
-    return [id, toBase64(concatBytes([nonce, wrapped]))];
+    return [id, concatBytes([nonce, wrapped]).toBase64()];
   }
 
   #unwrap({ keys }: KeyringRow, master: Uint8Array): readonly DataKey[] {

@@ -10,8 +10,8 @@
  *     plain MD5 would confirm a guess of the content, and a CRC-32 gives away four bytes.
  * encryption/customer-key-not-stored. Of a customer's key only a salted HMAC is stored, to recognize a wrong one.
  */
-import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromBase64 } from "../../base/base64.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -69,7 +69,7 @@ export class DigestSeal {
   sealText(text: string): string {
     if (this.#key === undefined) return text;
     const counter = this.#ports.random.bytes(SALT_BYTES);
-    return SEALED + toBase64(concatBytes([counter, this.#ports.kernels.aes256Ctr(this.#key, counter)(utf8(text))]));
+    return SEALED + concatBytes([counter, this.#ports.kernels.aes256Ctr(this.#key, counter)(utf8(text))]).toBase64();
   }
 
   openText(text: string): string {
@@ -84,7 +84,7 @@ export class DigestSeal {
     if (etag.includes("-")) return etag;
     const { random, kernels } = this.#ports;
     const bytes = upload === undefined ? random.bytes(SALT_BYTES) : kernels.hmacSha256(key, utf8(`${upload} ${etag}`));
-    return hexOf(bytes.subarray(0, SALT_BYTES));
+    return bytes.subarray(0, SALT_BYTES).toHex();
   }
 }
 
@@ -117,11 +117,11 @@ export class ObjectEncryption {
   /** encryption/customer-key-not-stored. The mark for a new object. */
   markOf(key: EncryptionKey): string {
     if (key.type === "managed") return MANAGED_MARK;
-    return this.#customerMark(key.key, toBase64(this.#options.random.bytes(SALT_BYTES)));
+    return this.#customerMark(key.key, this.#options.random.bytes(SALT_BYTES).toBase64());
   }
 
   #customerMark(key: Uint8Array, salt: string): string {
-    return `customer.${salt}.${toBase64(this.#options.kernels.hmacSha256(key, utf8(`check ${salt}`)))}`;
+    return `customer.${salt}.${(this.#options.kernels.hmacSha256(key, utf8(`check ${salt}`))).toBase64()}`;
   }
 
   /** Whether an object with this mark is encrypted with this key. Its bytes can then be shared. */

@@ -32,7 +32,7 @@ export const paddedBytes = (dataShards: number, shardBytes: number): number => d
 /** The cells with the bytes from `from` up to `to`, which is at most `paddedBytes`. */
 export function cellsOf(dataShards: number, shardBytes: number, from: number, to: number): readonly Cell[] {
   const cells: Cell[] = [];
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const rowInShard = Math.floor(at / (dataShards * CELL_BYTES)) * CELL_BYTES;
     const cellBytes = Math.min(CELL_BYTES, shardBytes - 1 - rowInShard);
     const inRow = at - dataShards * rowInShard;

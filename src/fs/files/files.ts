@@ -4,7 +4,6 @@
  * Source  the method names follow the Fetch Standard (`text`, `json`, `bytes`) and the file APIs of Node.js and Deno.
  */
 
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { copyOfArgument } from "../../database/argument-copy.ts";
@@ -355,7 +354,7 @@ export class Files {
   async append(path: string, data: FileData, options: AppendOptions = {}): Promise<{ readonly offset: number }> {
     checkKnownOptions(`append to ${path}`, options, [...waitOptionNames, "token"]);
     checkText(`append to ${path}`, "token", options.token);
-    const { token = hexOf(this.#ports.random.bytes(TOKEN_BYTES)) } = options;
+    const { token = this.#ports.random.bytes(TOKEN_BYTES).toHex() } = options;
     return await this.#within(`append to ${path}`, options, async (call) => {
       for await (const { bytes, isLast } of partsOf(data, () => APPEND_BYTES_MAX)) {
         if (!isLast) break;

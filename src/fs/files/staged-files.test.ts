@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
 import { collected } from "../../database/testing/memory-database.ts";
 import { pageIn, TransactionCalls, valuesIn } from "../../database/transaction-calls.ts";
@@ -144,7 +144,7 @@ describe("StagedFiles", () => {
       await host.commit();
       const { file, bytes } = await files.open({ path: "photos/parts" });
       expect([file.size, (await collected(bytes)).map(fromUtf8).join("")]).toEqual([8, "abcdefgh"]);
-      expect((await files.call("stat", { path: "photos/one" })).etag).toBe(hexOf(digestOf(nodeKernels, utf8("abc"))));
+      expect((await files.call("stat", { path: "photos/one" })).etag).toBe(digestOf(nodeKernels, utf8("abc")).toHex());
       for (const blob of world.contents.blobs.values()) expect(blob.every((it) => it >= 97 && it <= 104)).toBe(false);
       expect((await world.store.get(world.nameOf("one"))).info.encryption).toBeDefined();
     };

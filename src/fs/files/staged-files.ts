@@ -6,7 +6,6 @@
  *     an audit. If the node stops first, its writer session ends, and an audit finds the blobs.
  * staged-file/immutable. A `StagedFile` never changes, so a savepoint restores a file by keeping the earlier one.
  */
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -156,7 +155,7 @@ export class StagedFiles {
       return {
         content: this.#own(await writer.finish()),
         byteCount: bytes.length,
-        etag: hexOf(md5.digest()),
+        etag: md5.digest().toHex(),
         previous,
       };
     } catch (error) {

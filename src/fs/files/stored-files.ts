@@ -6,7 +6,7 @@
  *     digest that the writer declared. A write that fails before that leaves nothing behind.
  */
 import { allFinished } from "../../base/all-finished.ts";
-import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -141,7 +141,7 @@ export class StoredFiles implements FileService {
     { signal }: FileCallOptions = {},
   ): Promise<Written> {
     const content = await this.#storeContent(target, chunksOf(bytes), signal);
-    return await this.#publish(target, content, hexOf(md5));
+    return await this.#publish(target, content, md5.toHex());
   }
 
   /** For remote writers. `md5` is the digest that the writer declared. `digest` computes that of the data. */
@@ -160,10 +160,10 @@ export class StoredFiles implements FileService {
     const content = await this.#storeContent(target, digested(chunks, digest), signal, async () => {
       found = await digest.digest();
       if (md5 === undefined || equalBytes(found, md5)) return;
-      const why = `what arrived has the MD5 ${hexOf(found)}, and ${hexOf(md5)} was declared; nothing was written`;
+      const why = `what arrived has the MD5 ${(found).toHex()}, and ${(md5).toHex()} was declared; nothing was written`;
       throw new ObjectStoreError("wrong-checksum", `Cannot write ${target.path}: ${why}`);
     });
-    return await this.#publish(target, content, hexOf(found), options);
+    return await this.#publish(target, content, found.toHex(), options);
   }
 
   async open({ path, from = 0, to, ifMatch, version, conditions: given = {} }: VersionRequest): Promise<OpenedFile> {
@@ -395,7 +395,7 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number, bro
       const parts: UploadedPart[] = [];
       const needsKey = (await keyForPath(store, name, "replace")) !== undefined;
       let isResumable = false;
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         const after = parts.at(-1)?.part;
         const page = await store.listParts(name, { ...(after === undefined ? {} : { after }), limit: pageFiles });
         for (const { partNumber: part, byteCount: size, etag } of page.parts) parts.push({ part, size, etag });

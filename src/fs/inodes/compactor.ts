@@ -124,7 +124,7 @@ export class Compactor {
   }
 
   async #compact(written: Written, signal: AbortSignal): Promise<void> {
-    for (let from = 0; !signal.aborted; ) {
+    for (let from = 0; !signal.aborted;) {
       const { extents, size } = await this.#windowAt(written, from);
       await this.#compactWindow(written, this.#slicesOf(extents, from), signal);
       from += bytesIn(extents);

@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -197,7 +196,7 @@ describe("attributes", () => {
   it("include special files, the root's owner, inherited groups and the links of small directories", () =>
     inWorld(async (_, paths) => {
       await paths.call("setattr", { file: await paths.ref(""), mode: 0o2775, gid: 7 });
-      const target = toBase64(utf8("../größe"));
+      const target = utf8("../größe").toBase64();
       await paths.create("s", { type: "symlink", target });
       await paths.create("c", { type: "character-device", device: 259, gid: 1 });
       await paths.create("d", { type: "directory", mode: 0o700 });
@@ -219,7 +218,7 @@ describe("attributes", () => {
       await paths.link("f", "g");
       const set = (name: string, value: string | null, more = {}): Promise<unknown> =>
         outcomeOf(paths.call("setxattr", { file, name, value, ...more }));
-      const large = toBase64(new Uint8Array(XATTR_BYTES_MAX));
+      const large = new Uint8Array(XATTR_BYTES_MAX).toBase64();
       expect([await set("__proto__", "YQ=="), await set("user.ü", "")]).toEqual(["ok", "ok"]);
       expect([await set("user.ü", "", { only: "create" }), await set("b", null)]).toEqual(["EEXIST", "ENODATA"]);
       expect([await set("b", large), await set("b", "!")]).toEqual(["E2BIG", "EINVAL"]);

@@ -126,7 +126,7 @@ export class LayoutPages {
   /** As `extentsIn`, for a range with any number of extents (extent-steps/bounded-step). */
   async allExtentsIn(rows: TransactionRows, content: StoredBlobs, { from, to }: Range): Promise<readonly Extent[]> {
     const all: Extent[] = [];
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       if (at > from) await nextIteration(this.#parts.clock);
       for (const extent of await this.extentsIn(rows, content, { from: at, to }, STEP_EXTENTS)) {
         all.push(extent);

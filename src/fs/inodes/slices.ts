@@ -108,7 +108,7 @@ export class Slices {
 
   /** slices/bounded-write. Unpacks pages until no boundary is inside one. */
   async #opened(rows: TransactionRows, root: readonly Piece[], sorted: readonly number[]): Promise<readonly Piece[]> {
-    for (let list = root; ; ) {
+    for (let list = root; ;) {
       const chosen = new Set<Page>();
       let [at, next] = [0, 0];
       for (const piece of list) {

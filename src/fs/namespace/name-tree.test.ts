@@ -81,7 +81,7 @@ async function list(options: TreeListOptions): Promise<Plain> {
 async function listAll(options: TreeListOptions): Promise<Omit<Plain, "next">> {
   const files: (readonly [string, string])[] = [];
   const groups: string[] = [];
-  for (let from = options.from; ; ) {
+  for (let from = options.from; ;) {
     const page = await list({ ...options, ...(from === undefined ? {} : { from }) });
     expect(page.files.length + page.groups.length).toBeLessThanOrEqual(options.limit);
     files.push(...page.files);

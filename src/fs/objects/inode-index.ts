@@ -68,7 +68,7 @@ export class InodeIndex {
   /** The current path of a place, below its root. */
   async pathOf(place: Place): Promise<string> {
     let path = "";
-    for (let next: Place | undefined = place; next !== undefined; ) {
+    for (let next: Place | undefined = place; next !== undefined;) {
       const { folders, name }: Place = next;
       path = name + path;
       next = undefined;

@@ -201,7 +201,7 @@ export class Lifecycle {
 
   async #trashOf(bucket: string, nowMs: number): Promise<boolean> {
     let failedPages = 0;
-    for (let next: string | undefined; ; ) {
+    for (let next: string | undefined; ;) {
       const errors: unknown[] = []; // lifecycle/removals-isolated
       const onError = (error: unknown): void => void errors.push(error);
       const request = { dueMs: nowMs, onError, ...(next !== undefined && { next }) };

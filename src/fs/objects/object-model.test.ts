@@ -226,7 +226,7 @@ class Pair {
     const { store } = this.world;
     for (const [path, files] of this.#snapshots) {
       const keys: string[] = [];
-      for (let continuation: string | undefined; ; ) {
+      for (let continuation: string | undefined; ;) {
         const where = { prefix: path, limit: 2, ...(continuation !== undefined && { continuation }) };
         const page = await this.world.until(store.list({ bucket: "photos", ...where }));
         keys.push(...page.objects.map(({ key }) => key.slice(path.length)));

@@ -3,8 +3,8 @@
  * Source  "Checking object integrity" of the Amazon S3 User Guide, sections "Full object and composite checksum types"
  *         and "Using part-level checksums".
  */
-import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromBase64 } from "../../base/base64.ts";
+import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { CrcCombiner } from "../../base/crc.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
 import type { Checksum, ChecksumAlgorithm, ChosenPart } from "./object-store.ts";
@@ -19,7 +19,7 @@ export interface SummedPart {
 export function etagOfParts(kernels: Kernels, parts: readonly (SummedPart | ChosenPart)[]): string {
   const md5 = kernels.md5();
   for (const { etag } of parts) md5.update(/^[0-9a-f]{32}$/.test(etag) ? bytesOfHex(etag) : utf8(etag));
-  return `${hexOf(md5.digest())}-${parts.length}`;
+  return `${(md5.digest()).toHex()}-${parts.length}`;
 }
 
 /** Undefined: a part has no checksum of this algorithm. */
@@ -34,13 +34,13 @@ export function checksumOfParts(
     sums.push(fromBase64(checksum.value));
   }
   if (type === "composite") {
-    const value = `${toBase64(sumOf(kernels, algorithm, concatBytes(sums)))}-${parts.length}`;
+    const value = `${(sumOf(kernels, algorithm, concatBytes(sums))).toBase64()}-${parts.length}`;
     return { algorithm, type, value };
   }
   if (algorithm === "sha1" || algorithm === "sha256") return undefined; // digests of parts cannot be combined
   const joiner = new CrcCombiner(algorithm);
   parts.forEach(({ byteCount }, i) => joiner.add(numberOf(sums[i] ?? new Uint8Array(0)), byteCount));
-  return { algorithm, type, value: toBase64(bytesOfNumber(joiner.crc, algorithm === "crc64nvme" ? 8 : 4)) };
+  return { algorithm, type, value: bytesOfNumber(joiner.crc, algorithm === "crc64nvme" ? 8 : 4).toBase64() };
 }
 
 function sumOf(kernels: Kernels, algorithm: ChecksumAlgorithm, bytes: Uint8Array): Uint8Array {

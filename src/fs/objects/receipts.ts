@@ -73,7 +73,7 @@ export function withReceipt<R>(
 
 /** file-receipt/retained */
 export async function removeExpiredReceipts(database: Database<Uint8Array>, nowMs: number): Promise<void> {
-  for (let from: Tuple = allReceipts.from; ; ) {
+  for (let from: Tuple = allReceipts.from; ;) {
     const page: (readonly [Tuple, Uint8Array])[] = [];
     for await (const row of database.scan<Tuple>({ from, to: allReceipts.to, limit: PAGE_ROWS })) page.push(row);
     const expired = page.filter(([, stored]) => decodeReceipt(stored).atMs + RETENTION_MS < nowMs);

@@ -93,7 +93,7 @@ export class SharedBlobs {
     const groups: Group[] = [];
     for (const extent of extents) {
       const end = extent.first + blobCount(extent, this.#blobBytes);
-      for (let from = extent.first; from < end; ) {
+      for (let from = extent.first; from < end;) {
         const base = groupStart(from);
         const to = Math.min(end, base + groupSize(from));
         groups.push({ key: sharedKey(extent.session, base), extent, base, from, to });

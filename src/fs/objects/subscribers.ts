@@ -8,17 +8,7 @@ export type ObjectEventType = "created" | "deleted" | "modified" | "version-dele
 
 /** `write` and `close` come from mounts and file handles. `restore`: from the trash, or of an older version. */
 export type EventCause =
-  | "put"
-  | "multipart"
-  | "copy"
-  | "append"
-  | "write"
-  | "close"
-  | "rename"
-  | "link"
-  | "restore"
-  | "delete"
-  | "lifecycle";
+  "put" | "multipart" | "copy" | "append" | "write" | "close" | "rename" | "link" | "restore" | "delete" | "lifecycle";
 
 export interface BucketSubscriber {
   /** The change log that receives its events. */

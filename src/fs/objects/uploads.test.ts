@@ -5,7 +5,6 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { toBase64 } from "../../base/base64.ts";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -20,7 +19,7 @@ const NO_ATTRIBUTES = { headers: {}, metadata: {}, tags: {} };
 function sumOf(algorithm: ChecksumAlgorithm, bytes: Uint8Array): string {
   const sum = startSum(nodeKernels, algorithm);
   sum.update(bytes);
-  return toBase64(sum.digest());
+  return sum.digest().toBase64();
 }
 
 class Upload extends ObjectWorld {

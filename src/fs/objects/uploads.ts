@@ -21,7 +21,6 @@
  *     or are removed.
  */
 
-import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import { extentsAround } from "../contents/extent-steps.ts";
@@ -267,7 +266,7 @@ export class Uploads {
   async #sum(parts: AsyncIterable<Uint8Array>, { algorithm }: Pick<Checksum, "algorithm">): Promise<Checksum> {
     const sum = startSum(this.#parts.kernels, algorithm);
     for await (const bytes of parts) sum.update(bytes);
-    return { algorithm, type: "full-object", value: toBase64(sum.digest()) };
+    return { algorithm, type: "full-object", value: sum.digest().toBase64() };
   }
 
   async complete(

@@ -86,7 +86,7 @@ export class RandomRequests {
     for (const { key, versionId } of (await store.listVersions({ bucket, limit: ALL })).versions) {
       await store.delete({ bucket, key }, { versionId });
     }
-    for (let { next } = await store.trash.removeSome(bucket, {}); next !== undefined; ) {
+    for (let { next } = await store.trash.removeSome(bucket, {}); next !== undefined;) {
       ({ next } = await store.trash.removeSome(bucket, { next }));
     }
   }

@@ -6,7 +6,7 @@
  * The secret encrypts stored credentials. It is never logged, and is sent only to a member that has authenticated with
  * its certificate (`enrolment.ts`).
  */
-import { BytesError, hexOf } from "../../base/bytes.ts";
+import { BytesError } from "../../base/bytes.ts";
 import type { Random } from "../../ports/random.ts";
 
 export interface ClusterKey {
@@ -26,8 +26,8 @@ export function generateClusterKey(random: Random): ClusterKey {
 export function fromHex(text: string, length: number): Uint8Array {
   if (text.length !== 2 * length || !/^[0-9a-f]*$/i.test(text))
     throw new BytesError(`not ${2 * length} hexadecimal digits`);
-  return Uint8Array.from({ length }, (_, i) => Number.parseInt(text.slice(2 * i, 2 * i + 2), 16));
+  return Uint8Array.fromHex(text);
 }
 
 /** A prefix of an identity, long enough for people to distinguish two clusters. */
-export const shortIdentity = (identity: Uint8Array): string => hexOf(identity.subarray(0, 4));
+export const shortIdentity = (identity: Uint8Array): string => identity.subarray(0, 4).toHex();

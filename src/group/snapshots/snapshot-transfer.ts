@@ -190,7 +190,7 @@ export class SnapshotSender {
   async #waitUntil(reached: () => boolean): Promise<boolean> {
     let responses = this.#responses;
     let waits = 0;
-    for (let tries = 0; ; ) {
+    for (let tries = 0; ;) {
       if (this.#state === "rejected" || this.#state === "stopped") return false;
       if (reached()) return true;
       const before = this.#acknowledged;

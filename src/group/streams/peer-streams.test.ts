@@ -351,7 +351,7 @@ test("peer-stream/ordered-prefix, peer-stream/backpressure and peer-stream/ends-
       else {
         // Everything is used up, so every stream that is not aborted becomes complete.
         for (const { writer } of streams) writer.end();
-        for (let isMoving = true; isMoving; ) {
+        for (let isMoving = true; isMoving;) {
           isMoving = nodes.some((node) => node.step("urgent") || node.step("data"));
           meet();
           for (const stream of streams) {

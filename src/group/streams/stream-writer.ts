@@ -18,8 +18,7 @@ import { type DataPart, encodeStreamData, encodeStreamFrame } from "./stream-fra
 
 /** `aborted`: the other end aborted. `broken`: the connection between the nodes has closed. */
 export type StreamEnd =
-  | { readonly type: "complete" }
-  | { readonly type: "aborted" | "broken"; readonly reason: string };
+  { readonly type: "complete" } | { readonly type: "aborted" | "broken"; readonly reason: string };
 
 /** A writer's interface to its connection. */
 export interface WriterPort {
@@ -158,7 +157,7 @@ export class StreamWriter {
 
   #dequeue(length: number): readonly Uint8Array[] {
     const parts: Uint8Array[] = [];
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       const [first] = this.#waiting;
       if (first === undefined) break;
       const part = first.bytes.subarray(0, left);

@@ -56,7 +56,7 @@ export function* packInSlices(writes: readonly EngineWrite[], meter: SliceMeter)
 
 /** The writes of a packed batch, in order, as views of it. */
 export function* unpackBatch(bytes: Buffer): Generator<StoredWrite> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const kind = bytes[at];
     const keyEnd = at + HEAD_BYTES + bytes.readUInt16LE(at + 1);
     const end = keyEnd + bytes.readUInt32LE(at + 3);

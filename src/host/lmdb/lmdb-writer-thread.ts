@@ -41,7 +41,7 @@ function writeBatch(store: LmdbStore, batch: Uint8Array<ArrayBuffer>): void {
 
 function deleteRange(store: LmdbStore, from: Uint8Array, to: Uint8Array): void {
   if (compareBytes(from, to) >= 0) return; // LMDB treats an empty end as no end
-  for (let start = from; ; ) {
+  for (let start = from; ;) {
     const keys = [...store.getKeys({ start, end: to, limit: RANGE_CHUNK })];
     for (const key of keys) store.removeSync(key);
     const last = keys.at(-1);

@@ -14,7 +14,6 @@
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { awaitDescriptor } from "../await-descriptor.ts";
@@ -45,11 +44,11 @@ export class ValueFileReader {
 
   /** Undefined: there is no such file. Throws DATA_CORRUPT if it is too short or unreadable. */
   read(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array | undefined {
-    const name = hexOf(key);
+    const name = key.toHex();
     try {
       const file = this.#open.get(name) ?? this.#openFile(name);
       const bytes = buffer ?? new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
-      for (let done = 0; done < length; ) {
+      for (let done = 0; done < length;) {
         const read = readSync(file, bytes, done, length - done, offset + done);
         if (read === 0) throw this.#corrupt(name, "the file is truncated", undefined);
         done += read;
@@ -63,7 +62,7 @@ export class ValueFileReader {
   }
 
   closeFile(key: Uint8Array): void {
-    this.#close(hexOf(key));
+    this.#close(key.toHex());
   }
 
   /** Later reads open their files again. */
@@ -129,7 +128,7 @@ export class ValueFiles extends ValueFileReader {
   }
 
   has(key: Uint8Array): boolean {
-    return this.#sizes.has(hexOf(key));
+    return this.#sizes.has(key.toHex());
   }
 
   async freeBytes(): Promise<number> {
@@ -160,7 +159,7 @@ export class ValueFiles extends ValueFileReader {
   }
 
   async #writeFile({ key, value }: LargeValue): Promise<void> {
-    const name = hexOf(key);
+    const name = key.toHex();
     const file = await awaitDescriptor(() => open(join(this.#directory, name), "w", 0o600));
     try {
       this.#setSize(name, value.length);
@@ -173,7 +172,7 @@ export class ValueFiles extends ValueFileReader {
 
   async remove(keys: readonly Uint8Array[]): Promise<void> {
     for (const key of keys) {
-      const name = hexOf(key);
+      const name = key.toHex();
       const size = this.#sizes.get(name);
       if (size === undefined) continue;
       this.closeFile(key);

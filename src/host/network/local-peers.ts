@@ -59,7 +59,7 @@ async function findIn(table: string, owners: Owners, missing: number): Promise<n
   try {
     file = await open(table);
     const buffer = Buffer.allocUnsafe(16_384);
-    for (let rest = ""; missing > 0; ) {
+    for (let rest = ""; missing > 0;) {
       const { bytesRead } = await file.read(buffer);
       if (bytesRead === 0) break;
       const text = rest + buffer.toString("latin1", 0, bytesRead);

@@ -24,7 +24,7 @@ export const showTime = (ms: number): string => `${new Date(ms).toISOString().sl
 
 /** Undefined: the subject has none, or several. */
 export function commonNameOf(certificate: X509Certificate): string | undefined {
-  // In Node.js 24, `toLegacyObject` breaks `node:tls` through an import cycle unless that module is loaded first.
+  // In Node.js 26, `toLegacyObject` breaks `node:tls` through an import cycle unless that module is loaded first.
   process.getBuiltinModule("node:tls");
   const name: unknown = certificate.toLegacyObject().subject?.CN;
   return typeof name === "string" ? name : undefined;

@@ -162,7 +162,7 @@ export async function followJob(
   const follower = new Follower(jobs, id, onEvent);
   let isCancelled = false;
   const startedMs = performance.now();
-  for (let respondedMs = startedMs; ; ) {
+  for (let respondedMs = startedMs; ;) {
     let view: JobView | undefined;
     try {
       if (signal?.aborted === true && !isCancelled) {

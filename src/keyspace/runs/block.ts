@@ -105,7 +105,7 @@ export class Block {
     const order = this.#comparePrefix(key, length);
     if (order !== 0) return order > 0 ? 0 : this.count;
     let low = 0;
-    for (let high = this.count; low < high; ) {
+    for (let high = this.count; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#compareSuffix(middle, key, length) < 0) low = middle + 1;
       else high = middle;
@@ -134,7 +134,7 @@ export class Block {
   firstUpTo(first: number, end: number, stamp: number): number {
     if (this.stamp(first) <= stamp) return first;
     let low = first + 1;
-    for (let high = end; low < high; ) {
+    for (let high = end; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.stamp(middle) > stamp) low = middle + 1;
       else high = middle;

@@ -3,7 +3,7 @@
  * Source  tiered merging for recent rows and open runs, and leveled merging for rows that the horizon has passed: Luo &
  *         Carey 2020, "LSM-based storage techniques: a survey", section 2.2.
  */
-import { compareBytes, hexOf } from "../../base/bytes.ts";
+import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { compareEnds, EVERY_KEY, intersectRanges, isOneKey, type KeyRange } from "../key-range.ts";
 import type { CompactionLimits } from "./compaction-limits.ts";
@@ -146,7 +146,7 @@ export function* passJobs(current: () => PlanContext): Generator<FoldJob | undef
 function levelJobs({ committed, limits }: PlanContext): FoldJob[] {
   if (committed.layers.length < limits.levelWidth) return [];
   // The history of a hot key cannot always be merged (compaction/bounded-history), so it is planned apart.
-  const byKey = Map.groupBy(committed.parts.filter(isOneKey), ({ from }) => hexOf(from));
+  const byKey = Map.groupBy(committed.parts.filter(isOneKey), ({ from }) => from.toHex());
   const histories = [...byKey.values()].filter((parts) => parts.length >= limits.levelWidth);
   const apart = new Set(histories.flat());
   const groups = connected(committed.parts.filter((part) => !apart.has(part)));

@@ -104,7 +104,7 @@ function* fold(
   const merge = new VersionMerge([], layers, range, { isTransient: true });
   const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes, isLocal: true });
   let { to } = range;
-  for (let rows = 0, pauseAt = SLICE_ROWS; merge.next(); ) {
+  for (let rows = 0, pauseAt = SLICE_ROWS; merge.next();) {
     const isFull = rows > 0 && (writer.bytes >= limits.segmentBytes || rows + writer.bytes / ROW_BYTES >= STEP_ROWS);
     // A cleared range stays in the manifest until a fold has read all its parts.
     if (
@@ -114,7 +114,7 @@ function* fold(
       to = new Uint8Array(merge.key());
       break;
     }
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const row = merge.nextRetained(retention);
       isLast = row === undefined;
       if (row !== undefined) writer.addRow(merge.keyBytes, merge.keyLength, row);

@@ -35,7 +35,7 @@ function union(intervals: Intervals, from: number, to: number): Intervals {
 /** The number of bounds that are at most `sequence`. It is odd if an interval contains `sequence`. */
 function boundsUpTo(intervals: Intervals, sequence: number): number {
   let low = 0;
-  for (let high = intervals.length; low < high; ) {
+  for (let high = intervals.length; low < high;) {
     const middle = (low + high) >>> 1;
     if ((intervals[middle] as number) <= sequence) low = middle + 1;
     else high = middle;

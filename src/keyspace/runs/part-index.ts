@@ -29,7 +29,7 @@ export class PartIndex<Part extends { readonly from: Uint8Array; readonly to: Ui
     const bytes = this.#bytes;
     const ends = this.#ends;
     let low = 0;
-    for (let high = ends.length - 1; low < high; ) {
+    for (let high = ends.length - 1; low < high;) {
       const middle = (low + high) >>> 1;
       const end = ends[middle + 1] as number; // `middle` is a bound; also below
       let at = ends[middle] as number;

@@ -140,7 +140,7 @@ export function* scanBatches(
   const inPlace = new BlockBatches(at);
   copied.reserve(COPIED_KEYS_MAX, false);
   try {
-    for (let next = iterator.next(); stored.isValid || next.done !== true; ) {
+    for (let next = iterator.next(); stored.isValid || next.done !== true;) {
       const entry = next.done === true ? undefined : next.value;
       const order = entry === undefined ? -1 : stored.isValid ? stored.compareWith(entry[0]) : 1;
       const cursor = order < 0 && stored.tied === 1 && !hasCleared ? stored.active[0] : undefined;
@@ -241,7 +241,7 @@ class BlockBatches {
     const batch = this.#some;
     const rows = this.#rows;
     let count = 0;
-    for (let i = first; i < end; ) {
+    for (let i = first; i < end;) {
       const key = block.count + i;
       rows.count = 0;
       position.first = i;

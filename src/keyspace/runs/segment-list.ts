@@ -128,7 +128,7 @@ export class SegmentList {
 /** The position of the first part that ends above `key`; the layer's length if there is none. */
 export function firstEndingAbove(layer: Layer, key: Uint8Array): number {
   let low = 0;
-  for (let high = layer.length; low < high; ) {
+  for (let high = layer.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (compareBytes((layer[middle] as SegmentPart).to, key) <= 0) low = middle + 1;
     else high = middle;

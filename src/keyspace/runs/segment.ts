@@ -166,7 +166,7 @@ export class Segment {
   continuationAbove(block: number, stamp: number): number {
     const stamps = this.#index.continuations?.highestStamp;
     let low = block;
-    for (let high = this.endOfChain(block) - 1; low < high; ) {
+    for (let high = this.endOfChain(block) - 1; low < high;) {
       const middle = (low + high + 1) >>> 1;
       if ((stamps?.[middle] ?? 0) > stamp) low = middle;
       else high = middle - 1;
@@ -180,7 +180,7 @@ export class Segment {
     const { bytes, blocks } = index;
     const separatorsAt = 4 + ENTRY_BYTES * blocks;
     let low = 0;
-    for (let high = blocks - 1; low < high; ) {
+    for (let high = blocks - 1; low < high;) {
       const middle = (low + high + 1) >>> 1;
       const end = separatorsAt + field(index, middle, SEPARATOR_END);
       let at = separatorsAt + field(index, middle - 1, SEPARATOR_END);
@@ -237,7 +237,7 @@ export class Segment {
   /** The block of the row that has `position` rows before it. */
   blockOfRow(position: number): number {
     let low = 0;
-    for (let high = this.#index.blocks - 1; low < high; ) {
+    for (let high = this.#index.blocks - 1; low < high;) {
       const middle = (low + high + 1) >>> 1;
       if (this.rowsBefore(middle) <= position) low = middle;
       else high = middle - 1;

@@ -1,6 +1,6 @@
 /** Compares the pages of `version-export.ts` with the versions of a naive tablet. */
 import { assert } from "../../base/assert.ts";
-import { concatBytes, hexOf } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { unlimited } from "../../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -22,7 +22,7 @@ interface Request {
 }
 
 const rowText = (key: Uint8Array, at: number, value: Uint8Array | undefined): string =>
-  `${hexOf(key)}@${at}=${value === undefined ? "deleted" : `${value.length}*${value[0]}`}`;
+  `${(key).toHex()}@${at}=${value === undefined ? "deleted" : `${value.length}*${value[0]}`}`;
 
 function expectedRows(naive: NaiveTablet, range: KeyRange, { at, history }: Request): string[] {
   const rows: string[] = [];
@@ -67,7 +67,7 @@ export function checkHistory(
   const { at, history, pageBytes } = request;
   const { to } = store.range;
   const seen: string[] = [];
-  for (let next: VersionPosition | undefined = startOfKey(store.range.from); next !== undefined; ) {
+  for (let next: VersionPosition | undefined = startOfKey(store.range.from); next !== undefined;) {
     const exported = store.exportRange({ range: { from: next.key, to }, at, history, unflushedKeysMax: 3 });
     if (exported === undefined) return undefined;
     const page: VersionPage = readPage(exported, { upTo: next.upTo, pageBytes }, engine);

@@ -122,7 +122,7 @@ export class NaiveRuns {
       next: () => void at++,
       seek: (target) => {
         assert(!reverse, "a reverse cursor does not seek");
-        for (at = 0; at < keys.length && compareBytes(key(), target) < 0; ) at++;
+        for (at = 0; at < keys.length && compareBytes(key(), target) < 0;) at++;
       },
     };
   }
@@ -137,7 +137,7 @@ export class NaiveRuns {
 /** The first row at or after `key`. Each lock request looks into the runs, so this must not scan them. */
 function positionOf(rows: readonly Row[], key: Uint8Array): number {
   let low = 0;
-  for (let high = rows.length; low < high; ) {
+  for (let high = rows.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (compareBytes(rows[middle]?.key ?? key, key) < 0) low = middle + 1;
     else high = middle;

@@ -5,7 +5,7 @@
  * to the engine so is the store that a crash would leave.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader, compareBytes, concatBytes, hexOf } from "../../base/bytes.ts";
+import { ByteReader, compareBytes, concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
@@ -61,7 +61,7 @@ export function tinyLimits(prng: Prng): CompactionLimits {
 const textOf = (rows: Iterable<readonly [Uint8Array, Version]>): string =>
   [...rows]
     .filter(([, { value }]) => value !== undefined)
-    .map(([key, { timestamp: at }]) => `${hexOf(key)}@${at} `)
+    .map(([key, { timestamp: at }]) => `${(key).toHex()}@${at} `)
     .join("");
 
 interface Exported {

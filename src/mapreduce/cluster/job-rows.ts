@@ -23,7 +23,7 @@
  *
  * `row-schemas.ts` validates them.
  */
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import type { Key } from "../../database/database-key.ts";
 import type { Reader } from "../../database/database-transaction.ts";
 import type { Counters } from "../engine/task.ts";
@@ -119,7 +119,7 @@ export const key = (...parts: readonly (string | number)[]): readonly (string | 
 
 /** Serializes as JSON, with bytes as base64. Undefined fields are omitted. */
 export const pack = (value: unknown): string =>
-  JSON.stringify(value, (_, field: unknown) => (field instanceof Uint8Array ? { $bytes: toBase64(field) } : field));
+  JSON.stringify(value, (_, field: unknown) => (field instanceof Uint8Array ? { $bytes: field.toBase64() } : field));
 
 /** `T` is an unchecked assertion by the caller. The reviver is slow, and only few rows contain bytes. */
 export const unpack = <T>(text: string): T => JSON.parse(text, text.includes("$bytes") ? withBytes : undefined) as T;

@@ -27,9 +27,7 @@
  * tasks. The next task that ends gives its slot to the second job, which has none; the one after does not, because 1:2
  * is as fair as 2:1.
  */
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liveness.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -432,7 +430,7 @@ export class JobWorker {
   /** The node of a new job's master starts the first executor, or a small job would start a process on every node. */
   #isBegunElsewhere(job: string, owner: string): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    const firstSeenMs = getOrAdd(this.#firstSeenMs, job, () => nowMs);
+    const firstSeenMs = this.#firstSeenMs.getOrInsertComputed(job, () => nowMs);
     return owner !== this.#id && nowMs - firstSeenMs < this.#settings.timings.leaseMs;
   }
 
@@ -513,7 +511,7 @@ export class JobWorker {
   }
 
   #log(job: string, line: string): void {
-    const lines = getOrAdd(this.#lines, job, () => ({ count: 0, waiting: [], sending: undefined }));
+    const lines = this.#lines.getOrInsertComputed(job, () => ({ count: 0, waiting: [], sending: undefined }));
     if (lines.count++ >= LINES_MAX) return;
     lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
     this.wake(); // a small job may end before the next poll, and its submitter would miss the line
@@ -521,7 +519,7 @@ export class JobWorker {
 
   /** job-worker/log-once */
   async #print(): Promise<void> {
-    this.#writer ??= hexOf(this.#ports.random.bytes(8));
+    this.#writer ??= this.#ports.random.bytes(8).toHex();
     for (const [job, lines] of this.#lines) {
       while (lines.sending !== undefined || lines.waiting.length > 0) {
         const row = (lines.sending ??= { number: ++this.#logRows, lines: lines.waiting.splice(0, ROW_LINES) });

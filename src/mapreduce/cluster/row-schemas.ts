@@ -102,14 +102,7 @@ const outcome = v.variant("type", [
 export type KeyKind = "open" | "ended" | "upload" | "plan" | "log" | "executor" | "assignment" | "progress" | "report";
 /** A `chunk` is one row of a plan. */
 export type ValueKind =
-  | Exclude<KeyKind, "open" | "ended" | "executor">
-  | "job"
-  | "state"
-  | "summary"
-  | "worker"
-  | "chunk"
-  | "line"
-  | "task";
+  Exclude<KeyKind, "open" | "ended" | "executor"> | "job" | "state" | "summary" | "worker" | "chunk" | "line" | "task";
 
 const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
   job: v.object({

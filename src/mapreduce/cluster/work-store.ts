@@ -331,7 +331,7 @@ export class WorkStore implements SessionStore {
   }
 
   async #put(master: Mastership, rows: readonly (readonly [Key, string])[]): Promise<void> {
-    for (let at = 0; at < rows.length; ) {
+    for (let at = 0; at < rows.length;) {
       let characters = 0;
       let end = at;
       while (end < rows.length && (end === at || characters + (rows[end]?.[1].length ?? 0) <= WRITE_CHARACTERS))

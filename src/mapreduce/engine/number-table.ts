@@ -114,7 +114,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     const number = this.#numberOf(value);
     const keys = this.#keys;
     let count = 0;
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const end = pieceEnd(bytes, at, to);
       const length = end - at;
       if (length > PIECE_BYTES) {

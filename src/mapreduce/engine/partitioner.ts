@@ -34,7 +34,7 @@ export function rangePartitioner(bounds: readonly Uint8Array[]): Partitioner {
       const prefix = prefixAt(bytes, from, to);
       let low = 0;
       // A fixed number of steps, and a branchless prefix comparison: the CPU would mispredict half of the time.
-      for (let left = bounds.length + 1; left > 1; ) {
+      for (let left = bounds.length + 1; left > 1;) {
         const half = left >> 1;
         const bound = bounds[low + half - 1] as Uint8Array; // `low + left` is at most the number of partitions
         const theirs = prefixes[low + half - 1] as number;

@@ -157,7 +157,7 @@ class ByteCsvReader extends LayeredReader implements LineTarget, ByteRow {
   /** Reads the same row as the first split does: the first one that is not blank. */
   #readHead(head: Uint8Array): void {
     this.#isHead = true;
-    for (let at = 0; this.#width === 0; ) {
+    for (let at = 0; this.#width === 0;) {
       const end = head.indexOf(NEWLINE, at);
       if (end === -1)
         throw new AlthingError(
@@ -222,7 +222,7 @@ class ByteCsvReader extends LayeredReader implements LineTarget, ByteRow {
   #quotedRow(bytes: Uint8Array, from: number, lineEnd: number, offset: number): void {
     const to = lineEnd > from && bytes[lineEnd - 1] === RETURN ? lineEnd - 1 : lineEnd;
     let count = 0;
-    for (let at = from; ; ) {
+    for (let at = from; ;) {
       let end = at;
       if (bytes[at] === QUOTE) {
         let isClosed = false;

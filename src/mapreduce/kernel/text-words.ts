@@ -123,7 +123,7 @@ class TextWords {
     const found: string[] = [];
     this.#count = 0;
     this.#next = 0;
-    for (let at = TEXT, end = TEXT + byteCount; at < end; ) {
+    for (let at = TEXT, end = TEXT + byteCount; at < end;) {
       const to = pieceEnd(table.bytes, at, end);
       if (to - at > PIECE_BYTES) return undefined;
       this.#add(found, at, to);

@@ -307,7 +307,7 @@ async function callWithRetries<Type extends TaskReport["type"]>(
   options: PlannerOptions,
 ): Promise<TaskReport & { readonly type: Type }> {
   const placement: Placement = { failedOn: new Set(), untilMs: 0, node: undefined };
-  for (let tries = 1; ; ) {
+  for (let tries = 1; ;) {
     const response = await callExecutor(ports, command, options, placement);
     if (response.type === expected) return response as TaskReport & { readonly type: Type }; // checked on this line
     if ("reason" in response && response.reason !== undefined && placement.node !== undefined) {
@@ -334,9 +334,7 @@ interface Placement {
 }
 
 export type ExecutorResponse =
-  | { readonly type: "ready" }
-  | { readonly type: "lost"; readonly reason: string | undefined }
-  | TaskReport;
+  { readonly type: "ready" } | { readonly type: "lost"; readonly reason: string | undefined } | TaskReport;
 
 /** Waits for an executor, and for its response to the command, if any. Fails with its error, or with ABORTED. */
 export async function callExecutor(

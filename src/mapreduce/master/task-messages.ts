@@ -164,8 +164,7 @@ export type TaskReport =
 
 /** The runs that a reduce could not read: those of one attempt, or all those of an unresponsive node. */
 export type LostRuns =
-  | { readonly type: "attempt"; readonly attempt: string }
-  | { readonly type: "node"; readonly node: string };
+  { readonly type: "attempt"; readonly attempt: string } | { readonly type: "node"; readonly node: string };
 
 /** Receives the events of the executors. */
 export interface ExecutorListener {

@@ -81,7 +81,7 @@ export function writeU64(to: Buffer, at: number, value: number): void {
 /** The NUL-terminated strings of a request, from `at` on. */
 export function stringsAt(body: Buffer, at: number, count: number): Buffer[] {
   const strings: Buffer[] = [];
-  for (let from = at; strings.length < count; ) {
+  for (let from = at; strings.length < count;) {
     const end = body.indexOf(0, from);
     strings.push(body.subarray(from, end));
     from = end + 1;

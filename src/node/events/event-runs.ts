@@ -7,7 +7,6 @@
  *     one at a time, in that order, unless a queue allows several runs of a key.
  */
 import { assert } from "../../base/assert.ts";
-import { hexOf } from "../../base/bytes.ts";
 import type { ChangeLogs, LogEntry, LogPage } from "../../database/changes/change-logs.ts";
 import type { Database } from "../../database/database.ts";
 import type { RunPorts } from "../../database/transaction-runner.ts";
@@ -119,8 +118,8 @@ export class EventRuns {
     const createdMs = clock.wallMs();
     const time = Math.floor(createdMs).toString(16).padStart(11, "0") + index.toString(16).padStart(3, "0");
     return {
-      id: `event-${time}${hexOf(random.bytes(8))}-${depth}`, // saga-event/bounded-depth
-      ...{ saga, version: LATEST_VERSION, isUnchecked: true, input, createdMs, seed: hexOf(random.bytes(12)) },
+      id: `event-${time}${(random.bytes(8)).toHex()}-${depth}`, // saga-event/bounded-depth
+      ...{ saga, version: LATEST_VERSION, isUnchecked: true, input, createdMs, seed: random.bytes(12).toHex() },
       ...(key !== undefined && { key: key.slice(0, KEY_CHARS_MAX).toWellFormed() }),
       ...(queue !== undefined && { queue }),
       ...(debounceMs !== undefined && { startMs: Math.ceil(createdMs + debounceMs) }),

@@ -5,7 +5,7 @@
  *     URL, so a changed row cannot send it elsewhere.
  */
 import { SecretBox, type SecretOwner } from "../../access/secret-box.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -29,7 +29,7 @@ export interface SecretBoxes {
 export function withResealedToken(webhook: StoredWebhook, { from, to }: SecretBoxes): StoredWebhook | undefined {
   if (typeof webhook.sealedToken !== "string") return undefined;
   const sealed = to.reseal(fromBase64(webhook.sealedToken), ownerOf(webhook), from);
-  return sealed && { ...webhook, sealedToken: toBase64(sealed) };
+  return sealed && { ...webhook, sealedToken: sealed.toBase64() };
 }
 
 export class WebhookTokens {
@@ -50,7 +50,7 @@ export class WebhookTokens {
     const { name, url, token } = webhook;
     const sealed =
       token === undefined || !this.canSeal ? undefined : this.#box?.seal(token, ownerOf(webhook), this.#ports.random);
-    return sealed === undefined ? webhook : { name, url, sealedToken: toBase64(sealed) };
+    return sealed === undefined ? webhook : { name, url, sealedToken: sealed.toBase64() };
   }
 
   /** Fails with NOT_FOUND. */

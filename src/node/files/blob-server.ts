@@ -90,7 +90,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
     body = new PagedBody();
   };
   const append = (bytes: Uint8Array): void => {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (!body.hasSpace) body.extend(bodies.take());
       at += body.append(bytes.subarray(at));
     }

@@ -3,7 +3,6 @@
  * Owns    wiring the components. `fs/README.md` describes each.
  */
 
-import { hexOf } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -100,7 +99,7 @@ export class NodeFiles implements BlobExport {
     const { directories, diskTickMs: tickMs } = options.tuning;
     const owner = (): DiskOwner => {
       const { cluster, nodeId, key } = runtime.identity;
-      return { cluster, nodeId, clusterIdentity: key && hexOf(key.identity) };
+      return { cluster, nodeId, clusterIdentity: key && key.identity.toHex() };
     };
     const local = await LocalBlobs.open({
       ports,

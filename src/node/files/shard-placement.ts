@@ -10,7 +10,6 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { type ErasureLayout, shardCount, shardsPerZone } from "../../fs/erasure/shard-layout.ts";
 import { hashString, rehash } from "../../ring/key-hash.ts";
 import { Rendezvous } from "../../ring/rendezvous.ts";
@@ -45,7 +44,9 @@ export class ShardTable {
 
   /** The node of each shard. */
   owners(slot: number): readonly NodeId[] {
-    return getOrAdd(this.#owners, slot, () => (this.#ring === undefined ? [] : this.#choose(this.#ring, slot)));
+    return this.#owners.getOrInsertComputed(slot, () =>
+      this.#ring === undefined ? [] : this.#choose(this.#ring, slot),
+    );
   }
 
   #choose(ring: Rendezvous, slot: number): readonly NodeId[] {

@@ -172,7 +172,7 @@ function* chunksOf(ranges: readonly RunRange[]): Generator<readonly RunRange[], 
   let chunk: RunRange[] = [];
   let freeBytes = CHUNK_BYTES;
   for (const range of ranges) {
-    for (let { from } = range; from < range.to; ) {
+    for (let { from } = range; from < range.to;) {
       const to = Math.min(range.to, from + freeBytes);
       chunk.push({ ...range, from, to });
       freeBytes -= to - from;

@@ -12,7 +12,6 @@
  * With "hash modulo number of nodes" instead of a table, almost every blob would move.
  */
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { clusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../../coordination/directory.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
@@ -29,7 +28,7 @@ const decoded = new WeakMap<DirectoryEntry, SlotTable>();
 export function slotTable(directory: Pick<Directory, "get">): SlotTable | undefined {
   const entry = directory.get(SLOTS_NAME);
   if (entry === undefined) return undefined;
-  return getOrAdd(decoded, entry, () => SlotTable.from(entry.bytes));
+  return decoded.getOrInsertComputed(entry, () => SlotTable.from(entry.bytes));
 }
 
 /** The table of a new keyspace. Undefined: no node may hold tablets. */

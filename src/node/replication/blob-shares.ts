@@ -62,7 +62,7 @@ export function nextHalvings(survey: Survey, holders: readonly NodeSpec[], curre
     slots <= (before.get(id) ?? 0) || (disks.get(id) !== undefined && excess(id, slots) === 0);
 
   let best = { halvings: current, quotas: before };
-  for (let tried = best; ; ) {
+  for (let tried = best; ;) {
     const { halvings, quotas } = tried;
     const over = [...quotas].filter(([id, slots]) => excess(id, slots) > 0 && (halvings[id] ?? 0) < HALVINGS_MAX);
     if (over.length === 0) break;

@@ -6,7 +6,6 @@
  *     of the log. Only a check that was announced starts, so replaying the log starts none.
  * scrub/bounded-steps. A node computes one digest at a time, in steps of about 1,000 rows, with a pause after each.
  */
-import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { NodeCalls } from "../../group/peers/node-calls.ts";
@@ -104,7 +103,7 @@ export class ReplicaChecker {
     if (check.response.result.type !== "pending") return; // two leaders may each have logged the command
     const { store, group } = check.replica;
     const voters = group.members.flatMap(({ id, role }) => (role === "voter" ? [id] : []));
-    const checked = { voters, end: store.range.to === undefined ? null : hexOf(store.range.to) };
+    const checked = { voters, end: store.range.to === undefined ? null : store.range.to.toHex() };
     try {
       const { state, close } = store.freezeState();
       check.work = { steps: digestSteps(state, undefined, this.#options.ports.kernels), close };

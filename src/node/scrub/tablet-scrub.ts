@@ -11,7 +11,7 @@
  * scrub/findings-stay. An inconsistent tablet stays in the list until a pass has results from all voters of all
  *     tablets. Its own voters do not suffice, because a split or a merge may have moved its rows to another tablet.
  */
-import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
@@ -183,7 +183,7 @@ export class TabletScrub {
       }
       if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
       return {
-        end: covers ? outcome.end : range.to === undefined ? null : hexOf(range.to),
+        end: covers ? outcome.end : range.to === undefined ? null : range.to.toHex(),
         pass: {
           startedAtMs: pass.startedAtMs,
           tablets: pass.tablets + 1,

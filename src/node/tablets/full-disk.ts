@@ -137,7 +137,7 @@ export class FullNodes {
     if (!map().isBootstrapped) return [];
     return openSegment(segment, runtime.ports.kernels).summary.spans.flatMap((span) => {
       const keys: Uint8Array[] = [];
-      for (let key: Uint8Array | undefined = span.from; key !== undefined && containsKey(span, key); ) {
+      for (let key: Uint8Array | undefined = span.from; key !== undefined && containsKey(span, key);) {
         keys.push(key);
         key = map().at(key).range.to;
       }

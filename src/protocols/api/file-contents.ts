@@ -14,7 +14,7 @@
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { accountOf } from "../../access/principal.ts";
-import { EMPTY_BYTES, hexOf } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Resource } from "../../base/ledger.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
@@ -186,7 +186,7 @@ export class FileContents {
       update: (chunk) => digests.update(chunk),
       digest: async () => {
         const [found = EMPTY_BYTES, signed = EMPTY_BYTES] = await digests.digest();
-        if (sha256 === undefined || sha256 === hexOf(signed)) return found;
+        if (sha256 === undefined || sha256 === signed.toHex()) return found;
         throw writeError(target.path, "its SHA-256 is not the one in x-amz-content-sha256; nothing was written");
       },
     };

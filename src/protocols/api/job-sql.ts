@@ -13,7 +13,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
 import { parseRequest } from "../../api/fields.ts";
 import { type jobSqlRoutes, type LoadResponse, loadRequest, rowsRequest } from "../../api/jobs.ts";
-import { toBase64 } from "../../base/base64.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -88,7 +87,7 @@ export class JobSql {
         const { database, sql, action } = queryOf(input);
         const snapshot = await this.#snapshot(call.principal, database, at);
         const ranges = await this.#inSession({ ...call, database, action }, (session) => session.ranges(sql, snapshot));
-        return { ranges: ranges?.map(({ from, to = from }) => ({ from: toBase64(from), to: toBase64(to) })) ?? null };
+        return { ranges: ranges?.map(({ from, to = from }) => ({ from: from.toBase64(), to: to.toBase64() })) ?? null };
       },
     };
   }

@@ -10,7 +10,6 @@ import { parseRequest } from "../../api/fields.ts";
 import type { ResponseOf } from "../../api/route.ts";
 import { type DescribedRun, runRoutes } from "../../api/saga-runs.ts";
 import { backoffMs } from "../../base/backoff.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
@@ -46,7 +45,7 @@ export function runHandles({ clock, random }: RunPorts): (journal: PermittedRuns
     new Run(id, {
       ...{ journal, clock, currentRun: () => undefined, changed: () => undefined },
       ended: () => Promise.reject(new Error("a node does not wait through a handle")),
-      newId: () => hexOf(random.bytes(12)),
+      newId: () => random.bytes(12).toHex(),
       sentMs,
     });
 }
@@ -112,7 +111,7 @@ export class RunRoutes {
     checkName("start a run", saga, "the name of its saga");
     const { traceparent } = request.headers;
     const header: RunHeader = {
-      ...{ id, saga, version, createdMs, seed: hexOf(random.bytes(12)), isUnchecked: true },
+      ...{ id, saga, version, createdMs, seed: random.bytes(12).toHex(), isUnchecked: true },
       input: await payloadOf("start a run", "input", given.input),
       ...admissionOf(given, createdMs),
       ...(isTraceparent(traceparent) && { traceparent }), // Trace Context, section 3.2.2: an invalid one is ignored

@@ -5,7 +5,6 @@
 
 import type { sagaRoutes } from "../../api/sagas.ts";
 import { PAGE_RUNS } from "../../api/sagas.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
@@ -27,7 +26,7 @@ export function sagaHandlers(
       checkName("start a run", header.id, "its id");
       checkName("start a run", header.saga, "the name of its saga");
       admissionOf({ ...header, startAt: header.startMs }, 0);
-      return runs.startRepeatable({ ...header, input }, hexOf(random.bytes(12)));
+      return runs.startRepeatable({ ...header, input }, random.bytes(12).toHex());
     },
     send: async (call) => {
       const { namespace: _, run, data, ...message } = call.input;

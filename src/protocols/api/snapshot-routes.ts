@@ -10,7 +10,6 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";
 import type { snapshotRoutes } from "../../api/jobs.ts";
-import { toBase64 } from "../../base/base64.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { Database } from "../../database/database.ts";
 import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
@@ -107,7 +106,7 @@ export function snapshotHandlers(source: SnapshotSource): Handlers<typeof snapsh
         const inside = readable.flatMap((part) => intersectRanges(part, tablet.range) ?? []);
         const [from, to] = [inside[0]?.from, inside.at(-1)?.to];
         if (from === undefined || to === undefined) return [];
-        return { from: toBase64(from), to: toBase64(to), bytes: tablet.leading?.sizeBytes ?? 0 };
+        return { from: from.toBase64(), to: to.toBase64(), bytes: tablet.leading?.sizeBytes ?? 0 };
       });
       const [first, last] = [parts[0], parts.at(-1)];
       if (!isDropped || first === undefined || last === undefined) return { parts };

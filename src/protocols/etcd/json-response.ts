@@ -46,7 +46,7 @@ function* join(buffers: readonly Uint8Array[], meter: SliceMeter): Steps<Uint8Ar
 export const rangeJsonWork: ReaderWork = function* (buffers, { meter }) {
   const chunks: Buffer[] = [];
   const steps = writeJson(RangeResponse, buffers, meter, (chunk) => chunks.push(chunk));
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     isDone = steps.next().done === true;
     yield* chunks.splice(0);
     yield undefined;

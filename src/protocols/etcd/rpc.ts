@@ -220,8 +220,7 @@ export function callOptions(context: UnaryCall): CallOptions {
 }
 
 export type Decoded<T> =
-  | { readonly type: "value"; readonly value: T }
-  | { readonly type: "rejected"; readonly status: GrpcStatus };
+  { readonly type: "value"; readonly value: T } | { readonly type: "rejected"; readonly status: GrpcStatus };
 
 /** Decodes a request. On malformed bytes, returns the status that grpc-go has for a unary call. */
 export function decode<Out, In>(message: Message<Out, In>, bytes: Uint8Array): Decoded<Out> {

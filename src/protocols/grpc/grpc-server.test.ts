@@ -817,7 +817,7 @@ describe("connections", () => {
     const fields = [...literal(":path", "/test.Echo/Hold"), ...literal("content-type", "application/grpc")];
     const headers = [0x83, 0x86, 0x41, 1, 0x61, ...fields];
     let reset = 0;
-    for (let id = 1; !closed && reset < 5_000; ) {
+    for (let id = 1; !closed && reset < 5_000;) {
       const round = Array.from({ length: 50 }, () => {
         id += 2;
         return id;

@@ -12,8 +12,7 @@ import { type GrpcStatus, grpcStatus } from "./status.ts";
 export type Encoding = "identity" | "gzip";
 
 export type Decompressed =
-  | { readonly type: "bytes"; readonly bytes: Uint8Array }
-  | { readonly type: "rejected"; readonly status: GrpcStatus };
+  { readonly type: "bytes"; readonly bytes: Uint8Array } | { readonly type: "rejected"; readonly status: GrpcStatus };
 
 /** The uncompressed bytes of a message, at most `messageBytesMax`, or the status that rejects it. */
 export function decompressMessage(

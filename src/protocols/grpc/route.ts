@@ -4,8 +4,7 @@ import type { Method, Services } from "./method.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type Route =
-  | { readonly type: "found"; readonly method: Method }
-  | { readonly type: "missing"; readonly status: GrpcStatus };
+  { readonly type: "found"; readonly method: Method } | { readonly type: "missing"; readonly status: GrpcStatus };
 
 export class Router {
   readonly #routes = new Map<string, Route>();

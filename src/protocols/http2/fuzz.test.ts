@@ -87,7 +87,7 @@ describe("random bytes", () => {
       if (seed % 6 !== 0) peer.send(CLIENT_PREFACE);
       if (seed % 2 === 0) peer.send(settingsBytes([]));
       // Short frames of known types reach more code than random bytes.
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const size = draw(40);
         const piece = bytes.subarray(at, at + size);
         if (seed % 3 === 0) peer.send(frameBytes(draw(11), draw(64), draw(8), piece));

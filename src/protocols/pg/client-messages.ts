@@ -263,7 +263,7 @@ export class MessageReader {
     for (let left = APPENDED_MESSAGES_MAX; left > 0 && from + 5 <= end && all[from] === COPY_DATA; left--) {
       const next = from + 1 + all.readUInt32BE(from + 1);
       if (next < from + 5 || next > end || length + next - from - 5 > out.length) break;
-      for (from += 5; from < next; ) out[length++] = all[from++] as number; // below `end`
+      for (from += 5; from < next;) out[length++] = all[from++] as number; // below `end`
     }
     if (from > this.#from) this.#messageBytes = 5;
     this.skip(from - this.#from);

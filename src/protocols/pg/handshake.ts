@@ -14,7 +14,7 @@ export type Start = Extract<Startup, { readonly type: "start" }>;
 
 /** undefined: the client has disconnected, or has sent a cancel request. */
 export async function receiveStart(stream: ClientStream, sql: Pick<SqlServer, "cancel">): Promise<Start | undefined> {
-  for (let requests = 0; !stream.isDisconnected; ) {
+  for (let requests = 0; !stream.isDisconnected;) {
     const step = readStartup(stream.reader.head);
     if (step.type === "incomplete") {
       await stream.more();

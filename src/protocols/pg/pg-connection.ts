@@ -345,7 +345,7 @@ export class PgConnection {
   #serveFrom(session: SqlSession, first: ClientMessage): MaybePromise<void> {
     const stream = this.#stream;
     try {
-      for (let message: ClientMessage | undefined = first; message !== undefined; ) {
+      for (let message: ClientMessage | undefined = first; message !== undefined;) {
         if (message.type === "terminate") {
           this.#hasTerminated = true;
           return;

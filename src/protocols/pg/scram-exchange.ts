@@ -14,7 +14,7 @@
  */
 
 import { timingSafeEqual } from "node:crypto";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { BytesError, concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
@@ -79,11 +79,11 @@ export class ScramExchange {
       throw new SqlError("08P01", "channel binding needs TLS, which this connection does not have");
     if (mechanism === PLUS ? flag !== BINDING_FLAG : flag.startsWith("p=")) throw malformed();
     if (flag === "y" && data !== undefined) throw new SqlError("28000", "SCRAM channel binding negotiation error");
-    this.#binding = toBase64(
-      mechanism === PLUS && data !== undefined ? concatBytes([utf8(header), data]) : utf8(header),
-    );
+    this.#binding = (
+      mechanism === PLUS && data !== undefined ? concatBytes([utf8(header), data]) : utf8(header)
+    ).toBase64();
     this.#clientFirst = bare;
-    this.#nonce = `${nonce}${toBase64(this.#random.bytes(NONCE_BYTES))}`;
+    this.#nonce = `${nonce}${(this.#random.bytes(NONCE_BYTES)).toBase64()}`;
     this.#serverFirst = `r=${this.#nonce},s=${this.#verifier.salt},i=${this.#verifier.iterations}`;
     return utf8(this.#serverFirst);
   }
@@ -107,7 +107,7 @@ export class ScramExchange {
     hash.update(clientKey);
     const isProven = storedKey.length === signature.length && timingSafeEqual(hash.digest(), storedKey);
     if (!isProven) throw this.#authenticationError();
-    return utf8(`v=${toBase64(this.#kernels.hmacSha256(verifier.serverKey, message))}`);
+    return utf8(`v=${(this.#kernels.hmacSha256(verifier.serverKey, message)).toBase64()}`);
   }
 
   #authenticationError(): SqlError {

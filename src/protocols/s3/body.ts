@@ -11,7 +11,7 @@ import { ByteWriter, EMPTY_BYTES, textOfFile } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../../wire/aws/s3-error.ts";
-import { hexOf, UNSIGNED_PAYLOAD } from "../../wire/aws/signature.ts";
+import { UNSIGNED_PAYLOAD } from "../../wire/aws/signature.ts";
 import { isForThread, startDigests, startSignedChunks } from "./body-digests.ts";
 import {
   type BodyAlgorithm,
@@ -106,8 +106,8 @@ export async function receiveBody(
 
   const computed = await digests.digest();
   const [md5 = EMPTY_BYTES, sha256 = EMPTY_BYTES] = computed;
-  if (isHashed && hexOf(sha256) !== payload.toLowerCase()) throw new S3Error("XAmzContentSHA256Mismatch");
-  const digest = hexOf(md5);
+  if (isHashed && sha256.toHex() !== payload.toLowerCase()) throw new S3Error("XAmzContentSHA256Mismatch");
+  const digest = md5.toHex();
   if (expectedMd5 !== undefined && expectedMd5 !== digest) {
     throw new S3Error("BadDigest", "The Content-MD5 you specified did not match what we received");
   }
@@ -199,5 +199,5 @@ function contentMd5(value: string | undefined): string | undefined {
   if (value === undefined) return undefined;
   const bytes = Buffer.from(value, "base64");
   if (bytes.length !== 16) throw new S3Error("InvalidDigest");
-  return hexOf(bytes);
+  return bytes.toHex();
 }

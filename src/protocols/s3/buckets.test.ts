@@ -165,7 +165,7 @@ describe("listings", () => {
     for (const Delimiter of [undefined, "/"]) {
       const expected = Delimiter === undefined ? keys : ["a", "a b+&", "a/", "b/", "c", "ü"];
       const second: string[] = [];
-      for (let ContinuationToken: string | undefined, isOver = false; !isOver; ) {
+      for (let ContinuationToken: string | undefined, isOver = false; !isOver;) {
         const page = await client.send(new s3.ListObjectsV2Command({ Bucket, MaxKeys, Delimiter, ContinuationToken }));
         const found = [
           ...(page.Contents ?? []).map(({ Key }) => Key ?? ""),
@@ -178,7 +178,7 @@ describe("listings", () => {
       }
       expect(second.sort()).toEqual(expected);
       const first: string[] = [];
-      for (let Marker: string | undefined, isOver = false; !isOver; ) {
+      for (let Marker: string | undefined, isOver = false; !isOver;) {
         const page = await client.send(new s3.ListObjectsCommand({ Bucket, MaxKeys, Delimiter, Marker }));
         const found = [
           ...(page.Contents ?? []).map(({ Key }) => Key ?? ""),
@@ -233,7 +233,7 @@ describe("versions", () => {
     ]);
     expect(DeleteMarkers).toMatchObject([{ Key: "k", VersionId: marker.VersionId, IsLatest: true }]);
     const paged: string[] = [];
-    for (let KeyMarker: string | undefined, VersionIdMarker: string | undefined, isOver = false; !isOver; ) {
+    for (let KeyMarker: string | undefined, VersionIdMarker: string | undefined, isOver = false; !isOver;) {
       const page = await client.send(
         new s3.ListObjectVersionsCommand({ Bucket, MaxKeys: 1, KeyMarker, VersionIdMarker }),
       );

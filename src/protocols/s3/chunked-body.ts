@@ -21,7 +21,6 @@ import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../../wire/aws/s3-error.ts";
 import {
-  hexOf,
   type SignatureClaim,
   type SignatureVerifier,
   scopeOf,
@@ -167,7 +166,7 @@ export class ChunkedBody {
       const lines = [...this.#trailers].map(([name, value]) => `${name}:${value}\n`).join("");
       const digest = this.#kernels.sha256();
       digest.update(utf8(lines));
-      this.#check("AWS4-HMAC-SHA256-TRAILER", [hexOf(digest.digest())], signature ?? "");
+      this.#check("AWS4-HMAC-SHA256-TRAILER", [digest.digest().toHex()], signature ?? "");
     }
     this.#state = { type: "end" };
   }
@@ -175,7 +174,7 @@ export class ChunkedBody {
   /** s3-chunks/signature-chain. */
   #checkChunk(signature: string): void {
     if (this.#signer === undefined) return;
-    const digest = hexOf(this.#digest.digest());
+    const digest = this.#digest.digest().toHex();
     this.#digest = this.#kernels.sha256();
     this.#check("AWS4-HMAC-SHA256-PAYLOAD", [EMPTY_DIGEST, digest], signature);
   }

@@ -250,7 +250,7 @@ test("listings are the same for every page size where UTF-8 and UTF-16 order key
     for (let limit = 1; limit <= names.length; limit++) {
       const query = new URLSearchParams(`${kind}&delimiter=/&${limitName}=${limit}`);
       const found: string[] = [];
-      for (let isTruncated = true; isTruncated && found.length <= names.length; ) {
+      for (let isTruncated = true; isTruncated && found.length <= names.length;) {
         const { text } = await send({ path: `/order?${String(query)}` });
         const page = [...text.matchAll(/<(?:Key|CommonPrefixes><Prefix)>([^<]+)/g)].map(([, name = ""]) => name);
         found.push(...page.sort((a, b) => names.indexOf(a) - names.indexOf(b)));

@@ -2,7 +2,7 @@
  * The names and the JSON of S3's event notifications. The envelope around `Records` is that of MinIO's webhooks.
  * Source  "Event notification types and destinations" and "Event message structure" of the Amazon S3 User Guide.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import type { LogPosition } from "../../database/changes/log-rows.ts";
 import type { ObjectEvent } from "../../fs/objects/object-events.ts";
 import type { WebhookSubscription } from "../../node/events/subscription-rows.ts";
@@ -40,7 +40,7 @@ export function eventMessage(
     key: encodeURIComponent(key).replaceAll("%20", "+").replaceAll("%2F", "/"),
     ...(eventName.startsWith("ObjectCreated") && { size, eTag: etag, contentType }),
     ...(versionId !== undefined && { versionId }),
-    sequencer: (at.toString(16).padStart(16, "0") + hexOf(utf8(id))).toUpperCase(),
+    sequencer: (at.toString(16).padStart(16, "0") + utf8(id).toHex()).toUpperCase(),
   };
   const record = {
     ...{ eventVersion: "2.1", eventSource: "aws:s3", awsRegion: "us-east-1" },

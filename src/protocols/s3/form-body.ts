@@ -85,7 +85,7 @@ export class FormBody implements ByteSource {
   async #until(end: Uint8Array, bytesMax: number): Promise<Uint8Array> {
     // Each byte is copied and searched a bounded number of times, even if the client sends them one by one.
     let collected: ByteWriter | undefined;
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const at = this.#pending.indexOf(end, from);
       if (at > bytesMax || (at < 0 && this.#pending.length > bytesMax))
         throw malformed("the fields before the file are too long");

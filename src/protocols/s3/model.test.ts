@@ -305,7 +305,7 @@ class Model {
 
   async #list(rig: Rig, { prefix, delimiter, limit, version }: Extract<Step, { type: "list" }>): Promise<void> {
     const found: string[] = [];
-    for (let from = "", isOver = false; !isOver; ) {
+    for (let from = "", isOver = false; !isOver;) {
       const query = new URLSearchParams({
         prefix,
         delimiter,

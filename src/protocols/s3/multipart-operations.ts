@@ -227,7 +227,7 @@ async function checkSize(
 ): Promise<void> {
   const numbers = new Set(chosen.map(({ partNumber }) => partNumber));
   let size = 0;
-  for (let after: number | undefined = 0; after !== undefined; ) {
+  for (let after: number | undefined = 0; after !== undefined;) {
     const page: Awaited<ReturnType<ObjectStore["listParts"]>> | undefined = await store
       .listParts(upload, { after, limit: 1_000 })
       .catch(ignoreMissingUpload);

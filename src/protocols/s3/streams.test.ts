@@ -50,7 +50,7 @@ describe("a large response", () => {
     const socket = connect({ host, port: Number(port) });
     socket.write("GET /photos/large HTTP/1.1\r\nhost: localhost\r\n\r\n");
     await new Promise((resolve) => socket.once("readable", resolve)); // it never reads further
-    for (let before = -1; before !== pieces; ) {
+    for (let before = -1; before !== pieces;) {
       before = pieces;
       await new Promise((resolve) => setTimeout(resolve, 50));
     }

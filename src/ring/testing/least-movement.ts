@@ -78,7 +78,7 @@ class Network {
     const distance = new Array<number>(this.#count).fill(Number.POSITIVE_INFINITY);
     const via = new Array<number>(this.#count).fill(-1);
     distance[source] = 0;
-    for (let changed = true; changed; ) {
+    for (let changed = true; changed;) {
       changed = false;
       for (let edge = 0; edge < this.#from.length; edge++) {
         const from = this.#from[edge] ?? 0;
@@ -93,7 +93,7 @@ class Network {
     }
     const cost = distance[sink] ?? 0;
     if (cost === Number.POSITIVE_INFINITY) return undefined;
-    for (let vertex = sink; vertex !== source; ) {
+    for (let vertex = sink; vertex !== source;) {
       const edge = via[vertex] ?? 0;
       this.#spare[edge] = (this.#spare[edge] ?? 0) - 1;
       this.#spare[edge ^ 1] = (this.#spare[edge ^ 1] ?? 0) + 1;

@@ -18,7 +18,6 @@
  *     over all delayed starts of the list, since one of them may have the same key.
  */
 import { allFinished } from "../../base/all-finished.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
@@ -359,7 +358,7 @@ async function withLentSlot(rows: SharedRows, queue: string, waiters: readonly s
 
 /** A message, and not a timer: the run may be in memory, and about to be evicted. */
 export async function wakeRun({ journal, clock, random }: EnginePorts, run: string): Promise<void> {
-  const id = hexOf(random.bytes(12));
+  const id = random.bytes(12).toHex();
   try {
     await journal.send(run, { id, type: "wake", name: "", data: undefined, sentMs: clock.wallMs() });
   } catch (error) {

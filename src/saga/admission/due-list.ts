@@ -16,7 +16,7 @@
  *     the past for every worker even if the writer's clock is ahead, and still orders the entries and tells their
  *     causes apart. A backlog of such entries leaves half of each page to the due entries with a real time.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { TIME_MS_MAX } from "./start-options.ts";
@@ -55,7 +55,10 @@ export const wakeRow = (run: string, cause: string, atMs: number): string =>
   dueRow(COMMON, atMs, "wake", `${digestOf(cause)}/${run}`);
 
 /** Replaces a string of any length and any characters in a key. */
-export const digestOf = (text: string): string => hexOf(sha256(utf8(JSON.stringify(text))).slice(0, 16));
+export const digestOf = (text: string): string =>
+  sha256(utf8(JSON.stringify(text)))
+    .slice(0, 16)
+    .toHex();
 
 /** The first entries in time order, from `fromMs` on. A corrupt one is due immediately, so that it is deleted. */
 export async function dueEntries(

@@ -82,7 +82,7 @@ export class Children {
   /** Cancels the run and waits for its end. Undefined: it does not exist, or `isNeeded` became false. Never fails. */
   async withdraw(id: string, isNeeded: () => boolean): Promise<CallOutcome | undefined> {
     const { clock } = this.#ports;
-    for (let isCancelled = false; isNeeded(); ) {
+    for (let isCancelled = false; isNeeded();) {
       try {
         if (!isCancelled) await this.#cancel(id);
         isCancelled = true;

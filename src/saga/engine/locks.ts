@@ -27,7 +27,6 @@
  * Children share the locks of the run that started them, because otherwise it could deadlock with its own child.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
 import { COMMON, dueRow, firstAndRest, soonTime, wakeRow } from "../admission/due-list.ts";
@@ -136,7 +135,7 @@ export class Locks implements LockService {
   /** saga-lock/wake-next */
   async watch(name: string, run: string): Promise<boolean> {
     const owner = ownerOf(run);
-    const cause = hexOf(this.#ports.random.bytes(8)); // saga-due/with-cause
+    const cause = this.#ports.random.bytes(8).toHex(); // saga-due/with-cause
     const victim = await this.#share(async (rows) => {
       const [holder] = await headOf(rows, waitQueueOf(name), 1);
       if (holder === owner || (await rows.get(`${waitQueueOf(name)}/ticket/${owner}`)) === undefined) return owner;
@@ -266,7 +265,7 @@ export class Locks implements LockService {
   /** Returns the holder of each lock, and removes ended runs from the queues (saga-lock/ended-run). */
   async #heads(names: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const heads = new Map<string, string>();
-    for (let open = names; open.length > 0; ) {
+    for (let open = names; open.length > 0;) {
       const found = await this.#share((rows) => Promise.all(open.map((name) => headOf(rows, waitQueueOf(name), 1))));
       const owners = found.map(([owner]) => owner ?? "");
       const views = await this.#ports.journal.views(owners, true);

@@ -11,7 +11,6 @@
  *     when both say so. So one wrong clock deletes no run early.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import { storedTime } from "../admission/due-list.ts";
 import { type DueRun, instanceOf, type Purge } from "../journal.ts";
@@ -73,7 +72,7 @@ export class Retention {
   /** Reads each run once, because it may have thousands of children. An outcome that is recorded later only waits. */
   #awaitedSteps(): (run: string) => Promise<AwaitsStep> {
     const known = new Map<string, Promise<AwaitsStep>>();
-    return (run) => getOrAdd(known, run, () => this.#readSteps(run));
+    return (run) => known.getOrInsertComputed(run, () => this.#readSteps(run));
   }
 
   /** A run that cannot be read awaits every step. */

@@ -56,7 +56,7 @@ export async function listRuns(
 ): Promise<readonly RunView[]> {
   const limit = runFilterNames.some((name) => query[name] !== undefined) ? PAGE_RUNS : query.limit;
   const runs: RunView[] = [];
-  for (let { from } = query; runs.length < query.limit; ) {
+  for (let { from } = query; runs.length < query.limit;) {
     signal?.throwIfAborted();
     const page = await journal.list({ limit, ...(from === undefined ? {} : { from }) });
     for (const run of await withEffectiveStatus(journal, page)) if (matchesFilter(run, query)) runs.push(run);

@@ -316,7 +316,7 @@ export class Run<O = unknown> {
     returned.addEventListener("abort", () => deadline.abort(), { once: true });
     const pages = updatePages(this.#access, this.id, options.after, deadline.signal);
     try {
-      for (let page; (page = await deadline.race(pages.next())).done !== true; ) {
+      for (let page; (page = await deadline.race(pages.next())).done !== true;) {
         for (const { id, type, data } of page.value) yield { id, type, data: decodePayload<T>(data) };
       }
     } catch (error) {

@@ -62,7 +62,7 @@ export async function* updatePages(
     if (view === undefined || view.seed !== seed) throw unknownRunError(run); // saga-stream/same-run
     return view;
   };
-  for (let idle = 0; ; ) {
+  for (let idle = 0; ;) {
     signal.throwIfAborted();
     source.checkOpen?.();
     let page: readonly StoredUpdate[] = [];

@@ -8,7 +8,6 @@
  */
 
 import { constantDelay } from "../../base/backoff.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import { copyOfArgument } from "../../database/argument-copy.ts";
@@ -116,7 +115,7 @@ export class SagaEngine implements api.SagaEngine {
       currentRun: () => services?.attempts?.running(),
       ended: (run, signal) => this.#results.of(run, signal),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next poll
-      newId: () => hexOf(ports.random.bytes(12)),
+      newId: () => ports.random.bytes(12).toHex(),
       get errors() {
         return sagas.flatMap(({ errors = [] }) => errors);
       },

@@ -81,7 +81,7 @@ export class Suspensions {
   /** Checks the rows that an ended worker left behind. */
   async checkAllOf(worker: string): Promise<void> {
     const prefix = rowsOf(worker);
-    for (let isMore = true; isMore; ) {
+    for (let isMore = true; isMore;) {
       const found = await this.#journal.share((rows) => rows.scan(prefix, this.#page));
       const page = found.map(([row, received]) => [row.slice(prefix.length), Number(received)] as const);
       await this.#check(worker, page);

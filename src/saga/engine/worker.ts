@@ -26,7 +26,6 @@
  *     B                     sees beat 2                    ends A, takes its runs
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { ExpiryTracker } from "../../database/liveness.ts";
@@ -171,7 +170,7 @@ export class Worker implements RunHost {
     this.services = host.services;
     this.children = host.children;
     this.payloadMax = ports.journal.payloadMax;
-    this.id = idOf(hexOf(ports.random.bytes(12)), ports.processes?.own);
+    this.id = idOf(ports.random.bytes(12).toHex(), ports.processes?.own);
     this.#suspensions = new Suspensions(ports.journal, this.id, this.#sizes.page);
     this.#retention = new Retention(ports, settings);
     this.#writer = new BatchWriter(ports, this.id, {
@@ -262,7 +261,7 @@ export class Worker implements RunHost {
     const { journal } = this.#ports;
     await journal.end(this.id);
     await this.#suspensions.checkAllOf(this.id);
-    for (let isDone = false; !isDone; ) isDone = await journal.release(this.id, this.#sizes.moved);
+    for (let isDone = false; !isDone;) isDone = await journal.release(this.id, this.#sizes.moved);
   }
 
   /** These definitions are no longer registered. */
@@ -531,7 +530,7 @@ export class Worker implements RunHost {
   /** The journal returns only as many histories per call as fit in memory. */
   async #claim(free: readonly string[]): Promise<void> {
     await this.#presence.awake();
-    for (let left = free; left.length > 0; ) {
+    for (let left = free; left.length > 0;) {
       const claimed = await this.#ports.journal.claim(this.id, left);
       if (this.#isStopped) return;
       const here = new Set(claimed.length === 0 ? left : claimed.map(({ id }) => id));
@@ -594,7 +593,7 @@ export class Worker implements RunHost {
   /** Each released page can be claimed immediately, while the next one is being released. */
   async #release(worker: string): Promise<void> {
     await this.#suspensions.checkAllOf(worker); // saga-suspend/cancel-resumes: before the worker is deleted
-    for (let isDone = false; !isDone && !this.#isStopped; ) {
+    for (let isDone = false; !isDone && !this.#isStopped;) {
       isDone = await this.#ports.journal.release(worker, this.#sizes.moved);
       this.wake();
     }

@@ -19,7 +19,7 @@
  * | anything else, or none | outcome unknown. Retry with backoff |
  */
 import { MessageSignature } from "../../access/message-signature.ts";
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import { parseJson } from "../../formats/text/json-lines.ts";
@@ -67,7 +67,7 @@ export const headerText = (text: string): string =>
 /** HTTP removes the spaces around a field value (RFC 9110, section 5.5). */
 const unquotedText = (text: string): string => headerText(text).replace(/^ | $/g, "%20");
 
-const hex = (text: string): string => hexOf(sha256(utf8(text)));
+const hex = (text: string): string => sha256(utf8(text)).toHex();
 
 export type BranchResponse =
   | { readonly type: "done"; readonly value: unknown }

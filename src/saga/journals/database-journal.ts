@@ -224,7 +224,7 @@ export class DatabaseJournal implements Journal {
 
   async waiting(): Promise<readonly Waiting[]> {
     const found: Waiting[] = [];
-    for (let from = key("dispatch", "free"); ; ) {
+    for (let from = key("dispatch", "free"); ;) {
       const [first] = await scanned(this.#db, { from, to: key("dispatch", "free\u0000"), limit: 1, pageRows: 1 });
       if (first === undefined) return found;
       const [saga, version, id] = (first[0] as Parts).slice(key("dispatch", "free").length);

@@ -83,7 +83,7 @@ export class NodeHome implements Home {
 
   async #maintain(): Promise<void> {
     const { signal } = this.#closed;
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       let isPlaced: boolean | undefined;
       try {
         isPlaced = await this.#place();

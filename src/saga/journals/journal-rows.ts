@@ -167,7 +167,7 @@ export async function scanned(reader: RowScanner, span: ScanOptions): Promise<re
 /** The namespaces that have rows. It needs access to all reserved keys. */
 export async function* namespacesIn(db: Database): AsyncGenerator<string> {
   const rows = db.withValues(rowValues, "reserved");
-  for (let from = SAGA_SPACE; ; ) {
+  for (let from = SAGA_SPACE; ;) {
     const [first] = await scanned(rows, { from: [from], to: [`${SAGA_SPACE}!`], limit: 1, pageRows: 1 });
     const space: unknown = Array.isArray(first?.[0]) ? first[0][0] : undefined;
     if (typeof space !== "string") return;

@@ -337,7 +337,7 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     await rig.until(journal.end("dead"));
     const takeOver = async (worker: string): Promise<readonly string[]> => {
       const mine = new Set<string>();
-      for (let isDeleted = false; !isDeleted; ) {
+      for (let isDeleted = false; !isDeleted;) {
         isDeleted = await journal.release("dead", 4);
         for (const { id } of await journal.claim(worker, ids)) mine.add(id);
       }

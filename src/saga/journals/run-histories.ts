@@ -159,7 +159,7 @@ async function inGroups<T>(
 ): Promise<readonly T[]> {
   const found: T[] = [];
   const before = budget.left;
-  for (let at = 0, count = FIRST_RUNS; at < runs.length && budget.left > 0; ) {
+  for (let at = 0, count = FIRST_RUNS; at < runs.length && budget.left > 0;) {
     const group = runs.slice(at, at + count);
     found.push(...(await read(group)));
     at += group.length;

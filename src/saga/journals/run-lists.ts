@@ -33,7 +33,7 @@ export function listedIn([row, text]: JournalRow): readonly string[] | undefined
 /** Scans all runs, because those in a corrupt list of this worker would otherwise never be released. */
 export async function findOwned(reader: Reader<string>, worker: string): Promise<readonly string[]> {
   const owned: string[] = [];
-  for (let from = key("run"); ; ) {
+  for (let from = key("run"); ;) {
     const page = await scanned(reader, { from, to: key("run\u0000"), limit: LIST_MAX });
     const runs = await readRuns(reader, page.map(([row]) => lastOf(row)).filter(isId));
     for (const run of runs) if (run?.state.owner === worker) owned.push(run.header.id);

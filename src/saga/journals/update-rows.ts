@@ -29,7 +29,7 @@ export async function readUpdates(
   const updates: StoredUpdate[] = [];
   let chars = 0;
   // A scan transfers all its rows. So the sizes of the first ones determine how many more are requested.
-  for (let next = from, count = Math.min(limit, FIRST_SCAN_ROWS); count > 0; ) {
+  for (let next = from, count = Math.min(limit, FIRST_SCAN_ROWS); count > 0;) {
     const expected = updates.length + count;
     const span = { from: key("published", run, next), to: key("published", run, to), limit: count };
     for await (const [row, text] of rows.scan(span)) {

@@ -17,7 +17,7 @@
  *     undo ship    inserts (run, ship, action) and (…, compensate)     both are new: nothing was shipped
  *     ship         inserts (run, ship, action)                         written by the compensation: rejected
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Branch, BranchOp } from "../http/branch-protocol.ts";
@@ -73,7 +73,7 @@ const PLAIN = /^(?:[ -@[-~]*[!-@[-~])?$/;
 /** `isExact`: the table compares bytewise. Otherwise `Order` and `order` get digests that distinguish them. */
 export function barrierId(text: string, isExact: boolean): string {
   if (text.length <= ID_MAX && (isExact || PLAIN.test(text))) return text;
-  return `${text.slice(0, ID_MAX - 65).toWellFormed()}#${hexOf(sha256(utf8(text)))}`;
+  return `${text.slice(0, ID_MAX - 65).toWellFormed()}#${(sha256(utf8(text))).toHex()}`;
 }
 
 /** Table names come from the program, not from users, but only a valid identifier may enter a statement. */

@@ -6,7 +6,7 @@
  *     answers the next.
  * saga-approval/one-per-request. All decisions for a request have the same signal id, so only one is delivered.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { Approval } from "../context.ts";
 import type { RecordedEntry } from "../entry.ts";
@@ -42,7 +42,7 @@ export function requestsOf(name: string, entries: readonly RecordedEntry[]): Req
 }
 
 /** The first request can be decided in advance, when its path is still unknown. */
-const idOf = (name: string, path: string | undefined): string => DECISION + hexOf(sha256(utf8(path ?? `#${name}`)));
+const idOf = (name: string, path: string | undefined): string => DECISION + sha256(utf8(path ?? `#${name}`)).toHex();
 
 /** saga-approval/one-per-request. The id of the signal that decides `request`. */
 export const decisionId = ({ name, all, hasEarlier }: Requests, request: string | undefined): string =>

@@ -1,7 +1,7 @@
 /** `ctx.atomic` with real transaction managers, and resources in memory. */
 // @slow
 import { describe, expect, it } from "vitest";
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { sha256 } from "../../base/sha256.ts";
 import { internalDatabase } from "../../database/database.ts";
@@ -308,7 +308,7 @@ it("saga-atomic/held-key: a key outlasts its retention while its run may need it
   await rig.until((await rig.engine([order])).run(id).result());
   expectLines(resources, ["pay"]);
   const [view] = await rig.until(rig.openJournal().views([id]));
-  const key = `saga/${hexOf(sha256(utf8(stepKey(view ?? expect.unreachable(), "pay"))))}`;
+  const key = `saga/${(sha256(utf8(stepKey(view ?? expect.unreachable(), "pay")))).toHex()}`;
   const isKnown = async (): Promise<boolean> => (await rig.until(tm.run(() => ({}), { key }))).replayed;
   expect(await isKnown()).toBe(true);
   await rig.clock.advance(120_000);

@@ -18,7 +18,7 @@
  *     attempt 2              finds no key, waits for the row lock …  finds 0, and throws SagaAbort
  * Without the rule the run would end as aborted, and the money would be gone.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { AtomicManager, Attempt, SqlStepOptions, Undo } from "../context.ts";
@@ -63,7 +63,7 @@ const IN_DOUBT_RETRY_MS = 1_000;
 const mistakes: readonly ErrorCode[] = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFIG_INVALID", "ACCESS_DENIED"];
 
 /** saga-atomic/one-key. The key of a step may be longer than a manager allows. */
-const keyOf = (stepKey: string): string => `saga/${hexOf(sha256(utf8(stepKey)))}`;
+const keyOf = (stepKey: string): string => `saga/${(sha256(utf8(stepKey))).toHex()}`;
 
 export function atomicStep<T, I, X>(
   host: AtomicHost,

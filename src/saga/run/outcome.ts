@@ -4,8 +4,7 @@ import type { Failure } from "../failure.ts";
 import { quote } from "./divergence.ts";
 
 export type CallOutcome =
-  | { readonly type: "done"; readonly data: JsonValue }
-  | { readonly type: "failed"; readonly failure: Failure };
+  { readonly type: "done"; readonly data: JsonValue } | { readonly type: "failed"; readonly failure: Failure };
 
 export const cancelled = (path: string): CallOutcome => ({
   type: "failed",

@@ -11,7 +11,7 @@
  *     its steps. If the concurrency of a `map` was lowered, an item may fail before the replay has reached the
  *     completed items.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { checkKnownOptions, isAtLeast, isPositive } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
@@ -373,7 +373,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     const bytes = this.#randomBytes("uuid").slice(0, 16);
     bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40; // RFC 9562, version 4
     bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80;
-    const hex = hexOf(bytes);
+    const hex = bytes.toHex();
     return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join("-");
   }
 

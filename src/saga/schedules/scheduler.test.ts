@@ -16,7 +16,7 @@ it("saga-schedule/one-run, saga-schedule/catch-up: each time gives one run, with
   const expected: string[] = [];
   const due = (fromMs: number): void => {
     const nowMs = rig.clock.wallMs();
-    for (let next = cronCalendar.next(cron, "UTC", fromMs); next !== undefined && next <= nowMs; ) {
+    for (let next = cronCalendar.next(cron, "UTC", fromMs); next !== undefined && next <= nowMs;) {
       expected.push(`often@${cronCalendar.format(next)}`);
       next = cronCalendar.next(cron, "UTC", next);
     }

@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { copyOfArgument } from "../../database/argument-copy.ts";
@@ -174,7 +173,7 @@ export class Schedules {
   #dueTimes({ cron, timeZone, nextMs }: StoredSchedule, nowMs: number): readonly number[] {
     const times: number[] = [];
     try {
-      for (let atMs = nextMs; atMs !== undefined && atMs <= nowMs && times.length < DROPPED_MAX; ) {
+      for (let atMs = nextMs; atMs !== undefined && atMs <= nowMs && times.length < DROPPED_MAX;) {
         times.push(atMs);
         atMs = calendarOf(this.#ports).next(cron, timeZone, atMs);
       }
@@ -212,7 +211,7 @@ export class Schedules {
           `the program that declares it has not stored its input, which must be plain data of at most ${BRIEF_CHARS_MAX} characters`,
         );
       const createdMs = clock.wallMs();
-      const run = `${id}@${calendarOf(this.#ports).format(Math.floor(createdMs / 1_000) * 1_000)}-${hexOf(random.bytes(3))}`;
+      const run = `${id}@${calendarOf(this.#ports).format(Math.floor(createdMs / 1_000) * 1_000)}-${(random.bytes(3)).toHex()}`;
       const [last] = lastRun === undefined ? [] : await journal.views([lastRun], true);
       if (last !== undefined && !hasEnded(last.status)) {
         if (overlap === "skip")
@@ -220,7 +219,7 @@ export class Schedules {
         if (overlap === "cancel") await this.#cancel(last.id, `its schedule starts the run ${run}`);
       }
       const version = declared ? stored.version : (latestOf(saga, await journal.deployed()) ?? stored.version);
-      const seed = hexOf(random.bytes(12));
+      const seed = random.bytes(12).toHex();
       const header = {
         id: run,
         saga,
@@ -245,7 +244,7 @@ export class Schedules {
   async #cancel(run: string, reason: string): Promise<void> {
     const { journal, clock, random } = this.#ports;
     try {
-      const id = hexOf(random.bytes(12));
+      const id = random.bytes(12).toHex();
       await journal.send(run, { id, type: "cancel", name: reason, data: undefined, sentMs: clock.wallMs() });
       const [view] = await journal.views([run], true);
       if (view !== undefined && isSuspended(view.status)) await resumeToUndo(journal, run);

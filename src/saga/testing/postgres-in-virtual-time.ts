@@ -54,7 +54,7 @@ export class PostgresInVirtualTime {
 
   /** Resolves when no statement is in flight and the last one has triggered no other. */
   async settled(): Promise<void> {
-    for (let count = -1; count !== this.#count; ) {
+    for (let count = -1; count !== this.#count;) {
       count = this.#count;
       await this.#last;
       await settle();

@@ -149,7 +149,7 @@ export class SagaRig {
       isSettled = true;
     };
     work.then(settle, settle);
-    for (const endMs = this.clock.monotonicMs() + boundMs; !isSettled; ) {
+    for (const endMs = this.clock.monotonicMs() + boundMs; !isSettled;) {
       if (this.clock.monotonicMs() > endMs) throw new Error(`it does not end within ${boundMs} ms`);
       await this.clock.advance(5);
     }
@@ -158,7 +158,7 @@ export class SagaRig {
 
   /** Lets time pass until the condition holds. */
   async when(condition: () => boolean | Promise<boolean>, boundMs = 600_000): Promise<void> {
-    for (const endMs = this.clock.monotonicMs() + boundMs; !(await this.until(Promise.resolve(condition()))); ) {
+    for (const endMs = this.clock.monotonicMs() + boundMs; !(await this.until(Promise.resolve(condition())));) {
       if (this.clock.monotonicMs() > endMs) throw new Error(`the condition does not hold within ${boundMs} ms`);
       await this.clock.advance(250);
     }

@@ -1,6 +1,5 @@
 /** One pass over the rows of all saga runs and the newest jobs, for `census.ts`. */
 import { hasCode } from "../../base/errors.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { Database } from "../../database/database.ts";
 import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { JobStore } from "../../mapreduce/cluster/job-store.ts";
@@ -61,15 +60,20 @@ export async function* countRuns(
   let queueCount = 0;
   for await (const namespace of namespacesIn(db)) {
     const label = sagas.size < NAMESPACES_MAX ? namespace : OTHERS;
-    const counts = getOrAdd(sagas, label, () => noRuns());
-    const flow = getOrAdd(flows, label, () => ({ delayed: 0, evicted: 0, missedStarts: 0, queues: new Map() }));
+    const counts = sagas.getOrInsertComputed(label, () => noRuns());
+    const flow = flows.getOrInsertComputed(label, () => ({
+      delayed: 0,
+      evicted: 0,
+      missedStarts: 0,
+      queues: new Map(),
+    }));
     const queueOf = (given: string): QueueCounts => {
       const name = flow.queues.has(given) || ++queueCount <= QUEUES_MAX ? given : OTHERS;
-      return getOrAdd(flow.queues, name, () => ({ waiting: 0, active: 0, longestWaitMs: 0 }));
+      return flow.queues.getOrInsertComputed(name, () => ({ waiting: 0, active: 0, longestWaitMs: 0 }));
     };
     const journal = new DatabaseJournal(db, undefined, namespace);
     try {
-      for (let after: string | undefined; ; ) {
+      for (let after: string | undefined; ;) {
         const runs = await journal.list({ limit: pageRuns, ...(after === undefined ? {} : { from: after }) });
         for (const { status } of await withEffectiveStatus(journal, runs)) counts[status]++;
         for (const run of runs) countFlow(run, clock.wallMs(), flow, queueOf);
@@ -104,7 +108,7 @@ function countFlow(run: RunView, nowMs: number, flow: FlowCounts, queueOf: (name
 
 async function* missedStarts(journal: DatabaseJournal, limit: number): AsyncGenerator<undefined, number> {
   let missed = 0;
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await journal.share((rows) => rows.scan(SCHEDULES, limit, after));
     for (const [row, text] of page) {
       after = row.slice(SCHEDULES.length);

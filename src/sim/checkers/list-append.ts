@@ -15,7 +15,7 @@
  * transaction that appended 3. If T3 had read [2], no order would fit: this is `incompatible-order`.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { addToList, getOrAdd } from "../../base/maps.ts";
+import { addToList } from "../../base/maps.ts";
 import { type EdgeKind, EdgeList, RW, WR, WW } from "./dependency-graph.ts";
 import { type AppendOp, checkTransactions, type Transaction, type TxnValue } from "./transaction.ts";
 import { buildVerdict, DirectAnomalies, type TxnCheckOptions, type TxnVerdict } from "./txn-verdict.ts";
@@ -217,7 +217,7 @@ class ListAppendCheck {
     const isDirty = (value: TxnValue): boolean => this.#isAborted(this.#versions.of(key, value));
     if (this.#disagrees.has(list)) return list.findIndex(isDirty);
     const longest = this.#longest.get(key)?.list ?? list;
-    return getOrAdd(this.#firstAborted, key, () => longest.findIndex(isDirty));
+    return this.#firstAborted.getOrInsertComputed(key, () => longest.findIndex(isDirty));
   }
 
   /** A transaction's appends to a key must be in their order, and none may be missing before a visible one. */

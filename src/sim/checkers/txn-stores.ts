@@ -16,7 +16,7 @@
  *   read-committed.
  */
 import { assert } from "../../base/assert.ts";
-import { addToList, getOrAdd } from "../../base/maps.ts";
+import { addToList } from "../../base/maps.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Level } from "./anomalies.ts";
 import type { TxnValue } from "./transaction.ts";
@@ -152,7 +152,7 @@ class ValidatingTransaction implements StoreTransaction {
 type Locks = Map<string, StoreTransaction>;
 
 function lock(locks: Locks, key: string, owner: StoreTransaction): boolean {
-  return getOrAdd(locks, key, () => owner) === owner;
+  return locks.getOrInsertComputed(key, () => owner) === owner;
 }
 
 function unlockAll(locks: Locks, owner: StoreTransaction): void {

@@ -3,7 +3,7 @@
  * possible, and for each anomaly a short example with the reason for every step.
  */
 import { checkChoice } from "../../base/known-options.ts";
-import { addToList, getOrAdd } from "../../base/maps.ts";
+import { addToList } from "../../base/maps.ts";
 import {
   type AnomalyName,
   anomalyNames,
@@ -79,7 +79,7 @@ export class DirectAnomalies<Op extends AppendOp | RegisterOp> {
 
   /** `why` refers to transactions as T and their index. Only the first few findings of each name are kept. */
   add(name: AnomalyName, transactions: readonly number[], why: string): void {
-    const examples = getOrAdd(this.#examples, name, () => []);
+    const examples = this.#examples.getOrInsertComputed(name, () => []);
     if (examples.length >= EXAMPLES_MAX) return;
     const known = [...new Set(transactions)].filter((index) => index in this.#transactions);
     const text = [...known.map((index) => line(this.#transactions, index)), `  ${why}`].join("\n");

@@ -35,9 +35,7 @@ export const optionalFaultKinds = ["lost-directory", "kill-at-write"] as const;
  */
 export const deposingFaultKinds = ["reset-partition", "short-pause"] as const;
 export type FaultKind =
-  | (typeof faultKinds)[number]
-  | (typeof optionalFaultKinds)[number]
-  | (typeof deposingFaultKinds)[number];
+  (typeof faultKinds)[number] | (typeof optionalFaultKinds)[number] | (typeof deposingFaultKinds)[number];
 
 /** How a partition separates the nodes. `bridge`: only one node reaches both sides. */
 export type PartitionShape = "isolate" | "halves" | "one-way" | "bridge" | "link";

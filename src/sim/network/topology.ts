@@ -4,7 +4,6 @@
  * healed.
  */
 import { assert } from "../../base/assert.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { Prng } from "../../base/prng.ts";
 import { exponential } from "../world.ts";
 
@@ -101,6 +100,6 @@ export class Topology {
 
   #link(from: number, to: number): Link {
     const key = from * NODES_MAX + to;
-    return getOrAdd(this.#links, key, () => ({ cuts: 0, clogUntilMs: 0, freeAtMs: 0 }));
+    return this.#links.getOrInsertComputed(key, () => ({ cuts: 0, clogUntilMs: 0, freeAtMs: 0 }));
   }
 }

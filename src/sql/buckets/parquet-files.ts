@@ -77,7 +77,7 @@ export class ParquetFiles {
         let first = firstRow;
         for await (const { rowCount, columns } of parquet.read(group, names)) {
           const filled = sources.map((source) => ({ ...source, values: columns[names.indexOf(source.name)] ?? [] }));
-          for (let at = 0; at < rowCount; ) {
+          for (let at = 0; at < rowCount;) {
             const batch = this.#batchOf(read, filled, { first, from: at, to: Math.min(rowCount, at + BATCH_ROWS) });
             at += batch.rows.length;
             yield batch;

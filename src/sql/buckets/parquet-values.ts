@@ -1,5 +1,4 @@
 /** Converts between the types and values of SQL and those of `formats/columns.ts`. */
-import { hexOf } from "../../base/bytes.ts";
 import { type Column, type ColumnType, typeName } from "../../formats/columns.ts";
 import type { Condition } from "../../formats/parquet/parquet.ts";
 import { LONG_WORK } from "../budget/budget.ts";
@@ -149,7 +148,7 @@ export function exactConverter(
 
 function hexText(bytes: Uint8Array, { budget }: SqlEnvironment): string {
   const work = bytes.length * FORMAT_WORK;
-  return `\\x${work < LONG_WORK ? hexOf(bytes) : budget.watched(bytes.length, () => hexOf(bytes), work)}`;
+  return `\\x${work < LONG_WORK ? bytes.toHex() : budget.watched(bytes.length, () => bytes.toHex(), work)}`;
 }
 
 function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): string {
@@ -178,7 +177,7 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
 /** The caller has charged the text. Escapes make it up to six times as long, and take much longer than a copy. */
 function quoted(text: string, { budget }: SqlEnvironment): string {
   let json = "";
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = at + QUOTED_CHARS;
     const piece = text.slice(at, (text.codePointAt(end - 1) ?? 0) > 0xffff ? end + 1 : end);
     const escaped = JSON.stringify(piece).slice(1, -1);

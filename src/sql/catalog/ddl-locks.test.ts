@@ -63,7 +63,7 @@ describe.each([
     const probing = (async () => {
       await short.start("set lock_timeout = '500ms'");
       const { clock } = server.cluster.link;
-      for (const untilMs = clock.monotonicMs() + 2_500; clock.monotonicMs() < untilMs; )
+      for (const untilMs = clock.monotonicMs() + 2_500; clock.monotonicMs() < untilMs;)
         expect(await short.start("update t set n = 0 where id = 3; select pg_sleep(0.02)")).toEqual(["UPDATE 1", ""]);
     })();
     expect(await ddl.run("drop index concurrently old").finally(() => (isDone = true))).toEqual(["DROP INDEX"]);

@@ -122,7 +122,7 @@ export class StorageCleaner {
     const entries: Entry[] = [];
     const transaction = this.#service.begin({ level: "read-committed" });
     try {
-      for (let range = databaseRange(garbageDatabase); ; ) {
+      for (let range = databaseRange(garbageDatabase); ;) {
         const scan = { type: "scan", range, reverse: false, limit: PAGE_ROWS, withTimestamps: true } as const;
         const page = await transaction.run([], scan);
         if (page.type === "failed" && page.outcome.type !== "committed") throw outcomeError(page.outcome);

@@ -87,7 +87,7 @@ export class TemporaryObjects {
     for (const [table, types] of this.#stored) if (!types.every((type) => keepsLayout(type, shared))) gone.add(table);
     if (gone.size === 0) return this.objects;
     const objects = new Map(this.objects);
-    for (let before = -1; objects.size !== before; ) {
+    for (let before = -1; objects.size !== before;) {
       before = objects.size;
       for (const object of objects.values()) {
         if (!oidsIn(object).some((oid) => gone.has(oid))) continue;

@@ -46,7 +46,7 @@ export async function* orderedCascades(
     const size = (await changesDirection(ends, context)) ? count : context.batchSizes.checks;
     budget.checkCapacity(CHECK_BYTES * Math.min(size, count));
     const chunk: ParentCheck[] = [];
-    for (const records = await moves.sorted(); await records.next(); ) {
+    for (const records = await moves.sorted(); await records.next();) {
       for (const row of format.readRows(records.value, 1).rows) chunk.push(withValues(first, row));
       if (chunk.length >= size) yield chunk.splice(0);
       else if (chunk.length % PAUSE_RECORDS === 0) await context.pause();

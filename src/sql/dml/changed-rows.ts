@@ -71,7 +71,7 @@ export class ChangedRows {
     const context = this.#context;
     const chunks: Chunk[] = [];
     const keys = await sort.sorted();
-    for (let hasMore = await keys.next(); hasMore; ) {
+    for (let hasMore = await keys.next(); hasMore;) {
       const [key, out] = [keys.key.slice(), new ByteWriter()];
       for (let left = context.batchSizes.keys; left > 0 && hasMore; left--, hasMore = await keys.next())
         out.bytes(keys.key);

@@ -153,7 +153,7 @@ export class ConflictBatch {
     const { large } = this.#statement;
     const { batchSizes, limits } = large;
     const names = [...keys.keys()].sort(); // tablets find ascending keys faster
-    for (let from = 0, count = Math.min(FIRST_KEYS, batchSizes.pageRows); from < names.length; ) {
+    for (let from = 0, count = Math.min(FIRST_KEYS, batchSizes.pageRows); from < names.length;) {
       const some = names.slice(from, (from += count));
       if (some.some(({ length }) => length > limits.keyBytesMax)) return false;
       const read = await this.#statement.getUnlocked(

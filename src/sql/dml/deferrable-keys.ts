@@ -126,7 +126,7 @@ async function withSeveralEntries(
   const statement = context.statement(true);
   const sorted = checks.toSorted((a, b) => compareBytes(a.values, b.values));
   const duplicated = new Map<KeyCheck, readonly StoredRow[]>();
-  for (let at = 0, count = 1; at < sorted.length; ) {
+  for (let at = 0, count = 1; at < sorted.length;) {
     const first = sorted[at] as ValuesCheck; // in bounds
     const batch = sorted.slice(at, at + count).filter(({ index }) => index.oid === first.index.oid);
     const range = { from: first.values, to: prefixRange((batch.at(-1) ?? first).values).to };

@@ -162,7 +162,7 @@ export class RowEncoder {
 function* chunksOf(data: string | Uint8Array, size: number, { strings }: Budget): Generator<Uint8Array> {
   if (typeof data !== "string") return yield* bytePieces(data, size);
   for (const piece of strings.chunksOf(data, size)) {
-    for (let rest = piece; rest !== ""; ) {
+    for (let rest = piece; rest !== "";) {
       const chunk = new Uint8Array(Math.min(size, 3 * rest.length));
       const { read, written } = encoder.encodeInto(rest, chunk);
       rest = rest.slice(read);

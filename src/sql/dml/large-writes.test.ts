@@ -4,7 +4,7 @@
  */
 // @slow
 import { describe, expect, test } from "vitest";
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
@@ -28,7 +28,7 @@ async function open(options: Partial<SqlServerOptions> = {}) {
     const reads = new SqlTransaction(server.cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 }).statement();
     const entries: string[] = [];
     for await (const page of reads.scan({ from: storagePrefix(1), to: storagePrefix(2 ** 31) }))
-      entries.push(...page.map(([key, value]) => `${hexOf(key)} ${hexOf(value)}`));
+      entries.push(...page.map(([key, value]) => `${(key).toHex()} ${(value).toHex()}`));
     return entries;
   };
   return { server, session, stored: () => server.until(read()) };

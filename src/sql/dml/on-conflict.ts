@@ -283,7 +283,7 @@ async function eachProposed(
   };
   /** The rows before it are not in large batches, because one has failed or has ended early. */
   let smallEnd = 0;
-  for (let at = 0, size = keysMax; at < rows.length; ) {
+  for (let at = 0, size = keysMax; at < rows.length;) {
     await flushWrites(execution);
     const from = at;
     const isAlone = isRowByRow || statement.hasNestedStatements;
@@ -333,7 +333,7 @@ export function joinedBatches(
   let isDone = false;
   return async () => {
     const rows: SqlRow[] = [];
-    for (let bytes = 0; !isDone && rows.length < 2 * session.batchSizes.largeKeys && bytes < BATCH_BYTES; ) {
+    for (let bytes = 0; !isDone && rows.length < 2 * session.batchSizes.largeKeys && bytes < BATCH_BYTES;) {
       const batch = await source.next();
       isDone = batch === undefined;
       for (const row of batch ?? []) {
@@ -452,7 +452,7 @@ async function lockAlone(
   const loader = (site.loader ??= writer.loader("all"));
   const { writes, statement, environment, pause } = execution;
   const row = isRow ? keys[0] : undefined;
-  for (let last: Uint8Array | undefined; ; ) {
+  for (let last: Uint8Array | undefined; ;) {
     const conflict = row === undefined ? await findConflict(proposed, execution) : { entry: row, key: row };
     if (conflict === undefined) return undefined;
     const { entry, key } = conflict;

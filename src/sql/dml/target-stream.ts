@@ -142,7 +142,7 @@ export class TargetStream {
         }
       }
       await this.#send();
-      for (const records = await scattered.sorted(); await records.next(); ) {
+      for (const records = await scattered.sorted(); await records.next();) {
         for (const row of format.readRows(records.value, 1).rows) await this.#add(row);
       }
       await this.#send();

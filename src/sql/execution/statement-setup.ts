@@ -331,7 +331,7 @@ export class StatementSetup {
 
   /** For statements without a plan: retries `work` if the catalog changes before its first read. */
   async withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T> {
-    for (const attempts = new Attempts(); ; ) {
+    for (const attempts = new Attempts(); ;) {
       try {
         return await work(await this.current(block));
       } catch (error) {

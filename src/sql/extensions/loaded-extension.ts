@@ -1,6 +1,5 @@
 /** Builds the objects of an extension on first use. They are immutable, so all databases of a node share them. */
 import { assert } from "../../base/assert.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { FunctionDefinition } from "../functions/define-function.ts";
 import { arrayTypeOf } from "../values/array-type.ts";
 import { defineType } from "../values/define-type.ts";
@@ -114,7 +113,7 @@ export class LoadedExtension {
 const loaded = new Map<AvailableExtension, LoadedExtension>();
 
 export function loadExtension(extension: AvailableExtension): LoadedExtension {
-  return getOrAdd(loaded, extension, () => new LoadedExtension(extension));
+  return loaded.getOrInsertComputed(extension, () => new LoadedExtension(extension));
 }
 
 /** The extension whose range contains the OID (extension/fixed-oids). */

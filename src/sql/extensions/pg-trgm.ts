@@ -2,7 +2,7 @@
  * pg_trgm: the similarity of texts, and `gin_trgm_ops` for LIKE, regular expressions and similarity.
  * Source  PostgreSQL 15, appendix F.35.
  */
-import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type FunctionDefinition, fn, operator, stable } from "../functions/define-function.ts";
 import {
   allTerms,
@@ -46,7 +46,7 @@ function shownTrigrams(text: string): SqlArray {
   });
   const order = (bytes: Uint8Array): number => bytes.reduce((sum, byte) => 256 * sum + (byte ^ 0x80), 0);
   const textOf = (bytes: Uint8Array): string =>
-    bytes.every((byte) => /[A-Za-z\d ]/.test(String.fromCharCode(byte))) ? fromUtf8(bytes) : `0x${hexOf(bytes)}`;
+    bytes.every((byte) => /[A-Za-z\d ]/.test(String.fromCharCode(byte))) ? fromUtf8(bytes) : `0x${(bytes).toHex()}`;
   return new SqlArray([...new Set(packed.sort((a, b) => order(a) - order(b)).map(textOf))]);
 }
 

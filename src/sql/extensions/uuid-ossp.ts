@@ -2,7 +2,7 @@
  * uuid-ossp: UUIDs of versions 1, 3, 4 and 5.
  * Source  RFC 4122, sections 4.2 to 4.4 and appendix C.
  */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { type FunctionDefinition, fn, type Options } from "../functions/define-function.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { parseHex, uuidOfHex } from "../values/text-types.ts";
@@ -17,7 +17,7 @@ function uuidOf(bytes: Uint8Array, version: number): string {
   const uuid = Uint8Array.from(bytes.subarray(0, 16));
   uuid[6] = ((uuid[6] ?? 0) & 0x0f) | (version << 4);
   uuid[8] = ((uuid[8] ?? 0) & 0x3f) | 0x80;
-  return uuidOfHex(hexOf(uuid));
+  return uuidOfHex(uuid.toHex());
 }
 
 /** By the node's source of random numbers. The timestamps of a node increase, even within one tick of its clock. */

@@ -10,7 +10,6 @@
  * feed/consistent-point. A new slot has exactly the transactions that its snapshot does not include.
  */
 import { isWithinShare } from "../../base/ledger.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { endOfCommit } from "../../database/changes/log-rows.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
@@ -34,7 +33,7 @@ export const slotLock = ({ oid }: Subscriber): AdvisoryLock => ({ key: `${SLOT_L
 const sessions = new WeakMap<SessionContext, SessionSlots>();
 
 export function slotsOfSession(session: SessionContext): SessionSlots {
-  return getOrAdd(sessions, session, () => new SessionSlots(session));
+  return sessions.getOrInsertComputed(session, () => new SessionSlots(session));
 }
 
 /** Drops the temporary slots of a session that is closing. Never fails. */

@@ -1,7 +1,6 @@
 /** Functions of bytea, encodings, digests, and uuid. */
 
-import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
+import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { chunksOf, mapChunks, replaceEach } from "../budget/long-strings.ts";
 import { PIECE_LENGTH } from "../budget/steps.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -13,9 +12,9 @@ import { type FunctionDefinition, fn, operator } from "./define-function.ts";
 function encode(bytes: Uint8Array, encoding: string): string {
   switch (asciiLower(encoding)) {
     case "hex":
-      return hexOf(bytes);
+      return bytes.toHex();
     case "base64":
-      return replaceEach(toBase64(bytes), /.{75}[^=]/gy, (line) => `${line}\n`); // lines, as in MIME
+      return replaceEach(bytes.toBase64(), /.{75}[^=]/gy, (line) => `${line}\n`); // lines, as in MIME
     case "escape":
       return escapeBytes(bytes, (byte) => byte > 0 && byte < 0x80);
     default:
@@ -47,12 +46,7 @@ function decodeBase64(digits: string): Uint8Array {
       hint: "Input data is missing padding, is truncated, or is otherwise corrupted.",
     });
   }
-  try {
-    return fromBase64(digits);
-  } catch (cause) {
-    if (cause instanceof BytesError) throw new SqlError("22023", "invalid base64 end sequence", { cause });
-    throw cause;
-  }
+  return Uint8Array.fromBase64(digits);
 }
 
 function slice(bytes: Uint8Array, start: number, length?: number): Uint8Array {
@@ -108,7 +102,7 @@ function randomUuid(bytes: Uint8Array): string {
   const uuid = bytes.slice();
   uuid[6] = ((uuid[6] ?? 0) & 0x0f) | 0x40;
   uuid[8] = ((uuid[8] ?? 0) & 0x3f) | 0x80;
-  return uuidOfHex(hexOf(uuid));
+  return uuidOfHex(uuid.toHex());
 }
 
 /** In pieces, because the watchdog cannot interrupt one call of the kernel. */
@@ -119,7 +113,7 @@ export function digestOf(digest: ReturnType<SqlEnvironment["kernels"]["md5"]>, d
 }
 
 export const md5 = ({ kernels }: SqlEnvironment, data: string | Uint8Array): string =>
-  hexOf(digestOf(kernels.md5(), data));
+  digestOf(kernels.md5(), data).toHex();
 
 export const byteaFunctions: readonly FunctionDefinition[] = [
   operator("bytea || bytea bytea", (_, a: Uint8Array, b: Uint8Array) => concatBytes([a, b])),

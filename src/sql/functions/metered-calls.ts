@@ -239,7 +239,7 @@ function* watchedRows(budget: Budget, bytes: number, all: () => Iterable<SqlValu
         if (isFirst) iterator = all()[Symbol.iterator]();
         else if (attempts++ > 0) throw budget.stepTooLong();
         const values: SqlValue[] = [];
-        for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16; ) {
+        for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16;) {
           const next = (iterator as Iterator<SqlValue>).next(); // created in the first round
           isDone = next.done === true;
           if (next.done === true) break;

@@ -94,7 +94,7 @@ class Automaton {
     const { text } = subject;
     const isBackward = this.#isBackward;
     let state = this.#first(this.#context(subject, from));
-    for (let at = from; ; ) {
+    for (let at = from; ;) {
       if (state.isFinal && visit(at)) return true;
       if ((isBackward ? at <= to : at >= to) || (state.members.length === 0 && !this.#isFloating)) return false;
       const code = isBackward ? codeBefore(text, at) : (text.codePointAt(at) ?? 0);

@@ -60,7 +60,7 @@ class CompiledPattern implements Pattern {
       ? Uint8Array.of(from === 0 ? 1 : 0)
       : marksOf(root, subject, { from: text.length, to: from, isBackward: true, isFloating: true });
     const search = (root.flags & REFERENCES) === 0 ? undefined : new ReferenceSearch(subject);
-    for (let offset = starts.indexOf(1); offset >= 0; ) {
+    for (let offset = starts.indexOf(1); offset >= 0;) {
       const start = from + offset;
       const found = {
         groups: new Array<string | undefined>(this.groupCount + 1).fill(undefined),

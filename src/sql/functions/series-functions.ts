@@ -30,7 +30,7 @@ function* numerics(from: Numeric, to: Numeric, step: Numeric): Iterable<Numeric>
   if (direction === 0) throw zeroStep();
   // The value after the last one may be beyond the limits of numeric, so the sum is not checked.
   const scale = Math.max(from.scale, step.scale);
-  for (let value = from; compareNumeric(value, to) * direction <= 0; ) {
+  for (let value = from; compareNumeric(value, to) * direction <= 0;) {
     yield value;
     value = new Numeric(rescale(value, scale) + rescale(step, scale), scale);
   }

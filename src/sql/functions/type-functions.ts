@@ -58,7 +58,7 @@ function prettySize(bytes: bigint): string {
 function identifiersOf(text: string, isStrict: boolean): SqlArray {
   const names: string[] = [];
   const pattern = /[ \t\n\r\f]*(?:"((?:[^"]|"")+)"(?!")|([a-zA-Z_\x80-\uffff][\w$\x80-\uffff]*))[ \t\n\r\f]*(\.|$|)/y;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const match = pattern.exec(text);
     const isJunk = match !== null && match[3] === "" && pattern.lastIndex < text.length;
     if (match === null || (isJunk && isStrict))

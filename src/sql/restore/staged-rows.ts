@@ -10,7 +10,7 @@
  * restore-staging/position-with-rows. The position commits with the rows before it, so a new attempt skips none.
  */
 import { assert } from "../../base/assert.ts";
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
@@ -38,9 +38,7 @@ export interface Loading {
 }
 
 export type RestoreState =
-  | Loading
-  | { readonly type: "published"; readonly result: SqlRestoreResult }
-  | { readonly type: "abandoned" };
+  Loading | { readonly type: "published"; readonly result: SqlRestoreResult } | { readonly type: "abandoned" };
 
 export const RESTORES = 0xffff_fff2;
 /** Tablets split only between transactions, and a failure repeats one. */
@@ -166,7 +164,7 @@ export class StagedRows {
   async #commit(next: Uint8Array, counts: Pick<Loading, "rows" | "bytes">): Promise<void> {
     const calls = await this.#begin();
     await this.#sending;
-    const state: Loading = { ...this.#committed, ...counts, next: toBase64(next) };
+    const state: Loading = { ...this.#committed, ...counts, next: next.toBase64() };
     calls.write("restore", stateKey(this.#control.id), encodeCatalogValue(state));
     await calls.commit();
     this.#committed = state;

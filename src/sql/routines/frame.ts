@@ -1,6 +1,5 @@
 /** The state of one running routine, and the stack of these in a session. */
 import { BoundedMap } from "../../base/bounded-map.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { CacheSlot } from "../budget/charged-cache.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Routine } from "../catalog/routine.ts";
@@ -68,7 +67,7 @@ export class CallStack {
     const last = this.#last;
     if (last?.scope.catalog === catalog && last.settings === settings && last.authority === authority)
       return last.scope;
-    const known = getOrAdd(scopes, catalog, () => new BoundedMap(SCOPES_MAX));
+    const known = scopes.getOrInsertComputed(catalog, () => new BoundedMap(SCOPES_MAX));
     const key = authority.key + JSON.stringify(roles.path) + settings.get("plpgsql.variable_conflict");
     const scope = known.get(key) ?? known.put(key, { catalog, programs: new WeakMap() });
     this.#last = { scope, settings, authority };

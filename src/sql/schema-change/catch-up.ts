@@ -133,7 +133,7 @@ export class CatchUp {
    * more would have been halved.
    */
   async #converge(): Promise<void> {
-    for (let last = Number.POSITIVE_INFINITY; ; ) {
+    for (let last = Number.POSITIVE_INFINITY; ;) {
       const now = await this.#poll();
       const { backlog } = this.#log;
       if (backlog <= this.#options.batchRows || backlog > 0.75 * last) return;
@@ -148,7 +148,7 @@ export class CatchUp {
    */
   async #poll(): Promise<StatementReads> {
     const { transaction, batchRows, pause } = this.#options;
-    for (let last = Number.POSITIVE_INFINITY; ; ) {
+    for (let last = Number.POSITIVE_INFINITY; ;) {
       const now = transaction.statement();
       const found = await this.#log.poll(now, pause);
       if (found <= batchRows || found > last / 2) return now;

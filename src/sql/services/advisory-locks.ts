@@ -24,7 +24,6 @@
  *     locks. Otherwise one that locks would leave an acquisition that its client never releases, and one that unlocks
  *     would release two.
  */
-import { hexOf } from "../../base/bytes.ts";
 import { type Account, Holding, type Ledger, type ResourceSpec } from "../../base/ledger.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -194,7 +193,7 @@ export class AdvisoryLocks implements SessionWaits {
   }
 
   #newName(): string {
-    return `${this.#session.processId}.${hexOf(this.#session.services.random.bytes(12))}`;
+    return `${this.#session.processId}.${(this.#session.services.random.bytes(12)).toHex()}`;
   }
 
   #key(name: string): Uint8Array {

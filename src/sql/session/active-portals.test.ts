@@ -36,7 +36,7 @@ describe("CLOSE in a function", () => {
       const execute = async (rowsMax: number): Promise<number> => {
         const result = await session.execute("p", rowsMax);
         let count = 0;
-        if (result.type === "rows") for (let rows; (rows = await result.next()) !== undefined; ) count += rows.length;
+        if (result.type === "rows") for (let rows; (rows = await result.next()) !== undefined;) count += rows.length;
         return count;
       };
       await memory.until(Promise.resolve(session.prepare("s", query, [])));

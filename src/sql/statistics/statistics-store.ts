@@ -11,7 +11,6 @@
  * statistics/no-reads-in-statements. A statement uses the cache as it is, and at most requests a refresh.
  */
 import { concatBytes } from "../../base/bytes.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import {
@@ -172,7 +171,7 @@ export class StatisticsStore {
   }
 
   #cached(database: Oid): Cached {
-    return getOrAdd(this.#cache, database, () => ({ statistics: NONE, activity: new Map(), writes: 0 }));
+    return this.#cache.getOrInsertComputed(database, () => ({ statistics: NONE, activity: new Map(), writes: 0 }));
   }
 
   #transaction<T>(work: (statement: SqlStatement) => Promise<T>): Promise<T> {

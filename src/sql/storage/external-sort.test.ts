@@ -31,7 +31,7 @@ test("external-sort/stable: returns all records in order, again, and frees its f
       const expected = records.toSorted((a, b) => compareBytes(a.key, b.key)).map(text);
       for (let pass = 0; pass < 2; pass++) {
         const found: string[] = [];
-        for (const sorted = await sort.sorted(); await sorted.next(); ) found.push(text(sorted));
+        for (const sorted = await sort.sorted(); await sorted.next();) found.push(text(sorted));
         expect(found).toEqual(expected);
       }
       sort.close();

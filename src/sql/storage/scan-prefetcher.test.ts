@@ -99,7 +99,7 @@ test.each([
   const whole = { from: Uint8Array.of(0), to: undefined };
   const ahead = new ScanPrefetcher(whole, [], compute, { partsMax: 4, lastKey: async () => keys.at(-1) });
   const found: Uint8Array[] = [];
-  for (let rest: KeyRange | undefined = whole; rest !== undefined; ) {
+  for (let rest: KeyRange | undefined = whole; rest !== undefined;) {
     const page: RowPage = (await ahead.take(rest)) ?? (await compute(rest));
     found.push(...page.rows.map(([key]) => key));
     rest = page.rest;

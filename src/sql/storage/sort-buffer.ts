@@ -134,7 +134,7 @@ export class SortBuffer {
     const [moved, digits, counts] = [new Int32Array(count), new Uint16Array(count), new Int32Array(257)];
     /** Ranges whose keys agree in their first bytes: from, to, and the number of these bytes. */
     const stack = [0, count, commonLength(bytes, offsets, 0, count, 0)];
-    for (let work = 0; stack.length > 0; ) {
+    for (let work = 0; stack.length > 0;) {
       const depth = stack.pop() as number;
       const to = stack.pop() as number;
       const from = stack.pop() as number;

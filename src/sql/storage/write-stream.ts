@@ -304,7 +304,7 @@ class SegmentEncoder {
   /** Encodes about `limit` bytes. Returns a promise if it has to wait for records, or the key of a duplicate. */
   encode(limit: number): "done" | "paused" | Promise<void> | Uint8Array {
     const records = this.#records;
-    for (let work = this.#workBeforeWait; work < limit; ) {
+    for (let work = this.#workBeforeWait; work < limit;) {
       const hasNext = this.#hasNext ?? records.next();
       if (typeof hasNext !== "boolean") return this.#waitFor(hasNext, work);
       this.#hasNext = undefined;

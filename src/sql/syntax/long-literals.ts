@@ -34,7 +34,7 @@ export function* liftLiterals(text: string, size: number): Steps<LiftedText | un
   let lifted = "";
   /** Only spaces and line comments have followed a string with escapes. A string that continues it has escapes too. */
   let isAfterEscapes = false;
-  for (let from = 0, at = 0; ; ) {
+  for (let from = 0, at = 0; ;) {
     const room = REST_LENGTH_MAX - lifted.length - (at - from);
     TOKEN.lastIndex = 0;
     const token = TOKEN.exec(text.slice(at, at + Math.max(0, room)));
@@ -76,7 +76,7 @@ function dollarQuoted(text: string, from: number, tag: string): Literal | undefi
 function* quoted(text: string, from: number, opening: string, size: number): Steps<Literal | undefined> {
   const special = opening === "'" ? /'/g : /['\\]/g;
   let value: string | undefined;
-  for (let at = from; at < text.length; ) {
+  for (let at = from; at < text.length;) {
     const piece = text.slice(at, at + size);
     const parts: string[] = [];
     let done = 0;
@@ -117,7 +117,7 @@ export function withLiterals(
   const validTo = lifted.indexOf("\x01");
   const found = new Set<string>(); // the parser repeats the source of `SET (a, b) = …` for each column
   // Not recursive, because the parser allows more nesting than the stack.
-  for (const open: object[] = statements.map(({ node }) => node); open.length > 0; ) {
+  for (const open: object[] = statements.map(({ node }) => node); open.length > 0;) {
     const fields = open.pop() as { location?: number; A_Const?: { sval?: { sval?: string } } }; // or neither
     if ((fields.location ?? 0) > validTo) fields.location = -1;
     const constant = fields.A_Const?.sval;

@@ -79,7 +79,7 @@ export function statementShape(text: string): StatementShape | undefined {
 
 function endOfString(text: string, start: number, before: number): number | undefined {
   if (isWordPart(before) || before === AMPERSAND) return undefined;
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     at = text.indexOf("'", at + 1) + 1;
     if (at === 0) return undefined;
     if (text.charCodeAt(at) !== QUOTE) return at;

@@ -34,7 +34,7 @@ const TOKEN = new RegExp(
 function endOfComment(text: string, from: number): number {
   const delimiter = /\/\*|\*\//g;
   delimiter.lastIndex = from;
-  for (let depth = 1; depth > 0; ) {
+  for (let depth = 1; depth > 0;) {
     const found = delimiter.exec(text);
     if (found === null) return text.length;
     depth += found[0] === "/*" ? 1 : -1;
@@ -59,7 +59,7 @@ function tokenAt(text: string, at: number): TextToken {
 export function normalizedTokens(text: string): readonly TextToken[] {
   const tokens: TextToken[] = [];
   let number = 0;
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const token = tokenAt(text, at);
     if (token.type === "parameter") number = Math.max(number, Number(token.text.slice(1)));
     tokens.push(token);

@@ -4,7 +4,6 @@
  * each view.
  */
 import { oidOfRole } from "../../access/role-oids.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";
 import { accessTo, queryCluster } from "../execution/cluster-activity.ts";
 import { ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
@@ -30,7 +29,7 @@ const collected = new WeakMap<SystemCall, Promise<readonly SessionReport[]>>();
 
 /** A function may be called for each row of a view, so a statement asks the nodes only once. */
 function sessionsOf(call: SystemCall): Promise<readonly SessionReport[]> {
-  return getOrAdd(collected, call, () => queryCluster(call.execution.owner, { type: "sessions" }));
+  return collected.getOrInsertComputed(call, () => queryCluster(call.execution.owner, { type: "sessions" }));
 }
 
 /** activity/own-sessions */

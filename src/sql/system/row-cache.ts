@@ -4,7 +4,6 @@
  * system/rows-of-version. Cached rows depend only on their catalog version, so all sessions share them. Uncommitted DDL
  *     creates a new version with every statement. What depends on the session is a live row or a computed cell.
  */
-import { getOrAdd } from "../../base/maps.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import type { CatalogRows, Cell, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
@@ -59,7 +58,7 @@ class Segment {
   }
 
   of(relation: string): IndexedRows {
-    return getOrAdd(this.#relations, relation, () => new IndexedRows(this.#compute(relation)));
+    return this.#relations.getOrInsertComputed(relation, () => new IndexedRows(this.#compute(relation)));
   }
 }
 

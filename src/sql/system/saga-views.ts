@@ -5,7 +5,6 @@
  *     run that its transaction has started.
  */
 
-import { getOrAdd } from "../../base/maps.ts";
 import { columnsOf } from "../catalog/system-relations.ts";
 import type { RunViews, ViewRow } from "../contract/sql-sagas.ts";
 import { warn } from "../execution/notices.ts";
@@ -30,7 +29,7 @@ async function viewsOf(execution: SessionExecution): Promise<RunViews> {
   const { owner, reads } = execution;
   const sagas = await sagasOf(owner);
   // saga-views/one-snapshot
-  return getOrAdd(statements, execution, () =>
+  return statements.getOrInsertComputed(execution, () =>
     sagas.views(sagaClientOf(owner), reads, (it) => warn(owner, "01000", it)),
   );
 }

@@ -7,7 +7,6 @@
  *     created, because it may read no stored row that reveals the newer version.
  */
 
-import { getOrAdd } from "../../base/maps.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findSystemRelation, type SystemRelation, systemRelation } from "../catalog/system-relations.ts";
@@ -80,7 +79,7 @@ class StatementRows implements SystemCall {
     for (const { liveRows } of parts) {
       const rows = await liveRows?.[relation]?.(this);
       if (rows === undefined) continue;
-      segments.push(getOrAdd(liveIndexes, rows, () => new IndexedRows([...rows])));
+      segments.push(liveIndexes.getOrInsertComputed(rows, () => new IndexedRows([...rows])));
     }
     this.#segments.set(relation, segments);
     return segments;
@@ -90,7 +89,7 @@ class StatementRows implements SystemCall {
 const statements = new WeakMap<SessionExecution, StatementRows>();
 
 function callOf(execution: SessionExecution): StatementRows {
-  return getOrAdd(statements, execution, () => new StatementRows(execution));
+  return statements.getOrInsertComputed(execution, () => new StatementRows(execution));
 }
 
 /** system/verified-version */

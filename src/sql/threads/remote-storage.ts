@@ -28,7 +28,7 @@ export function remoteReads(calls: Calls): StatementReads {
       let isOpen = true;
       try {
         const first: Call = { type: "scan", scan, options, hasProgram: program !== undefined };
-        for (let response = await calls.call(first, keyRange.encode(range)); ; ) {
+        for (let response = await calls.call(first, keyRange.encode(range)); ;) {
           let built: Uint8Array | undefined;
           if (response.reply === "needs-program") built = (await program?.())?.slice();
           else if (response.bytes !== undefined) yield storedRows.decode(response.bytes);

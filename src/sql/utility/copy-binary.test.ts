@@ -1,7 +1,7 @@
 /** COPY in binary format. The expected bytes are PostgreSQL 15's. */
 // @slow
 import { expect, test } from "vitest";
-import { concatBytes, hexOf } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { SqlError } from "../sql-error.ts";
 
@@ -28,7 +28,7 @@ async function copy({ session }: TestSession, sql: string, input: string, size: 
     if (error instanceof SqlError) return `${error.sqlState} ${error.message}`;
     throw error;
   }
-  return tag ?? hexOf(concatBytes(output));
+  return tag ?? concatBytes(output).toHex();
 }
 
 async function setUp(definition: string) {

@@ -53,7 +53,7 @@ class BinaryParser {
   /** Fails with 22P04 or 54000. `takeRows` still returns the rows before the error. */
   push(bytes: Uint8Array): void {
     this.pendingBytes += bytes.length;
-    for (let at = 0; at < bytes.length || this.#missing === 0; ) {
+    for (let at = 0; at < bytes.length || this.#missing === 0;) {
       const part = bytes.subarray(at, at + this.#missing);
       at += part.length;
       this.#missing -= part.length;

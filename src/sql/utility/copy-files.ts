@@ -92,7 +92,7 @@ export async function* textChunks(
     for (const line of lines) {
       for (const piece of typeof line === "string" ? [line] : line(environment)) {
         if (piece === "") await pause();
-        for (text += piece; text.length >= CHUNK_CHARACTERS; ) {
+        for (text += piece; text.length >= CHUNK_CHARACTERS;) {
           const end = CHUNK_CHARACTERS - Number(/[\ud800-\udbff]/.test(text.charAt(CHUNK_CHARACTERS - 1)));
           yield encode(text.slice(0, end));
           text = text.slice(end);

@@ -231,7 +231,7 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
     // The general path is slow and cold, so a large input leaves it after its first rows.
     const lineCount =
       lines === undefined || loader.isLarge ? 0 : parser.line + countLines(bytes.subarray(0, LINES_BYTES));
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (lineCount > 0 && !loader.isLarge) await loader.expect(lineCount);
       const from = at;
       const isLarge = lines !== undefined && loader.isLarge;

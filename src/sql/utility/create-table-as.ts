@@ -143,7 +143,7 @@ export async function withTargetTable<T>(
   const { transaction, state } = block;
   const attempts = new StatementAttempts(session, enclosing.node, block);
   try {
-    for (const savepoint = await transaction.savepoint(); ; ) {
+    for (const savepoint = await transaction.savepoint(); ;) {
       const insert = await createTargetTable(session, node, enclosing, outer);
       try {
         const result = insert && (await fill(insert));

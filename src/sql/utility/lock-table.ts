@@ -91,7 +91,7 @@ export async function lockTable(
     });
   }
   // During a wait, DDL may give the name another table, or the table another storage or partition.
-  for (const locked = new Set<number>(); ; ) {
+  for (const locked = new Set<number>(); ;) {
     const catalog =
       block.level === "read-committed"
         ? await runner.setup.current(block)

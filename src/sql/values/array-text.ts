@@ -192,7 +192,7 @@ class ArrayReader {
     const lengths: (number | undefined)[] = [];
     let itemDepth: number | undefined;
     let last: "start" | "open" | "member" | "comma" = "start";
-    for (let pausedAt = 0, charged = 0; ; ) {
+    for (let pausedAt = 0, charged = 0; ;) {
       if (this.#at - pausedAt >= this.#pieces.size) {
         yield (items.length - charged) * ELEMENT_BYTES;
         [pausedAt, charged] = [this.#at, items.length];

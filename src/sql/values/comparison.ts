@@ -1,5 +1,5 @@
 /** Ordering and equality of values, by representation. Arrays and records have theirs in their own files. */
-import { compareBytes, hexOf } from "../../base/bytes.ts";
+import { compareBytes } from "../../base/bytes.ts";
 import { mix32 } from "../../base/murmur.ts";
 import { compareJsonb } from "./jsonb-order.ts";
 import { jsonbText } from "./jsonb-text.ts";
@@ -57,7 +57,7 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record" 
     compare: comparePadded,
     keyOf: withoutPadding,
   },
-  bytes: { compare: compareBytes, keyOf: (value: Uint8Array) => hexOf(value) },
+  bytes: { compare: compareBytes, keyOf: (value: Uint8Array) => value.toHex() },
   uuid: { compare: (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0), keyOf: (value: string) => value },
   interval: {
     compare: (a: Interval, b: Interval) => signOfBigint(intervalMicros(a) - intervalMicros(b)),
@@ -77,7 +77,7 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record" 
 /** The order of a type that defines none of its own: that of its keys. */
 export const orderOfCodec = (codec: ValueCodec): Order => ({
   compare: (a, b) => compareBytes(codec.sortKey(a), codec.sortKey(b)),
-  keyOf: (value) => hexOf(codec.sortKey(value)),
+  keyOf: (value) => codec.sortKey(value).toHex(),
 });
 
 const keyOfNumeric = (value: Numeric): MapKey =>

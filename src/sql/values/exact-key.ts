@@ -2,7 +2,6 @@
  * Equal values need not be identical: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. Grouping and indexes treat them
  * as one, but a result computed from one cannot be reused for the other.
  */
-import { hexOf } from "../../base/bytes.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 
@@ -29,7 +28,7 @@ export const exactKeyOf = (type: SqlType, value: SqlValue): ReturnType<SqlType["
 function serialize(part: unknown): string {
   if (typeof part === "string") return `${part.length}:${part}`;
   if (typeof part !== "object" || part === null) return Object.is(part, -0) ? "-0" : String(part);
-  if (part instanceof Uint8Array) return `x${hexOf(part)}`;
+  if (part instanceof Uint8Array) return `x${(part).toHex()}`;
   const parts: readonly unknown[] = part instanceof Map ? [...part] : Object.values(part);
   return `${part.constructor.name}(${parts.map(serialize).join()})`;
 }

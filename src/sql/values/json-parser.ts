@@ -65,7 +65,7 @@ class JsonParser {
   advance(length: number): JsonNode | undefined {
     const text = this.#text;
     const open = this.#open;
-    for (const end = this.#at + length; this.#at < end; ) {
+    for (const end = this.#at + length; this.#at < end;) {
       let value = this.#begin();
       this.nodes++;
       while (value !== undefined) {

@@ -2,7 +2,7 @@
  * Reads the values of a key for display, as the inverse of `key-codec.ts` for the types that keys usually have. A value
  * compares equal to the one that was encoded, but may be written differently (sql-key/canonical).
  */
-import { ByteReader, BytesError, fromUtf8, hexOf } from "../../base/bytes.ts";
+import { ByteReader, BytesError, fromUtf8 } from "../../base/bytes.ts";
 import { INTEGER, type KeyColumn, NULL_FIRST, NULL_LAST, NUMERIC, TRUE } from "./key-codec.ts";
 import { Numeric } from "./numeric.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -38,7 +38,11 @@ function readValue(input: ByteReader, { representation }: SqlType): SqlValue | t
   if (representation === "integer") return Number(readInteger(input, tag));
   if (representation === "bigint") return readInteger(input, tag);
   if (representation === "numeric") return readNumber(input, tag);
-  if (representation === "uuid") return hexOf(input.raw(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  if (representation === "uuid")
+    return input
+      .raw(16)
+      .toHex()
+      .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   return representation === "text" || representation === "padded-text" ? readText(input) : undefined;
 }
 

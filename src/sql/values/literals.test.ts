@@ -1,6 +1,5 @@
 /** Literals of all types: the same values and errors as PostgreSQL 15, in several settings. */
 import { describe, expect, it } from "vitest";
-import { hexOf } from "../../base/bytes.ts";
 import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { Oracle, quote } from "./testing/oracle.ts";
@@ -143,7 +142,7 @@ whenInstalled(postgresBinDirectory !== undefined, "literals (PostgreSQL, Debian:
       const differences = sent.flatMap(({ typeName, text }, i) => {
         const type = builtinTypes.byName(typeName);
         const got = outcomeOf(() =>
-          type === undefined ? null : hexOf(type.binaryOf(type.parse(text, -1, environment), environment)),
+          type === undefined ? null : type.binaryOf(type.parse(text, -1, environment), environment).toHex(),
         );
         return got === wanted[i] ? [] : [{ typeName, text, got, wanted: wanted[i] }];
       });

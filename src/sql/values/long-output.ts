@@ -3,7 +3,6 @@
  * and may be empty. No piece ends within a character.
  */
 
-import { hexOf } from "../../base/bytes.ts";
 import { chunksOf } from "../budget/long-strings.ts";
 import { LONG_VALUE_LENGTH } from "../budget/steps.ts";
 import { arrayPieces } from "./array-text.ts";
@@ -50,7 +49,8 @@ export function* textPieces(
   else if (value instanceof Uint8Array) {
     const isHex = environment.settings.byteaOutput === "hex";
     if (isHex) yield "\\x";
-    for (let at = 0; at < value.length; at += size) yield (isHex ? hexOf : escapeBytes)(value.subarray(at, at + size));
+    const textOf = isHex ? (bytes: Uint8Array): string => bytes.toHex() : escapeBytes;
+    for (let at = 0; at < value.length; at += size) yield textOf(value.subarray(at, at + size));
   } else yield* environment.budget.strings.chunksOf(type.textOf(value, environment), size);
 }
 
@@ -98,7 +98,7 @@ function* jsonPieces(root: JsonNode, size: number): Iterable<string> {
     readonly end: string;
     separator: string;
   }[] = [];
-  for (let node: JsonNode | undefined = root; ; ) {
+  for (let node: JsonNode | undefined = root; ;) {
     if (node === undefined) {
       const container = open.at(-1);
       if (container === undefined) return;

@@ -2,7 +2,7 @@
  * inet and cidr: an IPv4 or IPv6 address with the length of its network prefix. A cidr has no bits set after it.
  * Source  PostgreSQL 15, section 8.9 of its documentation; RFC 4291 and RFC 5952 for the text of IPv6 addresses.
  */
-import { concatBytes, hexOf } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType, invalidBinary } from "./define-type.ts";
 import type { SqlType, TypeCast, ValueCodec } from "./sql-type.ts";
@@ -162,7 +162,7 @@ export function abbreviatedText(value: Inet): string {
 const addressBytes = ({ width, address }: Inet): Uint8Array => parseHex(address.toString(16).padStart(width / 4, "0"));
 
 const inetOfBytes = (bytes: Uint8Array, prefix: number): Inet =>
-  new Inet(bytes.length === 4 ? 32 : 128, BigInt(`0x${hexOf(bytes)}`), prefix);
+  new Inet(bytes.length === 4 ? 32 : 128, BigInt(`0x${(bytes).toHex()}`), prefix);
 
 const codec: ValueCodec = {
   write: (out, value: Inet) => void out.u8(value.prefix).raw(addressBytes(value)),

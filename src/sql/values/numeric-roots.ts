@@ -249,7 +249,7 @@ function integerPower(base: Numeric, exponent: number): Numeric {
   const precision = Math.max(1, Math.ceil(weight) + scale) + GUARD + 10;
   let factor: Scaled = toPrecision({ coefficient: base.coefficient, exponent: -base.scale }, precision);
   let result: Scaled = { coefficient: 1n, exponent: 0 };
-  for (let rest = Math.abs(exponent); ; ) {
+  for (let rest = Math.abs(exponent); ;) {
     if (rest % 2 === 1) result = toPrecision(times(result, factor), precision);
     rest = Math.floor(rest / 2);
     if (rest === 0) break;

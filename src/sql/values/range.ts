@@ -142,7 +142,7 @@ export class RangeAlgebra {
   /** Both lists are those of multiranges, and so is the result. */
   intersectionOfAll(left: readonly Range[], right: readonly Range[]): readonly Range[] {
     const common: Range[] = [];
-    for (let i = 0, j = 0; ; ) {
+    for (let i = 0, j = 0; ;) {
       const [a, b] = [left[i], right[j]];
       if (a === undefined || b === undefined) return common;
       if (this.overlaps(a, b)) common.push(this.intersection(a, b));

@@ -11,7 +11,7 @@
  * row was written, and has the default that it had when it was added.
  * Source  TiDB's row format, version 2, for the layout.
  */
-import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { fromBase64 } from "../../base/base64.ts";
 import { BytesError, ByteWriter } from "../../base/bytes.ts";
 import { Slab } from "../../base/slab.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
@@ -146,7 +146,7 @@ function putShort(bytes: Uint8Array, at: number, value: number, width: number): 
 
 /** Encodes a value for the catalog. Unlike the type's text format, this depends on no setting or enum label. */
 export const encodeConstant = (value: SqlValue, type: SqlType, types: SqlTypes): string =>
-  toBase64(encodeRow([value], [{ id: 1, type, missing: null }], types));
+  encodeRow([value], [{ id: 1, type, missing: null }], types).toBase64();
 
 export const decodeConstant = (text: string, type: SqlType, types: SqlTypes): SqlValue =>
   new RowReader([{ id: 1, type, missing: null }], types).open(fromBase64(text)).value(0);

@@ -134,7 +134,7 @@ export function* decodeSteps(bytes: Uint8Array, type: SqlType, context: StoredCo
   const [input, readItem] = [new ByteReader(bytes), storedReader(element, types)];
   const bounds = Array.from({ length: input.varint() }, () => [input.varint(), input.u32() | 0] as const);
   const items: SqlValue[] = [];
-  for (let pausedAt = 0, addedBytes = 0; input.remaining > 0; ) {
+  for (let pausedAt = 0, addedBytes = 0; input.remaining > 0;) {
     const length = input.varint() - 1;
     const item = length < 0 ? undefined : input.raw(length);
     if (item === undefined) items.push(null);

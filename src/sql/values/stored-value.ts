@@ -1,5 +1,5 @@
 /** The encoding of values in stored rows: compact but cheap to decode. The type comes from the column. */
-import { ByteReader, BytesError, ByteWriter, hexOf } from "../../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { type EnumType, isSameLabel } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
@@ -267,7 +267,7 @@ export function readNumeric(bytes: Uint8Array, at: number, end: number): Numeric
   const kind = KINDS[head >> 14] ?? "finite";
   const scale = head & 0x3fff;
   if (end - at <= 10) return new Numeric(readBigint(bytes, at + 2, end), scale, kind);
-  const size = BigInt(`0x${hexOf(bytes.subarray(at + 3, end))}`);
+  const size = BigInt(`0x${(bytes.subarray(at + 3, end)).toHex()}`);
   return new Numeric(bytes[at + 2] === 1 ? -size : size, scale, kind);
 }
 
@@ -290,7 +290,7 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
     case "bytes":
       return (bytes, at, end) => bytes.subarray(at, end);
     case "uuid":
-      return (bytes, at, end) => uuidOfHex(hexOf(bytes.subarray(at, end)));
+      return (bytes, at, end) => uuidOfHex(bytes.subarray(at, end).toHex());
     case "interval":
       return (bytes, at, end) => {
         const months = readInteger(bytes, at, at + 4);

@@ -1,5 +1,5 @@
 /** The string types, bytea and uuid. */
-import { fromValidUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { NAME_BYTES_MAX } from "../name-limit.ts";
 import { SqlError } from "../sql-error.ts";
@@ -51,7 +51,7 @@ function validPrefix(bytes: Uint8Array): number {
 
 /** The bytes that do not belong to a character, as PostgreSQL shows them: `0xc3 0x28`. */
 function firstInvalid(bytes: Uint8Array): string {
-  for (let at = validPrefix(bytes); at < bytes.length; ) {
+  for (let at = validPrefix(bytes); at < bytes.length;) {
     const first = bytes[at] as number; // at is below the length
     const length = first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 1;
     const part = bytes.subarray(at, at + length);
@@ -218,7 +218,7 @@ export const byteaType: SqlType = defineType({
   category: "U",
   arrayOid: 1001,
   textOf: (value: Uint8Array, { settings }) =>
-    settings.byteaOutput === "hex" ? `\\x${hexOf(value)}` : escapeBytes(value),
+    settings.byteaOutput === "hex" ? `\\x${(value).toHex()}` : escapeBytes(value),
   parse: parseBytes,
   binaryOf: (value: Uint8Array) => value,
   readBinary: (bytes) => bytes,
@@ -291,7 +291,7 @@ export const uuidType: SqlType = defineType({
   binaryOf: (value: string) => parseHex(value.replaceAll("-", "")),
   readBinary(bytes) {
     binaryView(bytes, 16); // checks the length
-    return uuidOfHex(hexOf(bytes));
+    return uuidOfHex(bytes.toHex());
   },
 });
 

@@ -3,7 +3,7 @@
  * has PostgreSQL's form `(a,b)`: the key as one number, and its length. A block and an offset in PostgreSQL's ranges
  * are also a value, of no row: a zero byte, with which no key begins, and PostgreSQL's six bytes.
  */
-import { concatBytes, hexOf } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { defineType, invalidBinary } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -14,7 +14,7 @@ const KEY_BYTES_MAX = 4_096;
 const ZERO = Uint8Array.of(0);
 
 const bytesOf = (hex: string): Uint8Array => Uint8Array.from(hex.match(/../g) ?? [], (it) => Number.parseInt(it, 16));
-const numberOf = (bytes: Uint8Array): bigint => BigInt(`0x0${hexOf(bytes)}`);
+const numberOf = (bytes: Uint8Array): bigint => BigInt(`0x0${(bytes).toHex()}`);
 
 function parseTid(text: string): Uint8Array {
   const [, first = "0", second] = /^[^(]*\([ \t-\r]*(\d{1,10000}),[ \t-\r]*(\d{1,5})\)/.exec(text) ?? [];

@@ -4,7 +4,6 @@
  * The port may be slow, because the host formats a date to find an offset. So offsets are cached per zone, in spans of
  * twelve days. A span that contains a transition is split at the transition.
  */
-import { getOrAdd } from "../../base/maps.ts";
 import type { TimeZones, ZoneOffset } from "../../ports/time-zones.ts";
 import { SqlError } from "../sql-error.ts";
 import { asciiUpper } from "./ascii.ts";
@@ -94,7 +93,7 @@ const NAME_CHARS_MAX = 255;
 /** Returns undefined for an unknown zone. */
 export function findZone(zones: TimeZones, text: string): Zone | undefined {
   if (text.length > NAME_CHARS_MAX) return undefined;
-  const cache = getOrAdd(zonesOfPort, zones, () => new Map());
+  const cache = zonesOfPort.getOrInsertComputed(zones, () => new Map());
   const found = cache.get(text);
   if (found !== undefined) return found;
   const name = zones.nameOf(text);

@@ -88,7 +88,7 @@ function writeChecksums(kernels: Pick<Kernels, "crc32">, body: readonly Uint8Arr
   let left = BLOCK_BYTES;
   let at = HEADER_BYTES;
   for (const part of body) {
-    for (let from = 0; from < part.length; ) {
+    for (let from = 0; from < part.length;) {
       const to = Math.min(part.length, from + left);
       crc = kernels.crc32(part.subarray(from, to), crc);
       left -= to - from;

@@ -219,7 +219,7 @@ export class Compactor {
     }
     const { marks } = content;
     const live = this.#liveBlobs(segment, content);
-    for (let from = 0; from < live.length; ) {
+    for (let from = 0; from < live.length;) {
       let to = from;
       for (let bytes = 0; to < live.length && bytes < copyBytes; to++) bytes += recordBytes(live[to]?.bodyBytes ?? 0);
       const isCopied = await this.#copy(live.slice(from, to));

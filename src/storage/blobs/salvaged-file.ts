@@ -29,7 +29,7 @@ export class SalvagedFile implements Pick<DiskFile, "read" | "length"> {
       if (!isUnreadable(error)) throw error;
     }
     const length = Math.min(target.length, Math.max(0, (await this.length()) - offset));
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const end = Math.min(length, at + PAGE_BYTES - ((offset + at) % PAGE_BYTES));
       await this.#readPage(target.subarray(at, end), offset + at);
       at = end;

@@ -69,7 +69,7 @@ export async function scanSegment(
   let endBytes = SECTOR_BYTES;
   /** The offset of the first record that could not be read. */
   let skipped = fileBytes;
-  for (let at = SECTOR_BYTES; at < fileBytes; ) {
+  for (let at = SECTOR_BYTES; at < fileBytes;) {
     const bytes = await window.from(at);
     const header = decodePrefix(kernels, seed, bytes);
     if (header === undefined) {

@@ -1,5 +1,4 @@
 /** Tracks each segment's live bytes: its blobs, and its marks while their target exists. The rest is garbage. */
-import { getOrAdd } from "../../base/maps.ts";
 import { recordBytes, SECTOR_BYTES } from "./blob-format.ts";
 import type { BlobLocation } from "./blob-index.ts";
 
@@ -135,6 +134,6 @@ export class SegmentTable {
   }
 
   #at(segment: number): Segment {
-    return getOrAdd(this.#segments, segment, () => ({ endBytes: 0, liveBytes: 0, marks: new Map() }));
+    return this.#segments.getOrInsertComputed(segment, () => ({ endBytes: 0, liveBytes: 0, marks: new Map() }));
   }
 }

@@ -164,7 +164,7 @@ export class BatchLog {
 
 async function readAll(file: DiskFile): Promise<Uint8Array> {
   const bytes = new Uint8Array(await file.length());
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const count = await file.read(bytes.subarray(at), at);
     assert(count > 0, "a file is as long as it says", { path: file.path, at });
     at += count;

@@ -89,7 +89,7 @@ export class SortedMap implements MapView {
 
   /** Removes all entries in [from, to). */
   deleteRange(from: string, to: string): void {
-    for (let index = chunkIndex(this.#chunks, from); ; ) {
+    for (let index = chunkIndex(this.#chunks, from); ;) {
       const chunk = this.#chunks[index];
       if (chunk === undefined) return;
       const { length } = chunk.entries;

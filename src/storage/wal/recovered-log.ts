@@ -33,7 +33,6 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
-import { getOrAdd } from "../../base/maps.ts";
 import { isEntry, isSlot, isSticky, type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import {
   FLAG_BATCH_END,
@@ -467,7 +466,7 @@ export class RecoveredLog {
   }
 
   #recordsOf(group: GroupId): GroupRecords {
-    return getOrAdd(this.#groups, group, () => ({ front: [], rest: [], highest: 0, hasSlots: false }));
+    return this.#groups.getOrInsertComputed(group, () => ({ front: [], rest: [], highest: 0, hasSlots: false }));
   }
 }
 

@@ -67,9 +67,7 @@ export interface WalOptions {
 }
 
 type State =
-  | { readonly type: "open" }
-  | { readonly type: "failed"; readonly error: AlthingError }
-  | { readonly type: "closed" };
+  { readonly type: "open" } | { readonly type: "failed"; readonly error: AlthingError } | { readonly type: "closed" };
 
 export class Wal implements NodeLog {
   readonly #ports: WalPorts;

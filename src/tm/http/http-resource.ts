@@ -181,7 +181,7 @@ export class ParticipantClient implements HttpResource {
   async recover({ signal }: CallOptions): Promise<readonly PreparedBranch[]> {
     const action = "list the branches of";
     const found: PreparedBranch[] = [];
-    for (let after = ""; found.length < LISTED_MAX; ) {
+    for (let after = ""; found.length < LISTED_MAX;) {
       const { branches } = await this.#request(action, `/branches?after=${after}`, undefined, signal);
       if (!Array.isArray(branches)) throw this.#malformed(action, "branches");
       if (branches.length === 0) break;

@@ -7,7 +7,6 @@
  */
 
 import type { SignedRequest } from "../../access/message-signature.ts";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { notify } from "../../base/notify.ts";
@@ -108,7 +107,7 @@ export class ParticipantService<C> {
   }
 
   async *#older(state: "active" | "prepared", beforeMs: number, signal: AbortSignal): AsyncIterable<Xid> {
-    for (let after: Xid | undefined = ""; after !== undefined && !signal.aborted; ) {
+    for (let after: Xid | undefined = ""; after !== undefined && !signal.aborted;) {
       const page = await this.#options.store.list(state, after, PAGE);
       for (const { xid, atMs } of page) if (atMs <= beforeMs && !signal.aborted) yield xid;
       after = page[PAGE - 1]?.xid;
@@ -125,7 +124,7 @@ export class ParticipantService<C> {
       throw new HttpRejection(405, `this path needs ${isRead ? "GET" : "POST"}`);
     switch (name) {
       case "identity":
-        return { id: await this.#options.store.identity(hexOf(this.#ports.random.bytes(16))) };
+        return { id: await this.#options.store.identity(this.#ports.random.bytes(16).toHex()) };
       case "branches": {
         const after = /(?:^|&)after=([\w-]{1,64})(?:&|$)/.exec(query)?.[1] ?? "";
         const page = await this.#options.store.list("prepared", after, PAGE);

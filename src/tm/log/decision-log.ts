@@ -5,7 +5,6 @@
  * tm/resolve-once. (I3) `resolve` decides only a transaction whose verdict is unknown, and that no manager can
  *     decide any longer. A second operator sees the first one's decision.
  */
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import { ExpiryTracker, type LivenessPorts } from "../../database/liveness.ts";
@@ -238,7 +237,7 @@ export class DecisionLog {
 
   async #request(dryRun: boolean): Promise<string> {
     const rows = this.#rows;
-    const id = hexOf(this.#ports.random.bytes(8));
+    const id = this.#ports.random.bytes(8).toHex();
     const request = async (tx: LogTransaction): Promise<void> => {
       const earlier = ((await rows.get(tx, ["requests"], isRequestList)) ?? []).filter((other) => other.id !== id);
       for (const dropped of earlier.slice(REQUESTS_MAX - 1))
@@ -285,7 +284,7 @@ export class DecisionLog {
 export async function logNamespaces(db: Pick<Database, "withValues">): Promise<readonly string[]> {
   const rows = new LogRows(db, DEFAULT_NAMESPACE).db;
   const namespaces: string[] = [];
-  for (let from = TM_SPACE; namespaces.length < IN_DOUBT_MAX; ) {
+  for (let from = TM_SPACE; namespaces.length < IN_DOUBT_MAX;) {
     let space: unknown;
     for await (const [key] of rows.scan({ from: [from], to: [`${TM_SPACE}\u007f`], limit: 1, pageRows: 1 }))
       space = key[0];

@@ -10,7 +10,6 @@
  *     B sees no heartbeat for 3 s, seals A's epoch, finds no decision, and rolls both back
  *     A resumes. Its decision is rejected, it reports the abort, and it opens a new epoch
  */
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { LivenessSession } from "../../database/liveness.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
@@ -40,12 +39,12 @@ export class Epoch {
     let createdMs = 0;
     const open = async (tx: LogTransaction): Promise<{ readonly log: string; readonly id: string }> => {
       const text = await tx.get(rows.key("log"));
-      const header = text === undefined ? { id: hexOf(random.bytes(4)), epochs: 0 } : parseRecord(text, isLogRecord);
+      const header = text === undefined ? { id: random.bytes(4).toHex(), epochs: 0 } : parseRecord(text, isLogRecord);
       if (header === undefined) {
         const why = "the first row of its log is corrupt; restore the cluster, or use another namespace";
         throw new AlthingError("DATA_CORRUPT", `Cannot open the transaction manager: ${why}`);
       }
-      const id = formatEpoch(header.epochs + 1, hexOf(random.bytes(4)));
+      const id = formatEpoch(header.epochs + 1, random.bytes(4).toHex());
       rows.put(tx, ["log"], { id: header.id, epochs: header.epochs + 1 });
       const openedAtMs = clock.wallMs();
       rows.put(tx, ["epoch", id], { isEnded: false, manager, openedAtMs, resources, retentionMs, horizon: 0 });

@@ -14,15 +14,7 @@ export type Verdict = Decision | "wait" | "unknown";
 
 /** The reason for a verdict. */
 export type Basis =
-  | "decided"
-  | "ended"
-  | "resolved"
-  | "presumed"
-  | "undecided"
-  | "forgotten"
-  | "restored"
-  | "corrupt"
-  | "foreign";
+  "decided" | "ended" | "resolved" | "presumed" | "undecided" | "forgotten" | "restored" | "corrupt" | "foreign";
 
 export interface LogRecord {
   readonly id: string;

@@ -100,7 +100,7 @@ export class WriteBuffer {
   rollBackTo(absolute: number): void {
     this.#base = Math.min(this.#base, absolute);
     const position = absolute - this.#base;
-    for (let ascending = this.#ascending; ascending !== undefined && ascending.length > position; ) {
+    for (let ascending = this.#ascending; ascending !== undefined && ascending.length > position;) {
       this.#bytes -= sizeOf(ascending.pop() as Write); // its length is above 0
     }
     while (this.#log.length > position) {
@@ -174,7 +174,7 @@ export class WriteBuffer {
 
   #strongest({ key, value, strength, before }: Entry): Write {
     let strongest = strength;
-    for (let at = before; at >= 0 && strongest !== "update"; ) {
+    for (let at = before; at >= 0 && strongest !== "update";) {
       const entry = this.#log[at];
       if (entry === undefined) break;
       strongest = entry.strength;

@@ -32,7 +32,7 @@ import { lastWrite, rankAt, type Span } from "./run-rows.ts";
 /** The reads that stay locked, ascending. */
 export function protectedReads({ reads, protects }: Pick<PrepareRunRequest, "reads" | "protects">): readonly Span[] {
   const held: Span[] = [];
-  for (let i = 0, j = 0; ; ) {
+  for (let i = 0, j = 0; ;) {
     const [read, span] = [reads[i], protects[j]];
     if (read === undefined || span === undefined) return held;
     const both = intersectRanges(read, span);

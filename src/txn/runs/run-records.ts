@@ -70,7 +70,7 @@ export function readsOf(run: ProvisionalRun): readonly KeyRange[] | undefined {
 /** prepared/holds-reads: the rank with which the run holds the key because its transaction has read it, or -1. */
 export function readRank(run: ProvisionalRun, key: Uint8Array): StrengthRank {
   const reads = readsOf(run);
-  for (let low = 0, high = reads?.length ?? 0; low < high; ) {
+  for (let low = 0, high = reads?.length ?? 0; low < high;) {
     const middle = (low + high) >>> 1;
     const range = reads?.[middle] as KeyRange; // below the length
     if (containsKey(range, key)) return SHARE;

@@ -48,7 +48,7 @@ class Table {
 
   pages(program: Uint8Array, at: number): readonly (readonly Row[])[] {
     const pages: (readonly Row[])[] = [];
-    for (let from: Uint8Array | undefined = RANGE.from; from !== undefined; ) {
+    for (let from: Uint8Array | undefined = RANGE.from; from !== undefined;) {
       const range = { from, to: RANGE.to };
       const request = {
         type: "compute",

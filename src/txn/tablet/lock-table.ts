@@ -609,7 +609,7 @@ export class LockTable {
 
   #serve(lock: Lock): readonly number[] {
     let granted: number[] | undefined;
-    for (let i = 0; i < lock.waiters.length && !this.#isBlockedFrom(lock, i); ) {
+    for (let i = 0; i < lock.waiters.length && !this.#isBlockedFrom(lock, i);) {
       const waiter = lock.waiters[i];
       const yieldsTo = waiter?.yieldsTo;
       if (waiter !== undefined && yieldsTo !== undefined && !this.blockers(waiter.id).some((id) => yieldsTo.has(id)))

@@ -142,7 +142,7 @@ export class PackedPage {
     const view = this.#view;
     if (view === undefined) return this.#page.length;
     let count = 0;
-    for (let at = 0; at < view.byteLength; ) {
+    for (let at = 0; at < view.byteLength;) {
       const rows = view.getInt32(at, true);
       count += rows;
       at += HEADER_BYTES + BOUNDS_BYTES * rows + view.getInt32(at + 4, true) + view.getInt32(at + 8, true);

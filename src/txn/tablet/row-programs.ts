@@ -112,7 +112,7 @@ export function* computeRows(
       const { count, valueStarts, valueEnds } = batch;
       const { row: rowUnits, byte: byteUnits } = batch.isInPlace ? IN_PLACE_UNITS : COPIED_UNITS;
       const before = unitsLeft;
-      for (let from = 0; from < count; ) {
+      for (let from = 0; from < count;) {
         if (run.isFull || unitsLeft <= 0) return { type: "computed", rows: run.finish(), more: batch.key(from) };
         const next = run.add(batch, from, Math.min(count, from + Math.ceil(unitsLeft / rowUnits)));
         unitsLeft -= (next - from) * rowUnits + ((valueEnds[next - 1] ?? 0) - (valueStarts[from] ?? 0)) * byteUnits;

@@ -150,7 +150,7 @@ class History {
   }
 
   #collectAnswers(): void {
-    for (let isSettled = false; !isSettled; ) {
+    for (let isSettled = false; !isSettled;) {
       isSettled = true;
       for (const client of this.clients) {
         const { phase } = client;

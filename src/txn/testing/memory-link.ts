@@ -234,7 +234,7 @@ export class MemoryLink implements TabletLink {
       isSettled = true;
     };
     void Promise.resolve(work).then(finish, finish);
-    for (const endMs = this.clock.monotonicMs() + boundMs; !isSettled; ) {
+    for (const endMs = this.clock.monotonicMs() + boundMs; !isSettled;) {
       assert(this.clock.monotonicMs() < endMs, "it ends within the bound", { boundMs });
       await this.clock.advance(1);
     }

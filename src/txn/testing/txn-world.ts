@@ -226,7 +226,7 @@ export class TxnWorld implements TabletWorld, GatewayWorld {
 
   *#allVersions(): Iterable<readonly [Uint8Array, Timestamp]> {
     for (const { state } of this.holders()) {
-      for (let at: Timestamp = TIMESTAMP_MAX; ; ) {
+      for (let at: Timestamp = TIMESTAMP_MAX; ;) {
         // Newest versions first, until there are no older ones.
         let oldest: Timestamp | undefined;
         let newest: Timestamp | undefined;

@@ -169,7 +169,7 @@ export class SignatureVerifier {
       last = { ...scope, secret, key: this.#keyOf(scope, secret) };
       this.#last = last;
     }
-    return hexOf(this.#kernels.hmacSha256(last.key, Buffer.from(text)));
+    return this.#kernels.hmacSha256(last.key, Buffer.from(text)).toHex();
   }
 
   #keyOf(scope: Scope, secret: string): Uint8Array {
@@ -425,8 +425,4 @@ export function timingSafeEqualStrings(a: string, b: string): boolean {
   let difference = 0;
   for (let i = 0; i < a.length; i++) difference |= a.charCodeAt(i) ^ b.charCodeAt(i);
   return difference === 0;
-}
-
-export function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex");
 }

@@ -34,7 +34,7 @@ async function terms(): Promise<readonly number[]> {
 }
 
 function block(ms: number): void {
-  for (const endMs = performance.now() + ms; performance.now() < endMs; );
+  for (const endMs = performance.now() + ms; performance.now() < endMs;);
 }
 
 test("the term does not change when an application blocks its event loop five times for a second", async () => {

@@ -43,7 +43,7 @@ export function orderLane({ sql }: Client): Lane {
     const changes =
       feed ?? sql.changes<Order>({ slot: "mixed", publications: ["new_orders"], after })[Symbol.asyncIterator]();
     feed = undefined; // an iterator ends with its error
-    for (const ids: number[] = []; ; ) {
+    for (const ids: number[] = []; ;) {
       const next = await changes.next();
       if (next.done === true) throw new Error("the change feed has ended");
       if (next.value.type === "insert") ids.push(next.value.new.id);

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { root } from "../../../scripts/lib/repository.ts";
-import { type CliResult, type RunningCli, startCli, testedNode } from "../../../src/cli/testing/run-cli.ts";
+import { type CliResult, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { freePorts } from "./free-ports.ts";
 
 const run = promisify(execFile);
@@ -23,27 +23,6 @@ interface Manifest {
 async function pack(directory: string): Promise<string> {
   await run("npm", ["pack", "--silent", "--ignore-scripts", "--pack-destination", directory], { cwd: root });
   return join(directory, ...(await readdir(directory)));
-}
-
-/** The pages say that `await using` requires Node.js 24, and that programs on 22 call `close` themselves. */
-async function forTestedNode(path: string, code: string): Promise<string> {
-  if (testedNode === process.execPath || !path.endsWith(".ts") || !code.includes("await using ")) return code;
-  const { build } = await import("vite"); // a bundle, because the helper of `using` is a module
-  const entry = "\0program.ts";
-  const result = await build({
-    configFile: false,
-    logLevel: "silent",
-    plugins: [
-      {
-        name: "one-module",
-        enforce: "pre",
-        resolveId: (id) => (id.endsWith(entry) ? entry : id.includes("@oxc-project") ? null : { id, external: true }),
-        load: (id) => (id === entry ? code : null),
-      },
-    ],
-    build: { ssr: true, target: "node22", write: false, rolldownOptions: { input: entry, treeshake: false } },
-  });
-  return [result].flat().flatMap((one) => ("output" in one ? one.output[0].code : []))[0] ?? code;
 }
 
 export class InstalledProject {
@@ -77,7 +56,7 @@ export class InstalledProject {
   async write(files: Readonly<Record<string, string>>): Promise<void> {
     for (const [path, content] of Object.entries(files)) {
       await mkdir(dirname(join(this.directory, path)), { recursive: true });
-      await writeFile(join(this.directory, path), await forTestedNode(path, content));
+      await writeFile(join(this.directory, path), content);
     }
   }
 

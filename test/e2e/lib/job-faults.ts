@@ -76,7 +76,7 @@ const kinds = {
   "kill-all-nodes": ({ cluster }) => restart(cluster.nodes),
   "kill-master": async ({ master, logged, records }) => {
     // The process of the master ends immediately, also if its node does not.
-    for (let next = records, seen = 0; (seen = await logged(next)) > 0; ) {
+    for (let next = records, seen = 0; (seen = await logged(next)) > 0;) {
       const node = await master();
       for (const pid of node === undefined ? [] : processesOf([node], "worker-process")) send(pid, "SIGKILL");
       if (node !== undefined && next % 2 === 0) await restart([node]);

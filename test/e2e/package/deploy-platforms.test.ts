@@ -147,7 +147,7 @@ describe("the services", () => {
 
   test("work on Node.js", () => expectServices([process.execPath], "disk"));
   test("work on Bun", async () => expectServices([await download("bun@1.5.0", "bun")], "disk"));
-  test("work on Deno", async () => expectServices([await download("deno@2.9.6", "deno"), "run", "-A"], "disk"));
+  test("work on Deno", async () => expectServices([await download("deno@2.9.10", "deno"), "run", "-A"], "disk"));
 
   test("work under Yarn's Plug'n'Play", async () => {
     const yarn = await download("@yarnpkg/cli-dist@4", "yarn");

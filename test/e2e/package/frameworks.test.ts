@@ -22,7 +22,7 @@ vi.setConfig({ testTimeout: LIMIT_MS, hookTimeout: LIMIT_MS });
 
 const packages = [
   ...["next@16.5.3", "react@19", "react-dom@19", "drizzle-orm@0.45.4", "pg@8.23.1"],
-  ...["typescript@5", "@types/node@24", "@types/react@19", "@types/pg@8", "vite@8", "vitest@5", "jest@30"],
+  ...["typescript@5", "@types/node@26", "@types/react@19", "@types/pg@8", "vite@8", "vitest@5", "jest@30"],
 ];
 /** Each block begins with its path. */
 const recipe = new Map(codeBlocks("docs/guide/frameworks.md").map((code) => [/^\/\/ (.*)/.exec(code)?.[1], code]));

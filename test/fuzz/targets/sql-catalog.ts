@@ -40,7 +40,7 @@ async function rowsOf(client: PgClient, text: string): Promise<readonly (readonl
     .filter(({ type }) => type === "D")
     .map(({ body }) => {
       const values: string[] = [];
-      for (let at = 2; at < body.length; ) {
+      for (let at = 2; at < body.length;) {
         const length = Math.max(0, body.readInt32BE(at));
         values.push(body.toString("utf8", at + 4, (at += 4 + length)));
       }

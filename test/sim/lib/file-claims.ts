@@ -112,7 +112,7 @@ async function insist(client: Client, change: (objects: ObjectStore) => Promise<
 async function etagsIn(objects: ObjectStore): Promise<ReadonlyMap<string, string> | undefined> {
   const counted = await objects.usage(bucket);
   const etags = new Map<string, string>();
-  for (let continuation: string | undefined; ; ) {
+  for (let continuation: string | undefined; ;) {
     const page = await objects.list({ bucket, limit: 1_000, ...(continuation !== undefined && { continuation }) });
     for (const { key, etag } of page.objects) etags.set(key, etag);
     if (page.next === undefined) break;

@@ -217,7 +217,7 @@ export function filesScenario(
     await Promise.all([use(c), c.number === 1 ? move?.run(c) : undefined]);
   };
   const use = async (c: Client): Promise<void> => {
-    for (let hasBucket = false; c.number === 1 && !hasBucket; ) {
+    for (let hasBucket = false; c.number === 1 && !hasBucket;) {
       const call = await c.call(c.anyNode(), ({ objects }) => objects.createBucket(BUCKET, { owner: "" }));
       hasBucket = call.type === "response" || (call.type === "error" && hasCode(call.error, "ALREADY_EXISTS"));
     }
@@ -283,7 +283,7 @@ export function filesScenario(
       move?.end();
     }
     for (const one of snapshots) {
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const why = await checkSnapshot(c, one);
         isDone = why === undefined && (await dropSnapshot(c, one.name));
         assert(isDone || c.nowMs - beganMs < TIDY_WITHIN_MS, "every snapshot can be read soon after the faults", {
@@ -438,7 +438,7 @@ async function store({ objects }: FilesNode, { key, seed, bytes }: Stored): Prom
 
 async function keysIn({ objects }: FilesNode, folder: string): Promise<readonly string[]> {
   const keys: string[] = [];
-  for (let continuation: string | undefined; ; ) {
+  for (let continuation: string | undefined; ;) {
     const where = { prefix: folder, limit: 20, ...(continuation !== undefined && { continuation }) };
     const page = await objects.list({ bucket: BUCKET, ...where });
     keys.push(...page.objects.map(({ key }) => key.slice(folder.length)));
@@ -475,7 +475,7 @@ const RISING = Uint8Array.from({ length: 512 }, (_, i) => i);
 /** Bytes that say where they belong. */
 function bytesOf(seed: number, from: number, to: number): Uint8Array {
   const bytes = new Uint8Array(to - from);
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const count = Math.min(256 - (at & 255), to - at);
     const first = (seed * 31 + (at >>> 8) * 7 + at) & 255;
     bytes.set(RISING.subarray(first, first + count), at - from);

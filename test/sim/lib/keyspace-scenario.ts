@@ -209,7 +209,7 @@ export function keyspaceScenario(
       await c.sleep(1 + c.random.below(60));
       tally[await load.step(c)]++;
     }
-    for (const fromMs = c.nowMs; tally.committed < (options.commitsMin ?? 0); ) {
+    for (const fromMs = c.nowMs; tally.committed < (options.commitsMin ?? 0);) {
       assert(c.nowMs - fromMs < TIDY_WITHIN_MS, "clients commit, soon after the faults", tally);
       await c.sleep(1 + c.random.below(60));
       const how = await load.step(c);

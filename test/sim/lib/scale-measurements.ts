@@ -50,7 +50,7 @@ async function createTables(client: LargeClient, tablets: number): Promise<reado
 async function allKeys({ service }: Keyspace): Promise<readonly Uint8Array[]> {
   const transaction = service.begin({ level: "repeatable-read" });
   const keys: Uint8Array[] = [];
-  for (let from = EVERY_KEY.from; ; ) {
+  for (let from = EVERY_KEY.from; ;) {
     const page = await transaction.run([], {
       type: "scan",
       range: { from, to: undefined },

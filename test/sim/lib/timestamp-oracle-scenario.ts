@@ -185,7 +185,7 @@ interface Lull {
 /** The spans in which no client takes timestamps. */
 function drawLulls(prng: Prng, durationMs: number): readonly Lull[] {
   const lulls: Lull[] = [];
-  for (let atMs = prng.between(500, 1_500); atMs < durationMs; ) {
+  for (let atMs = prng.between(500, 1_500); atMs < durationMs;) {
     const toMs = atMs + prng.between(1_000, 2_500);
     lulls.push({ fromMs: atMs, toMs });
     atMs = toMs + prng.between(100, 1_000);

@@ -6,7 +6,6 @@
  * further-disk/no-second-chance. A disk that has failed is not opened again by the same process. After a failed sync
  *     the page cache may show data that is not on the disk (`ports/disk.ts`).
  */
-import { hexOf } from "../../../base/bytes.ts";
 import { AlthingError } from "../../../base/errors.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { noopObserver } from "../../../ports/observer.ts";
@@ -167,7 +166,7 @@ export class FurtherDisk implements BlobDisk {
     const expected = admission.type === "new" ? undefined : admission.id;
     if ((await readDiskIdentity(disk))?.disk !== expected)
       throw new AlthingError("DATA_LOCKED", `Cannot store blobs in ${this.path}: another process has changed it`);
-    const id = expected ?? hexOf(ports.random.bytes(ID_BYTES));
+    const id = expected ?? ports.random.bytes(ID_BYTES).toHex();
     use.id = id;
     if (expected === undefined) await writeDiskIdentity(disk, { ...owner(), disk: id });
     await registry.add(id, this.path); // before the first blob (disk-identity/own-blobs-only)

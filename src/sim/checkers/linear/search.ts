@@ -20,7 +20,7 @@
  * No other operation writes "a". A write of "b" must not come next, because the read would then fit nowhere.
  */
 import { assert } from "../../../base/assert.ts";
-import { addToList, getOrAdd } from "../../../base/maps.ts";
+import { addToList } from "../../../base/maps.ts";
 import type { Operation } from "../history.ts";
 import type { Model } from "../model.ts";
 import { type CallListEntry, link, relink, unlink } from "./call-list.ts";
@@ -117,7 +117,7 @@ export class Search<State, Input, Output> {
         this.#completedLeft++;
         if (saw !== undefined) this.#values.addWitness(saw, 1);
         const name = JSON.stringify([input, operation.output ?? null]);
-        const equalClass = getOrAdd(equalClasses, name, () => equalClasses.size);
+        const equalClass = equalClasses.getOrInsertComputed(name, () => equalClasses.size);
         this.#classOf[index] = equalClass;
         continue;
       }
@@ -389,6 +389,6 @@ class Values {
   }
 
   #of(value: string): { writers: number; witnesses: number } {
-    return getOrAdd(this.#left, value, () => ({ writers: 0, witnesses: 0 }));
+    return this.#left.getOrInsertComputed(value, () => ({ writers: 0, witnesses: 0 }));
   }
 }

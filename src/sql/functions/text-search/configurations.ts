@@ -3,7 +3,6 @@
  * applied.
  * Source  PostgreSQL's documentation, "Dictionaries".
  */
-import { getOrAdd } from "../../../base/maps.ts";
 import type { Language } from "../../../ports/kernels.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { oidOfName } from "../../values/name-types.ts";
@@ -77,7 +76,7 @@ export class Configuration {
   }
 
   dictionariesOf({ type }: Token): readonly Dictionary[] {
-    return getOrAdd(this.#dictionaries, type, () =>
+    return this.#dictionaries.getOrInsertComputed(type, () =>
       (this.#mappings[type] ?? []).map((oid) => dictionaryOf(this.#environment, oid)),
     );
   }

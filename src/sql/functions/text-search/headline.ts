@@ -150,7 +150,7 @@ class Headline {
 
   /** Cuts a cover into pieces that begin and end with matching words. */
   *#pieces(cover: Span): Generator<Excerpt> {
-    for (let first = cover.first; first <= cover.last; ) {
+    for (let first = cover.first; first <= cover.last;) {
       while (first < cover.last && this.#hits(first) === 0) first++;
       const start = this.#start({ first, last: cover.last }, this.#options.maxWords);
       let { last, words } = start;

@@ -28,7 +28,7 @@ function* partsOf(json: string): Generator<{ readonly kind: PartKind | undefined
     while (at < json.length && json.charCodeAt(at) <= 0x20) at++;
     return at;
   };
-  for (let at = after(0); at < json.length; ) {
+  for (let at = after(0); at < json.length;) {
     let end = at + 1;
     if (json[at] === '"') {
       while (end < json.length && json[end] !== '"') end += json[end] === "\\" ? 2 : 1;

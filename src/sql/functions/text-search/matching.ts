@@ -34,7 +34,7 @@ function combine({ type, distance }: Connection, left: Matches, right: Matches):
   };
   const isComplement = holds(false, false);
   const ends: number[] = [];
-  for (let i = 0, j = 0; i < left.ends.length || j < right.ends.length; ) {
+  for (let i = 0, j = 0; i < left.ends.length || j < right.ends.length;) {
     const [a, b] = [(left.ends[i] ?? Infinity) + leftShift, (right.ends[j] ?? Infinity) + rightShift];
     if (holds(a <= b, b <= a) !== isComplement) ends.push(Math.min(a, b));
     if (a <= b) i++;

@@ -162,7 +162,7 @@ function satisfiedAt(hits: readonly Hit[], root: QueryNode, from: number, end: n
 
 /** The minimal sequences of hits that satisfy the query. */
 function* coversOf(hits: readonly Hit[], root: QueryNode): Generator<readonly Occurrence[]> {
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const last = satisfiedAt(hits, root, from, hits.length);
     if (last < 0) return;
     const first = satisfiedAt(hits, root, last, from - 1);

@@ -194,8 +194,7 @@ export function namedCall(
 }
 
 type CalledRoutine =
-  | Exclude<FoundRoutine, { readonly type: "missing" }>
-  | { readonly type: "cast"; readonly expression: Expression };
+  Exclude<FoundRoutine, { readonly type: "missing" }> | { readonly type: "cast"; readonly expression: Expression };
 
 /** Whether the call converts an untyped value to the type `name`. That precedes `int4multirange(int4range)`. */
 const isInputOf = ({ resultType }: ResolvedCall, name: string, args: readonly Expression[]): boolean =>

@@ -44,7 +44,7 @@ export function bindSubscripts(
   indirection: readonly Node[],
 ): Expression {
   let e = base;
-  for (let i = 0; i < indirection.length; ) {
+  for (let i = 0; i < indirection.length;) {
     const node = indirection[i] as Node;
     if ("String" in node) {
       e = fieldOf(binding, e, nameOf(node), node);

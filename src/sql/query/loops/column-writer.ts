@@ -153,7 +153,7 @@ function putInteger(bytes: Uint8Array, at: number, value: number, length: number
 
 function copy(source: Uint8Array, start: number, end: number, target: Uint8Array, at: number): void {
   if (end - start > COPIED_BY_LOOP_MAX) target.set(source.subarray(start, end), at);
-  else for (let from = start, to = at; from < end; ) target[to++] = source[from++] as number;
+  else for (let from = start, to = at; from < end;) target[to++] = source[from++] as number;
 }
 
 /** Copies of rows, with only some of their columns. */

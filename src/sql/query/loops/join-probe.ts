@@ -108,7 +108,7 @@ export class JoinProbe {
     const isOuter = this.#spec.kind === "left" || this.#spec.kind === "full";
     /** The left rows before this one have been returned, with a match or without. */
     let returned = 0;
-    for (let row = 0; row < left.length; ) {
+    for (let row = 0; row < left.length;) {
       candidates.reset(size);
       row = collect(matches, this.#table.next, row, left.length, candidates, size);
       let pairs = candidates;

@@ -138,7 +138,7 @@ export class LoopRun {
     const { columns, length } = batch;
     if (from === 0) this.#rowsSeen += length;
     const generated = this.#rowsSeen > runtime.loops.closureRows ? this.#loop.generated : undefined;
-    for (let i = from; i < length; ) {
+    for (let i = from; i < length;) {
       if (generated?.loop !== undefined) {
         this.#constants ??= generated.constants.map((constant) => bindConstant(constant, runtime));
         loopCache.prime(generated.loop, columns, this.#constants, this.#target);

@@ -67,7 +67,7 @@ export class StoredRowBuffer {
     const last = Math.min(to, from + this.#capacity - this.count);
     let next = last;
     if ((ends[last - 1] as number) - first > BUFFER_BYTES)
-      for (next = from + 1; (ends[next] as number) - first <= BUFFER_BYTES; ) next++;
+      for (next = from + 1; (ends[next] as number) - first <= BUFFER_BYTES;) next++;
     const end = ends[next - 1] as number;
     this.#reserve(next - from, end - first);
     if (this.#ids.length > 0) {

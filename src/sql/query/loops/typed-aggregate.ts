@@ -92,7 +92,7 @@ export function typedAggregate(spec: AggregateSpec, keys: readonly Expression[],
   }
 
   async function* groupRows(table: GroupTable, decoder: RowDecoder, runtime: Runtime): AsyncGenerator<Batch, void> {
-    for (let from = 0; from < table.count; ) {
+    for (let from = 0; from < table.count;) {
       const rows = finishGroups(table, from, decoder, runtime);
       from += rows.length;
       const pause = runtime.spend(rows.length);

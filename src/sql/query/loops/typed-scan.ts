@@ -79,7 +79,7 @@ export class TypedScan {
     const buffer = new StoredRowBuffer(columns, runtime.environment.types, batchRows);
     const loader = new RowLoader(columns, runtime.environment.types);
     for await (const page of pages) {
-      for (let at = 0; at < page.length; ) {
+      for (let at = 0; at < page.length;) {
         const first = page[at] as StoredRow; // in bounds
         const isStored = !isPacked(first);
         const large =

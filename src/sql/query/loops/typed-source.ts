@@ -87,7 +87,7 @@ export async function* encoded(
   const store = new ColumnStore(variables.length, needed);
   const types = variables.map(({ type }) => type);
   for await (const batch of source) {
-    for (let from = 0; from < batch.length; ) {
+    for (let from = 0; from < batch.length;) {
       const length = encodeRows(batch, from, store, types, runtime);
       from += length;
       runtime.budget.spend(store.size);
@@ -132,7 +132,7 @@ export async function* decoded(
 ): AsyncGenerator<Batch, void> {
   const decoder = new RowDecoder(variables, needed, runtime.environment.types);
   for await (const batch of source) {
-    for (let from = 0; from < batch.length; ) {
+    for (let from = 0; from < batch.length;) {
       const rows = decodeRows(decoder, batch, from, runtime);
       from += rows.length;
       const pause = runtime.spend(rows.length);
@@ -162,7 +162,7 @@ export function projected(
 
 async function* project(source: TypedBatches, projection: ProjectionRun, runtime: Runtime): TypedBatches {
   for await (const batch of source) {
-    for (let from = 0; from < batch.length; ) {
+    for (let from = 0; from < batch.length;) {
       const result = await projection.apply(sliceOf(batch, from));
       from += result.length;
       if (result.length > 0) yield result;

@@ -2,7 +2,6 @@
  * Estimates the rows of a query node, without planning it.
  * Source  Selinger et al. 1979, section 4; for semi joins, eqjoinsel_semi() in PostgreSQL 15's selfuncs.c.
  */
-import { getOrAdd } from "../../../base/maps.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction } from "../bound/bound-tree.ts";
 import { childrenOf, conjunctsOf, readsAny, some } from "../bound/expression.ts";
@@ -50,12 +49,12 @@ export class Cardinality {
 
   /** At least 1. */
   rowsOf(node: QueryNode): number {
-    return getOrAdd(this.#rows, node, () => Math.min(1e15, Math.max(1, this.#estimate(node))));
+    return this.#rows.getOrInsertComputed(node, () => Math.min(1e15, Math.max(1, this.#estimate(node))));
   }
 
   /** Whether the estimate comes from statistics and constants alone. With a parameter the real count may be tiny. */
   isReliable(node: QueryNode): boolean {
-    return getOrAdd(this.#reliable, node, () => this.#hasNoGuesses(node));
+    return this.#reliable.getOrInsertComputed(node, () => this.#hasNoGuesses(node));
   }
 
   #hasNoGuesses(node: QueryNode): boolean {

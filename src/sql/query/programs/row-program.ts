@@ -278,7 +278,7 @@ class Groups {
 
   /** `others` gets the rows of groups that do not fit. */
   add(batch: TypedBatch, others: ColumnStore): void {
-    for (let from = 0; from < batch.length; ) {
+    for (let from = 0; from < batch.length;) {
       const keyed = this.#keys === undefined ? batch : now(this.#keys.apply(sliceOf(batch, from)));
       from += keyed.length;
       const rejected = now(this.#table.add(keyed));

@@ -137,7 +137,7 @@ class KeyedRows implements Closer {
     if (store === undefined || key === null) return;
     const hash = hashOf(key) >>> 1;
     const low = partitionPoint(1, fences.length, (i) => (fences[i] as number) < hash) - 1;
-    for (let at = low * FENCE_ROWS; at < store.count; ) {
+    for (let at = low * FENCE_ROWS; at < store.count;) {
       const batch = await store.from(at);
       await this.#runtime.spend(batch.length);
       at += batch.length;

@@ -67,7 +67,7 @@ export function lockRows(
       forLock === undefined ? cursor.next() : runCoroutine(readForLock(forLock, runtime, () => cursor.next()));
     try {
       for (let batch = yield* awaited(next()); batch !== undefined; batch = yield* awaited(next())) {
-        for (let at = 0; at < batch.length && remaining > 0; ) {
+        for (let at = 0; at < batch.length && remaining > 0;) {
           let rows = batch.slice(at, at + Math.min(mayStop ? 1 : batchSize, remaining));
           at += rows.length;
           for (const [i, { strength, wait, table }] of locks.entries()) {

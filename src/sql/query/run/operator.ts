@@ -13,7 +13,6 @@
  * An operator may also have a point form, which pushes single rows to its consumer and never waits. A plan whose
  * operators all have one is also a point program (design/sql.md#point-programs).
  */
-import { getOrAdd } from "../../../base/maps.ts";
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../../producer.ts";
@@ -167,7 +166,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
   // operator/effects-row-by-row ends here: the caller receives full batches, up to `maxRows`.
   const filled = async (first: Batch, maxRows: number): Promise<Batch> => {
     const rows = [...first];
-    for (let bytes = 0; rows.length < Math.min(maxRows, batchRows) && bytes < BATCH_BYTES; ) {
+    for (let bytes = 0; rows.length < Math.min(maxRows, batchRows) && bytes < BATCH_BYTES;) {
       if (execution.statement?.hasNestedStatements === true) break;
       bytes += bytesOf(rows.at(-1) ?? []);
       const batch = await cursor.next();
@@ -238,7 +237,7 @@ export function measureOf(
   { measures }: Pick<Execution, "measures"> | Runtime,
 ): Measure | undefined {
   if (measures === undefined) return undefined;
-  return getOrAdd(measures, info, () => ({ rows: 0, loops: 0, milliseconds: 0, filtered: 0, unmatched: 0 }));
+  return measures.getOrInsertComputed(info, () => ({ rows: 0, loops: 0, milliseconds: 0, filtered: 0, unmatched: 0 }));
 }
 
 /** For EXPLAIN ANALYZE: the operator's condition has rejected these rows. */

@@ -198,7 +198,7 @@ export class RowFile {
     const file = this.#file;
     if (file === undefined) return;
     let rest: Uint8Array = new Uint8Array(0);
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       // A long row is read in one call, because appending chunk by chunk would copy it each time.
       const rowBytes = rest.length < 4 ? 0 : new DataView(rest.buffer, rest.byteOffset).getUint32(0, true);
       if (rowBytes > LONG_VALUE_LENGTH) {

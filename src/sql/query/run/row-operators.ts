@@ -321,7 +321,7 @@ export function values(
 ): Operator {
   const none: SqlRow = [];
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    for (let at = 0; at < rows.length; ) {
+    for (let at = 0; at < rows.length;) {
       const batch: SqlRow[] = [];
       for (const row of rows.slice(at, at + batchRows)) {
         const out: SqlValue[] = [];

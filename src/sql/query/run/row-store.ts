@@ -80,7 +80,7 @@ export class RowStore {
   }
 
   async *batches(): AsyncGenerator<Batch, void> {
-    for (let at = 0; at < this.count; ) {
+    for (let at = 0; at < this.count;) {
       const found = this.from(at);
       const batch = found instanceof Promise ? await found : found;
       at += batch.length;

@@ -249,7 +249,7 @@ export function scan({
             if (unpacker !== undefined && page.some(isPacked)) {
               const unpacked = cursorOf(unpacker.rowsOf(page, runtime));
               try {
-                for (let rows: Batch | undefined; (rows = yield* awaited(unpacked.next())) !== undefined; ) yield rows;
+                for (let rows: Batch | undefined; (rows = yield* awaited(unpacked.next())) !== undefined;) yield rows;
               } finally {
                 yield* awaited(unpacked.close());
               }

@@ -198,7 +198,7 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], info: Opera
       if (rows !== undefined) return rows;
       throw new TypeError(`no operator evaluates the WITH query ${cte.name}`);
     });
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       if (at >= shared.rows.count && !(await shared.fetchMore()) && at >= shared.rows.count) return;
       const batch = await shared.rows.from(at);
       at += batch.length;

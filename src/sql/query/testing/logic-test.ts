@@ -24,7 +24,7 @@ export type LogicRecord =
 export function parseLogicTest(text: string): readonly LogicRecord[] {
   const records: LogicRecord[] = [];
   const lines = text.split("\n");
-  for (let i = 0; i < lines.length; ) {
+  for (let i = 0; i < lines.length;) {
     const start = i;
     const header = lines[i] ?? "";
     if (header === "" || header.startsWith("#")) {

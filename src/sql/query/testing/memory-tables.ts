@@ -69,7 +69,7 @@ const keysOf = (keys: readonly string[]): readonly string[] => keys.filter((key)
 function runProgram(program: Uint8Array, page: readonly StoredRow[], limit: number): readonly StoredRow[] | undefined {
   const at = timestamp(1);
   const output: StoredRow[] = [];
-  for (let from: Uint8Array | undefined = EMPTY_BYTES; from !== undefined; ) {
+  for (let from: Uint8Array | undefined = EMPTY_BYTES; from !== undefined;) {
     const range: KeyRange = { from, to: undefined };
     const entries = page
       .filter(([key]) => containsKey(range, key))

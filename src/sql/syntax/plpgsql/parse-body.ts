@@ -271,7 +271,7 @@ class Parser extends Reader {
   #sql(first: Token): { readonly sql: SqlText; readonly into: Into | undefined } {
     let [into, text, from]: [Into | undefined, string, number] = [undefined, "", first.from];
     // Semicolons also occur in the parentheses of CREATE RULE, and in BEGIN ATOMIC … END.
-    for (let depth = 0, atomicDepth = 0; !this.is(";") || depth > 0 || atomicDepth > 0; ) {
+    for (let depth = 0, atomicDepth = 0; !this.is(";") || depth > 0 || atomicDepth > 0;) {
       if (this.peek().type === "end") throw this.unexpected("unexpected end of function definition");
       const [previous, token] = [this.last, this.next()];
       if (isOneOf(token, ["(", ")"])) depth += token.value === "(" ? 1 : -1;

@@ -79,7 +79,7 @@ class QueryParser {
   /** Reads operators whose precedence is above `least`. */
   #expression(least: number): Fragment {
     const reader = this.#reader;
-    for (let left = this.#primary(); ; ) {
+    for (let left = this.#primary(); ;) {
       const next = reader.peek();
       const type = next === "&" ? "and" : next === "|" ? "or" : next === "<" ? "phrase" : undefined;
       if (type === undefined || PRECEDENCE[type] <= least) return left;

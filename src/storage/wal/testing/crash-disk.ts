@@ -113,15 +113,7 @@ function mixSector(prng: Prng, written: Uint8Array, onto: Uint8Array, sector: nu
 }
 
 export type DiskOperation =
-  | "open"
-  | "write"
-  | "sync"
-  | "truncate"
-  | "allocate"
-  | "rename"
-  | "remove"
-  | "syncDirectory"
-  | "read";
+  "open" | "write" | "sync" | "truncate" | "allocate" | "rename" | "remove" | "syncDirectory" | "read";
 
 type Step = <T>(operation: DiskOperation, path: string, work: () => T) => Promise<T>;
 

@@ -54,7 +54,7 @@ export class SmallDisk {
     const fd = openSync(ballast, "a");
     try {
       const chunk = Buffer.alloc(MIB, 0x5a);
-      for (let size = chunk.length; size >= 512; ) {
+      for (let size = chunk.length; size >= 512;) {
         if (leaveBytes > 0 && this.freeBytes() - size < leaveBytes) {
           size /= 2;
           continue;
