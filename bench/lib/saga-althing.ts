@@ -66,8 +66,12 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
       await run.result().catch(() => undefined);
       return undone.get(run.id) ?? 0;
     },
-    sleep: async (id, untilMs) => void (await engine.start(sleep, untilMs, { id })),
-    half: async (id) => void (await engine.start(half, undefined, { id })),
+    sleep: async (id, untilMs) => {
+      await engine.start(sleep, untilMs, { id });
+    },
+    half: async (id) => {
+      await engine.start(half, undefined, { id });
+    },
     end: async (id) => (await engine.run(id).result()) as number,
     close: async () => {
       await engine.close();

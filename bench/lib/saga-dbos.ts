@@ -113,8 +113,12 @@ export async function openDbos({ url, packages, isHanging, stepped, woken, hangi
     undo: async () => await (await DBOS.startWorkflow(undo)()).getResult(),
     fan: async (count) => await (await DBOS.startWorkflow(fan)(count)).getResult(),
     long: async (alone, together) => await (await DBOS.startWorkflow(long)(alone, together)).getResult(),
-    sleep: async (workflowID, untilMs) => void (await DBOS.startWorkflow(sleep, { workflowID })(untilMs)),
-    half: async (workflowID) => void (await DBOS.startWorkflow(half, { workflowID })()),
+    sleep: async (workflowID, untilMs) => {
+      await DBOS.startWorkflow(sleep, { workflowID })(untilMs);
+    },
+    half: async (workflowID) => {
+      await DBOS.startWorkflow(half, { workflowID })();
+    },
     end: async (id) => await DBOS.retrieveWorkflow<number>(id).getResult(),
     close: () => DBOS.shutdown(),
   };

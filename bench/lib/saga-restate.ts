@@ -95,8 +95,12 @@ export async function openRestate({
     undo: () => call("undo"),
     fan: (count) => call("fan", count),
     long: (alone, together) => call("long", { alone, together }),
-    sleep: async (id, untilMs) => void (await post(`${url}/bench/sleep/send`, untilMs, id)),
-    half: async (id) => void (await post(`${url}/bench/half/send`, undefined, id)),
+    sleep: async (id, untilMs) => {
+      await post(`${url}/bench/sleep/send`, untilMs, id);
+    },
+    half: async (id) => {
+      await post(`${url}/bench/half/send`, undefined, id);
+    },
     end: (id) => post(`${url}/bench/half`, undefined, id) as Promise<number>, // waits for the run with this key
     close: () => Promise.resolve(),
   };

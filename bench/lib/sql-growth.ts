@@ -33,7 +33,11 @@ const SHORT_STATEMENTS = {
 /** The CPU time of each short statement in µs, on a table with the ids below `rows`. Its new rows are deleted again. */
 async function shortCosts(system: System, rows: number): Promise<number[]> {
   const clients = await Promise.all(Array.from({ length: CLIENTS }, () => connectTo(system)));
-  await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all(clients.map((each) => each.end()))) };
+  await using _ = {
+    [Symbol.asyncDispose]: async () => {
+      await Promise.all(clients.map((each) => each.end()));
+    },
+  };
   const random = new Prng(rows);
   const costs: number[] = [];
   let inserted = 0;

@@ -104,7 +104,7 @@ process.on("message", (request: TxnRequest) => {
   handle(request).then(
     (result) => {
       process.send?.({ result });
-      if (request.type === "stop") process.disconnect(); // nothing else keeps the process alive
+      if (request.type === "stop") process.disconnect?.(); // nothing else keeps the process alive
     },
     (error: unknown) => process.send?.({ error: error instanceof Error ? error.message : String(error) }),
   );

@@ -5,14 +5,7 @@
  * TypeScript 7 marks this API as unstable; `package.json` pins the version.
  */
 import { join, relative } from "node:path";
-import {
-  API,
-  type Checker,
-  SignatureKind,
-  SymbolFlags,
-  type Symbol as TsSymbol,
-  type Type,
-} from "typescript/unstable/sync";
+import { API, type Checker, SignatureKind, SymbolFlags, type Symbol as TsSymbol, type Type } from "typescript/sync";
 import { entryPoints } from "./manifest.ts";
 import { root } from "./repository.ts";
 
@@ -32,7 +25,7 @@ export function apiPage(): string {
   const api = new API({ cwd: root });
   try {
     const config = join(root, "tsconfig.entries.json");
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
     if (project === undefined) throw new Error(`Cannot load ${config}`);
     const members = new Members(project.checker);
     const sections = [introduction];
@@ -118,8 +111,7 @@ class Members {
   }
 
   #typeOf(symbol: TsSymbol): Type | undefined {
-    const type = this.#checker.getTypeOfSymbol(symbol);
-    return type && this.#checker.getNonNullableType(type);
+    return this.#checker.getNonNullableType(this.#checker.getTypeOfSymbol(symbol));
   }
 }
 

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { API, type Type } from "typescript/unstable/sync";
+import { API, type Type } from "typescript/sync";
 import type { Route, RouteFamily } from "../../src/api/route.ts";
 import { apiRoutes } from "../../src/api/routes.ts";
 import { API_PREFIX } from "../../src/database/remote/api-path.ts";
@@ -55,7 +55,7 @@ function describe(routes: readonly Pick<Described, "id" | "route">[]): readonly 
   const api = new API({ cwd: root });
   try {
     const config = join(root, "src/api/tsconfig.json");
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
     if (project === undefined) throw new Error(`Cannot load ${config}`);
     const { checker, program } = project;
     const exported = (file: string, name: string): Type | undefined => {

@@ -1,5 +1,5 @@
 /** JSON Schemas (draft 2020-12) of requests, from their valibot schemas, and of responses, from their types. */
-import { type Checker, SymbolFlags, type Type, TypeFlags } from "typescript/unstable/sync";
+import { type Checker, SymbolFlags, type Type, TypeFlags } from "typescript/sync";
 
 export interface JsonSchema {
   readonly type?: string;

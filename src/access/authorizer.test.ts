@@ -1,5 +1,5 @@
 /** Decisions about principals, over a directory in memory. `server/access-matrix.test.ts` covers the protocols. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { compareBytes, utf8 } from "../base/bytes.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -23,7 +23,7 @@ const clientWith = (more: Partial<Client>): Client => ({
 const UNAUTHENTICATED = expect.objectContaining({ code: "UNAUTHENTICATED" }) as Error;
 
 describe("Grants.covers()", () => {
-  test("grants/whole-resource: agrees with a check of each single key", () => {
+  test("grants/whole-resource: agrees with a check of each single key", async () => {
     const keys = [0, 1, 2, 3, 255].flatMap((a) => [[a], [a, 0], [a, 0, 0], [a, 1]]).map((one) => Uint8Array.from(one));
     const bound = fc.constantFrom(...keys.filter(({ length }) => length === 1));
     const range = fc
@@ -35,7 +35,7 @@ describe("Grants.covers()", () => {
         ? compareBytes(some.key, key) === 0
         : compareBytes(some.from, key) <= 0 && (some.to === undefined || compareBytes(key, some.to) < 0);
     const some = fc.oneof(range, fc.record({ key: bound }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(some, { maxLength: 5 }), some, (granted, wanted) => {
         const grants = new Grants(granted.map((one) => ({ actions: ["read"], resource: { type: "etcd", ...one } })));
         const expected = keys.every((key) => !has(wanted, key) || granted.some((one) => has(one, key)));
@@ -47,11 +47,11 @@ describe("Grants.covers()", () => {
     );
   });
 
-  test("finds the range of a key among many with common prefixes", () => {
+  test("finds the range of a key among many with common prefixes", async () => {
     const bytes = fc
       .array(fc.constantFrom(0, 1, 255), { minLength: 1, maxLength: 5 })
       .map((one) => Uint8Array.from(one));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(bytes, { minLength: 10, maxLength: 40 }), bytes, (granted, key) => {
         const grants = new Grants(granted.map((one) => ({ actions: ["read"], resource: { type: "etcd", key: one } })));
         for (const one of [key, ...granted]) {
@@ -315,7 +315,9 @@ describe("token/current-key", () => {
     const [issuer, node] = [memoryAccess({ directory: ahead }), memoryAccess({ directory: behind })];
     await issuer.users.rotateTokenKey();
     await node.users.refresh();
-    behind.refresh = async () => void (await behind.update({ expect: [], changes: ahead.list("") }));
+    behind.refresh = async () => {
+      await behind.update({ expect: [], changes: ahead.list("") });
+    };
     const token = issuer.access.issueToken(NODE, { ttlMs: 60_000 });
     expect(node.authenticator.mayBeToken(token)).toBe(true);
     expect((await node.authenticator.identify(clientWith({ token }), "http")).user).toBe("(node)");

@@ -1,5 +1,5 @@
 /** The notation of resources. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Grants } from "../access/grants.ts";
 import type { Resource } from "../access/principal.ts";
@@ -58,7 +58,7 @@ test("a prefix of the keyspace covers the keys that a scan with this prefix retu
   expect(keys.map((key) => covers("keyspace:orders/*", key))).toEqual([false, false, false, true, false]);
 });
 
-test("every key and range can be revoked by the text that is listed for it", () => {
+test("every key and range can be revoked by the text that is listed for it", async () => {
   const bytes = fc
     .array(fc.constantFrom(...utf8('.*%["Pa'), 0, 2, 255), { minLength: 1, maxLength: 4 })
     .map((all) => Uint8Array.from(all));
@@ -66,7 +66,7 @@ test("every key and range can be revoked by the text that is listed for it", () 
     fc.record({ key: bytes }),
     fc.record({ from: bytes, to: fc.option(bytes, { nil: undefined }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("etcd" as const, "keyspace" as const), keys, (type, some) => {
       const resource: Resource = { type, ...some };
       expect(parseResource(formatResource(resource))).toEqual(resource);

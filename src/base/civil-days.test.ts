@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { civilOfDays, daysInMonth, daysOfCivil } from "./civil-days.ts";
 
@@ -6,8 +6,8 @@ const DAY_MS = 86_400_000;
 const epoch = Date.UTC(2000, 0, 1);
 
 describe("civilOfDays()", () => {
-  it("agrees with the engine's dates, and daysOfCivil() turns them back", () => {
-    fc.assert(
+  it("agrees with the engine's dates, and daysOfCivil() turns them back", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -50_000_000, max: 50_000_000 }), (days) => {
         const { year, month, day } = civilOfDays(days);
         const date = new Date(epoch + days * DAY_MS);

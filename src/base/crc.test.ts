@@ -1,5 +1,5 @@
 import { crc32 as zlibCrc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   CRC32_POLYNOMIAL,
@@ -39,8 +39,8 @@ describe("CRCs", () => {
     expect(crc64nvme(check)).toBe(0xae8b14860a799888n);
   });
 
-  it("equal zlib's and the definition for any bytes", () => {
-    fc.assert(
+  it("equal zlib's and the definition for any bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(0xffff_ffff), (bytes, seed) => {
         expect(crc32(bytes, seed)).toBe(zlibCrc32(bytes, seed));
         expect(crc64nvme(bytes)).toBe(slowCrc64(bytes));
@@ -50,8 +50,8 @@ describe("CRCs", () => {
 });
 
 describe.each(["crc32", "crc32c", "crc64nvme"] as const)("%s of parts", (name) => {
-  it("is that of the whole, continued or joined", () => {
-    fc.assert(
+  it("is that of the whole, continued or joined", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 70 }), { maxLength: 5 }), (parts) => {
         const joiner = new CrcCombiner(name);
         let continued = 0n;

@@ -1,5 +1,5 @@
 import { BlockList, isIP } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { isInNetworks, parseNetwork } from "./ip-network.ts";
 
@@ -7,7 +7,7 @@ const runs = { seed: 1, numRuns: process.env["ALTHING_LONG"] === "1" ? 50_000 : 
 const contains = (network: string, address: string): boolean =>
   isInNetworks(address, [parseNetwork(network) ?? []].flat());
 
-test("parseNetwork() accepts the addresses that node:net accepts", () => {
+test("parseNetwork() accepts the addresses that node:net accepts", async () => {
   const pieces = fc.array(
     fc.constantFrom(":", "::", ".", "0", "01", "1", "255", "256", "fFfF", "1:2:3:", "1.2.3.4", "g", " ", "１"),
     { maxLength: 8 },
@@ -17,7 +17,7 @@ test("parseNetwork() accepts the addresses that node:net accepts", () => {
     fc.ipV6(),
     pieces.map((parts) => parts.join("")),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => (parseNetwork(text) !== undefined) === (isIP(text) !== 0)),
     runs,
   );
@@ -35,7 +35,7 @@ test.each([
   "",
 ])("parseNetwork() rejects %j", (text) => expect(parseNetwork(text)).toBeUndefined());
 
-test("isInNetworks() agrees with node:net for addresses that differ in one bit", () => {
+test("isInNetworks() agrees with node:net for addresses that differ in one bit", async () => {
   const ipv4 = (value: bigint): string => [24n, 16n, 8n, 0n].map((shift) => (value >> shift) & 255n).join(".");
   const ipv6 = (value: bigint): string =>
     value
@@ -53,7 +53,7 @@ test("isInNetworks() agrees with node:net for addresses that differ in one bit",
       const address = format(base ^ (1n << BigInt(bit)));
       return contains(`${format(base)}/${length}`, address) === list.check(address, family);
     });
-    fc.assert(agrees, runs);
+    await fc.assert(agrees, runs);
   }
 });
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseInPieces } from "./json-pieces.ts";
 import { runToEnd } from "./slices.ts";
@@ -26,7 +26,7 @@ const { json } = fc.letrec<{ json: string }>((tie) => ({
 }));
 const edit = fc.tuple(fc.nat(), fc.nat(1), fc.constantFrom("", "", ",", ":", "[", "]", "{", "}", '"', "1", "[1,2]"));
 
-test("json-pieces/same-value: for valid and damaged JSON, wherever the pieces end", () => {
+test("json-pieces/same-value: for valid and damaged JSON, wherever the pieces end", async () => {
   const property = fc.property(json, fc.array(edit, { maxLength: 2 }), fc.nat(12), (valid, edits, pieceChars) => {
     let text = valid;
     for (const [place, removed, inserted] of edits) {
@@ -36,7 +36,7 @@ test("json-pieces/same-value: for valid and damaged JSON, wherever the pieces en
     const inPieces = outcome(() => runToEnd(parseInPieces(text, JSON.parse, pieceChars)));
     expect(inPieces).toBe(outcome(() => JSON.parse(text)));
   });
-  fc.assert(property, { seed: 1, numRuns: 3_000 });
+  await fc.assert(property, { seed: 1, numRuns: 3_000 });
 });
 
 test("parseInPieces() never parses much more than a piece at a time", () => {

@@ -139,8 +139,8 @@ function comparable(v: unknown): unknown {
 }
 
 describe("against protobufjs", () => {
-  test("encode() gives bytes that the oracle reads to the same fields", () => {
-    fc.assert(
+  test("encode() gives bytes that the oracle reads to the same fields", async () => {
+    await fc.assert(
       fc.property(value, (v) => {
         const decoded = oracle.decode(Everything.encode(v));
         const expected = oracle.decode(oracle.encode(forOracle(v)).finish());
@@ -152,8 +152,8 @@ describe("against protobufjs", () => {
     );
   });
 
-  test("encode() gives the very bytes of the oracle, whose field order is that of the numbers", () => {
-    fc.assert(
+  test("encode() gives the very bytes of the oracle, whose field order is that of the numbers", async () => {
+    await fc.assert(
       fc.property(value, (v) => {
         expect([...Everything.encode(v)]).toEqual([...oracle.encode(forOracle(v)).finish()]);
       }),
@@ -161,8 +161,8 @@ describe("against protobufjs", () => {
     );
   });
 
-  test("decode() reads the oracle's bytes back to the value", () => {
-    fc.assert(
+  test("decode() reads the oracle's bytes back to the value", async () => {
+    await fc.assert(
       fc.property(value, (v) => {
         expect(comparable(Everything.decode(oracle.encode(forOracle(v)).finish()))).toEqual(comparable(v));
       }),
@@ -170,8 +170,8 @@ describe("against protobufjs", () => {
     );
   });
 
-  test("decode() never fails but with BytesError, and never reads what the oracle rejects", () => {
-    fc.assert(
+  test("decode() never fails but with BytesError, and never reads what the oracle rejects", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (input) => {
         try {
           Everything.decode(input);
@@ -183,8 +183,8 @@ describe("against protobufjs", () => {
     );
   });
 
-  test("decode() of a cut message fails or gives a prefix, never more", () => {
-    fc.assert(
+  test("decode() of a cut message fails or gives a prefix, never more", async () => {
+    await fc.assert(
       fc.property(value, fc.nat(), (v, n) => {
         const whole = Everything.encode(v);
         const cut = whole.slice(0, n % (whole.length + 1));
@@ -241,7 +241,7 @@ describe("rules of the format", () => {
     expect(Everything.make().leaf).toBeUndefined();
   });
 
-  test("int53 beyond 2^53 is held at the bound, with its sign", () => {
+  test("int53 beyond 2^53 is held at the bound, with its sign", async () => {
     const Wide = message({ n: field(1, "int64"), u: field(2, "uint64") });
     const Narrow = message({ n: field(1, "int53"), u: field(2, "uint53") });
     const read = (n: bigint) => Narrow.decode(Wide.encode({ n })).n;
@@ -252,7 +252,7 @@ describe("rules of the format", () => {
     expect(read(-(2n ** 28n) - 1n)).toBe(-(2 ** 28) - 1);
     expect(read(-(2n ** 53n) + 1n)).toBe(-Number.MAX_SAFE_INTEGER);
     expect(Narrow.decode(Wide.encode({ u: 2n ** 64n - 1n })).u).toBe(Number.MAX_SAFE_INTEGER);
-    fc.assert(fc.property(safe, (n) => read(BigInt(n)) === n));
+    await fc.assert(fc.property(safe, (n) => read(BigInt(n)) === n));
   });
 
   test("malformed input is a BytesError", () => {

@@ -5,7 +5,7 @@ import { Semaphore } from "./semaphore.ts";
 test("semaphore/capacity, semaphore/fifo: jobs start in order and within the capacity, also if some fail", async () => {
   const job = fc.record({ weight: fc.integer({ min: 1, max: 12 }), ticks: fc.nat(5), fails: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(fc.array(job, { maxLength: 20 }), async (jobs) => {
+    fc.property(fc.array(job, { maxLength: 20 }), async (jobs) => {
       const semaphore = new Semaphore(10);
       const started: number[] = [];
       const excess: number[] = [];

@@ -24,8 +24,8 @@ test("runToEnd() does all the work in one step", () => {
   expect(runToEnd(steps())).toBe(7);
 });
 
-test("sortInSlices() sorts as `sort` does, equal entries in their order, and pauses", () => {
-  fc.assert(
+test("sortInSlices() sorts as `sort` does, equal entries in their order, and pauses", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 5_000 }), fc.integer(), (length, seed) => {
       const entries = Array.from({ length }, (_, i) => ({ i, by: Math.imul(i + 1, seed) % 50 }));
       const compare = (a: { by: number }, b: { by: number }): number => a.by - b.by;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CliFailure } from "./failure.ts";
 import { Output } from "./output.ts";
@@ -42,9 +42,9 @@ describe("renderTable()", () => {
     expect(line).toBe("<0123456…>");
   });
 
-  test("no line is wider than the terminal, whatever the cells are", () => {
+  test("no line is wider than the terminal, whatever the cells are", async () => {
     const cell = fc.string({ unit: "grapheme", maxLength: 40 }).map(printable);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(cell, cell, cell), { maxLength: 5 }),
         fc.integer({ min: 1, max: 100 }),
@@ -56,9 +56,9 @@ describe("renderTable()", () => {
     );
   });
 
-  test("in a pipe every cell is complete", () => {
+  test("in a pipe every cell is complete", async () => {
     const cell = fc.string({ maxLength: 40 }).map((text) => printable(text).trim());
-    fc.assert(
+    await fc.assert(
       fc.property(cell, cell, cell, (a, b, c) => {
         const [, line = ""] = renderTable(columns, [[a, b, c]], { width: undefined, strong: plain });
         for (const text of [a, b, c]) expect(line).toContain(text);

@@ -145,7 +145,9 @@ test("http-access/no-presigned-urls: a URL that was presigned for S3 calls no ro
 test("a key that this node has not learned of yet is accepted when it has caught up", async () => {
   const key = { ...rig.admin, id: "AKIALATE" };
   const late = vi.spyOn(rig.users, "refresh");
-  late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));
+  late.mockImplementationOnce(async () => {
+    await rig.users.createKey(key.user, key);
+  });
   expect(await filesOf(key).text("open/a/1 ü.txt")).toBe("one");
   late.mockRestore();
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compareBytes } from "../base/bytes.ts";
 import { containsKey } from "../keyspace/key-range.ts";
@@ -24,8 +24,8 @@ const tuple = fc.array(element, { minLength: 1, maxLength: 3 });
 const key: fc.Arbitrary<Key> = fc.oneof(text, bytes, tuple);
 
 describe("keys", () => {
-  it("are read back as they were written, and each form has a key range of its own", () => {
-    fc.assert(
+  it("are read back as they were written, and each form has a key range of its own", async () => {
+    await fc.assert(
       fc.property(key, (given) => {
         expect(decodeKey(bytesOf(given))).toEqual(given);
       }),
@@ -41,7 +41,7 @@ describe("keys", () => {
     expect(encoded.toSorted(compareBytes)).toEqual(encoded);
   });
 
-  it("are in the span of each of their prefixes, and of no other prefix", () => {
+  it("are in the span of each of their prefixes, and of no other prefix", async () => {
     const starts = (whole: Key, start: Key): boolean => {
       if (typeof whole === "string") return typeof start === "string" && whole.startsWith(start);
       if (typeof start === "string") return false;
@@ -54,7 +54,7 @@ describe("keys", () => {
       fc.uint8Array({ max: 1, maxLength: 3 }),
       fc.array(fc.oneof(fc.nat(1), fc.constantFrom("a", "ab", "a\0")), { minLength: 1, maxLength: 3 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(small, fc.oneof(small, fc.constant([])), (whole, prefix) => {
         const range = encodeSpan("scan", { prefix }, MAX);
         expect(containsKey(range, bytesOf(whole))).toBe(starts(whole, prefix));
@@ -62,8 +62,8 @@ describe("keys", () => {
     );
   });
 
-  it("are in a span from `from` to `to` by their order, if they have the same form", () => {
-    fc.assert(
+  it("are in a span from `from` to `to` by their order, if they have the same form", async () => {
+    await fc.assert(
       fc.property(text, text, key, (a, b, whole) => {
         const [from, to] = compareBytes(bytesOf(a), bytesOf(b)) <= 0 ? [a, b] : [b, a];
         const at = bytesOf(whole);

@@ -2,7 +2,7 @@
  * Random transactions, one after the other, compared with a sorted map: reads, scans and inserts see the transaction's
  * own writes, savepoints and errors undo exactly what they should, and committed writes stay.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { IsolationLevel } from "../txn/transaction-service.ts";
@@ -142,7 +142,7 @@ async function compare(
 
 it("Database behaves like a sorted map", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(transaction, { maxLength: 6 }), async (transactions) => {
+    fc.property(fc.array(transaction, { maxLength: 6 }), async (transactions) => {
       const cluster = new MemoryCluster(["Pm", "Pmz"]);
       await compare(cluster.db, transactions, (work) => cluster.until(work));
       await cluster.pass(100);
@@ -159,7 +159,7 @@ describe("MemoryTransactions", () => {
   };
   it("behave like a sorted map too", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(transaction, { maxLength: 6 }), (transactions) =>
+      fc.property(fc.array(transaction, { maxLength: 6 }), (transactions) =>
         compare(newDatabase(), transactions, (work) => work),
       ),
       { numRuns: 150 },

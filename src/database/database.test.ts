@@ -612,7 +612,13 @@ describe("wrong arguments", () => {
     it(`${what}: ${code}, and nothing is sent`, async () => {
       const cluster = new MemoryCluster();
       const untyped = cluster.db.withValues<unknown>(jsonOf<object>() as never);
-      expect(await cluster.failureOf(untyped.transaction(async (tx) => void (await attempt(tx))))).toMatchObject({
+      expect(
+        await cluster.failureOf(
+          untyped.transaction(async (tx) => {
+            await attempt(tx);
+          }),
+        ),
+      ).toMatchObject({
         code,
         message: expect.stringMatching(/^Cannot \w+.*: /) as string,
       });

@@ -49,7 +49,9 @@ it.each(["GROUP_NO_LEADER", "CLOSED"] as const)("a commit that is ended in its f
   const { gateway, link } = cluster;
   const end = (): void =>
     code === "CLOSED" ? gateway.abandon() : gateway.majorityLost(new AlthingError(code, "none"));
-  link.onSend = ({ type }) => void (type === "flush" && queueMicrotask(end));
+  link.onSend = ({ type }) => {
+    if (type === "flush") queueMicrotask(end);
+  };
   const writes = keys.map((key) => ({ key: utf8(key), value: utf8("1") }));
   expect(await cluster.failureOf(gateway.begin({ level: "serializable" }).commit(writes))).toMatchObject({ code });
 });

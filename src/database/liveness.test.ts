@@ -135,7 +135,9 @@ describe("Liveness", () => {
     (await open()).abandon();
     await cluster.pass(ttlMs);
     let requests = 0;
-    cluster.link.onSend = () => void requests++;
+    cluster.link.onSend = () => {
+      requests++;
+    };
     await cluster.pass(100 * ttlMs);
     expect(requests).toBe(0);
   });

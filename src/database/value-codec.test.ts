@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { byteValues, decodeValue, encodeValue, type JsonCompatible, jsonValues, textValues } from "./value-codec.ts";
 
 describe("jsonValues", () => {
-  it("decodes to the value that was encoded", () => {
-    fc.assert(
+  it("decodes to the value that was encoded", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const given = JSON.parse(JSON.stringify(value)) as JsonCompatible; // −0 is 0 in JSON
         expect(jsonValues.decode(jsonValues.encode(given))).toEqual(given);

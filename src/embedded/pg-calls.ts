@@ -10,7 +10,9 @@ export type PgCallName = (typeof pgCallNames)[number];
 /** The client side. */
 export function pgClient(port: PortCaller<PgCallName>): PgTransport {
   return {
-    write: async (connection, bytes) => void (await port.call("writePg", numberedBody(connection, bytes))),
+    write: async (connection, bytes) => {
+      await port.call("writePg", numberedBody(connection, bytes));
+    },
     read: (connection) => port.call("readPg", numberedBody(connection)),
     // An ended thread has no connections
     close: (connection) => void port.call("closePg", numberedBody(connection)).catch(() => undefined),

@@ -30,7 +30,9 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
       ),
     open: async ({ isUrgent, enclosing } = {}) =>
       decodeData<number>(await port.call("openSql", encodeData({ isUrgent, enclosing }))),
-    close: async (session) => void (await port.call("closeSql", encodeData(session))),
+    close: async (session) => {
+      await port.call("closeSql", encodeData(session));
+    },
   };
 }
 

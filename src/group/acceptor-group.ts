@@ -66,7 +66,9 @@ export class AcceptorGroup<Result, Query, QueryResult> implements GroupHandle<Re
         this.#removal.follow(configuration);
         this.#leaderTracker.changed();
         // Members change mid-step and while the group is being created, so check after this event-loop iteration.
-        clock.afterIteration(() => void (this.#driver.closed || checkMemberKind(this.#driver, { keepsState: false })));
+        clock.afterIteration(() => {
+          if (!this.#driver.closed) checkMemberKind(this.#driver, { keepsState: false });
+        });
       },
     });
     this.#removal = new Removal(this.#driver, () => this.#leaderTracker.changed());
@@ -84,7 +86,9 @@ export class AcceptorGroup<Result, Query, QueryResult> implements GroupHandle<Re
     const group = new AcceptorGroup<Result, Query, QueryResult>(ports, settingsOf(options), recovered);
     options.peers.register(options.group, {
       frame: (from, frame, isForeign) => group.#frame(from, frame, isForeign),
-      connected: () => void (group.#driver.closed || group.#members.noteReplaced()),
+      connected: () => {
+        if (!group.#driver.closed) group.#members.noteReplaced();
+      },
       disconnected: (peer) => group.#peerLost(peer),
       foreign: () => undefined,
       removed: (asOf) => group.#removal.onExcluded(asOf),

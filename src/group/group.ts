@@ -526,16 +526,18 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     if (!this.#members.isUnbound) return;
     const { clock } = this.#driver.ports;
     // members/bind-before-commands: before the first command
-    clock.afterIteration(() => void (this.#driver.closed || this.#members.reconcile()));
+    clock.afterIteration(() => {
+      if (!this.#driver.closed) this.#members.reconcile();
+    });
   }
 
   #membersChanged(configuration: Configuration): void {
     this.#removal.follow(configuration);
     this.#leaderTracker.changed();
     if (isAcceptor(configuration, this.nodeId)) {
-      this.#driver.ports.clock.afterIteration(
-        () => void (this.#driver.closed || checkMemberKind(this.#driver, { keepsState: true })),
-      );
+      this.#driver.ports.clock.afterIteration(() => {
+        if (!this.#driver.closed) checkMemberKind(this.#driver, { keepsState: true });
+      });
     }
     if (!this.#entries.isEmpty) this.#driver.scheduleBatch();
   }

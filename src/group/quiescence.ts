@@ -130,7 +130,9 @@ export class Quiescence implements WaitingGroup {
     for (const id of others) {
       this.#port.callNode(id, request, options).then(
         () => this.#acknowledged(waiting, id),
-        () => void (this.#isWaitingFor(waiting) && this.wake("a replica has work to do")),
+        () => {
+          if (this.#isWaitingFor(waiting)) this.wake("a replica has work to do");
+        },
       );
     }
     if (others.length === 0) ports.clock.afterIteration(() => this.#acknowledged(waiting, this.#driver.nodeId));

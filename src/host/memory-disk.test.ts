@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryDisk } from "./memory-disk.ts";
 
@@ -15,7 +15,7 @@ const step = fc.oneof(
 
 test("a file has the bytes that were written, and zeros between them, whatever its pages are", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer({ min: 1, max: 9 }),
       fc.array(step, { size: "max", maxLength: 60 }),
       async (pageBytes, steps) => {

@@ -72,7 +72,7 @@ test("a join rejects what it cannot do", async () => {
   expect(() => broadcastJoin({ ...options, type: "full" as "left" })).toThrow("one of inner, left");
   expect(() => broadcastJoin({ ...options, right: jsonl("a.gz") })).toThrow("one uncompressed file");
   expect(() => join({ ...options, right: byteLines() })).toThrow("strings or objects");
-  expect(() => join({ ...options, select: (left) => void left })).toThrow("must declare `emit`");
+  expect(() => join({ ...options, select: (_left) => undefined })).toThrow("must declare `emit`");
   const unreadable = broadcastJoin({ ...options, right: csv(file, { separator: ":" }) });
   await expect(run(unreadable, { inline: true, input: "" })).rejects.toThrow(`of ${file}`);
 });

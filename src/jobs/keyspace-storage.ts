@@ -126,7 +126,9 @@ export class KeyspaceStorage implements JobStorage {
   #holds(input: string): HoldStore {
     const api = this.#renewals;
     return {
-      create: async (id, { at }) => void (await api.call(snapshotRoutes.hold, { id, input, at })),
+      create: async (id, { at }) => {
+        await api.call(snapshotRoutes.hold, { id, input, at });
+      },
       heartbeat: (id, beat) => api.call(snapshotRoutes.heartbeat, { id, beat }),
       end: (id) => api.call(snapshotRoutes.release, { id }).then(() => true),
     };

@@ -213,7 +213,9 @@ test(
 
 test("of a line without an end that a function prints, only the beginning is kept", async () => {
   const lengths: number[] = [];
-  const onEvent = (event: JobRunEvent): void => void (event.type === "line" && lengths.push(event.text.length));
+  const onEvent = (event: JobRunEvent): void => {
+    if (event.type === "line") lengths.push(event.text.length);
+  };
   await outputOf("loud", "SHOUT", { executors: 1, params: { late: "1" }, onEvent });
   await expect.poll(() => lengths).toEqual([10_000]);
 });
@@ -464,7 +466,9 @@ test(
     const input = join(directory, "frames.zst");
     await writeFile(input, Buffer.concat((text.match(/.{1,9000}/gs) ?? []).map((part) => zstdCompressSync(part))));
     const maps: number[] = [];
-    const onEvent = (event: JobRunEvent): void => void (event.type === "stage" && maps.push(event.maps));
+    const onEvent = (event: JobRunEvent): void => {
+      if (event.type === "stage") maps.push(event.maps);
+    };
     const options = { input, splitMb: 0.004, executors: 1, onEvent };
     expect(await outputOf("frames", "", options)).toEqual(countsOf(text));
     const output = join(directory, "frames-cat");

@@ -208,7 +208,9 @@ export class S3Sink implements OutputSink {
   /** MinIO lists uploads only for a whole key. That of `_SUCCESS` is the first to begin and the last to complete. */
   async #abortUploads(call: S3Call): Promise<void> {
     if ((await this.#abortListed(call, "")) || !(await this.#abortListed(call, SUCCESS))) return;
-    await inGroups(this.#names, async (name) => void (await this.#abortListed(call, name)));
+    await inGroups(this.#names, async (name) => {
+      await this.#abortListed(call, name);
+    });
   }
 
   /** Aborts the uploads whose names begin with `name`. Returns whether there were any. */

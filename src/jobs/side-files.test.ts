@@ -24,7 +24,11 @@ test("task-disk/reserve a side file leaves the reserve on the disk, and shows th
   const sides = new SideFiles({ at: () => Promise.resolve(storage) }, shared);
   const files = { list: { type: "cluster", file: { path: "lists/a", size: 3, version: "1" } } } as const;
   let heartbeats = 0;
-  const copy = { heartbeat: () => void heartbeats++ };
+  const copy = {
+    heartbeat: () => {
+      heartbeats++;
+    },
+  };
   const full = new TaskDisk(directory, Number.MAX_SAFE_INTEGER);
   await expect(sides.pathsOf(files, { ...copy, disk: full })).rejects.toMatchObject({ code: "DISK_FULL" });
   expect(readdirSync(shared)).toEqual([]);

@@ -199,8 +199,9 @@ test("api-client/hung-node a load and a query move to the next node if theirs ha
   const queries = new QueryInput(endpoints);
   const { service } = node.server.node.keyspace ?? expect.unreachable();
   const at = await newSnapshot(service);
+  const moved = await staged([{ n: 1 }]);
   const [, lines] = await Promise.all([
-    new TableSink(endpoints, "table:moved", "append").deliver("moved", await staged([{ n: 1 }]), undefined),
+    new TableSink(endpoints, "table:moved", "append").deliver("moved", moved, undefined),
     textOf(queries.lines("query:select 2 as n", at, undefined)),
   ]);
   expect(await select("select n from moved")).toEqual([1]);

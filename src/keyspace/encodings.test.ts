@@ -3,7 +3,7 @@
  * anything else is rejected.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter, compareBytes, concatBytes, utf8 } from "../base/bytes.ts";
@@ -52,8 +52,8 @@ const keyRange: fc.Arbitrary<KeyRange> = fc.record({ from: shortKey, to: fc.opti
 
 describe("timestamp", () => {
   const anyTimestamp = fc.maxSafeNat().map(timestamp);
-  test("both encodings return the timestamp, and sort ascending and descending", () => {
-    fc.assert(
+  test("both encodings return the timestamp, and sort ascending and descending", async () => {
+    await fc.assert(
       fc.property(anyTimestamp, anyTimestamp, (a, b) => {
         const form = (put: typeof putTimestamp, value: typeof a): Uint8Array => {
           const bytes = new Uint8Array(10);
@@ -85,8 +85,8 @@ describe("memcomparable", () => {
     expect(putMemcomparable(bytes, 0, key)).toBe(bytes.length);
     return bytes;
   };
-  test("keeps the order whatever bytes follow, and returns the key", () => {
-    fc.assert(
+  test("keeps the order whatever bytes follow, and returns the key", async () => {
+    await fc.assert(
       fc.property(shortKey, shortKey, shortKey, shortKey, (a, b, behindA, behindB) => {
         const [x, y] = [concatBytes([form(a), behindA]), concatBytes([form(b), behindB])];
         const first = compareBytes(a, b);
@@ -104,8 +104,8 @@ describe("memcomparable", () => {
     expect([...form(utf8("abc"))]).toEqual([0x61, 0x62, 0x63, 0, 0, 0, 0, 0, 0xfa]);
     expect(form(utf8("12345678"))).toHaveLength(18);
   });
-  test("getMemcomparable() rejects what putMemcomparable() does not write", () => {
-    fc.assert(
+  test("getMemcomparable() rejects what putMemcomparable() does not write", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 30 }), (bytes) => {
         try {
           const { key, end } = getMemcomparable(bytes, 0);
@@ -123,8 +123,8 @@ describe("memcomparable", () => {
 });
 
 describe("key ranges", () => {
-  test("no key is between a key and its successor()", () => {
-    fc.assert(
+  test("no key is between a key and its successor()", async () => {
+    await fc.assert(
       fc.property(shortKey, shortKey, (key, other) => {
         expect(compareBytes(key, successor(key))).toBeLessThan(0);
         expect(compareBytes(key, other) < 0 && compareBytes(other, successor(key)) < 0).toBe(false);
@@ -133,8 +133,8 @@ describe("key ranges", () => {
       { seed: 4 },
     );
   });
-  test("prefixRange() contains the keys with the prefix and no others", () => {
-    fc.assert(
+  test("prefixRange() contains the keys with the prefix and no others", async () => {
+    await fc.assert(
       fc.property(shortKey, shortKey, fc.boolean(), (prefix, rest, joined) => {
         const key = joined ? concatBytes([prefix, rest]) : rest;
         const begins = compareBytes(key.subarray(0, prefix.length), prefix) === 0;
@@ -144,8 +144,8 @@ describe("key ranges", () => {
     );
     expect(prefixRange(Uint8Array.of(0xff)).to).toBeUndefined();
   });
-  test("intersectRanges(), rangesOverlap() and containsRange() agree with containsKey()", () => {
-    fc.assert(
+  test("intersectRanges(), rangesOverlap() and containsRange() agree with containsKey()", async () => {
+    await fc.assert(
       fc.property(keyRange, keyRange, shortKey, (a, b, key) => {
         const both = intersectRanges(a, b);
         const isInBoth = containsKey(a, key) && containsKey(b, key);
@@ -168,8 +168,8 @@ describe("key ranges", () => {
     expect(compareEnds(undefined, undefined)).toBe(0);
     expect(sign(compareEnds(utf8("a"), utf8("b")))).toBe(-1);
   });
-  test("decodeRange() returns what encodeRange() wrote", () => {
-    fc.assert(
+  test("decodeRange() returns what encodeRange() wrote", async () => {
+    await fc.assert(
       fc.property(keyRange, (range) => {
         const out = new ByteWriter();
         encodeRange(out, range);
@@ -239,16 +239,16 @@ describe("tuples", () => {
   const isFloat = (element: TupleElement): element is ReturnType<typeof float64> =>
     typeof element === "object" && element !== null && "type" in element;
 
-  test("encodeTuple() keeps the order", () => {
-    fc.assert(
+  test("encodeTuple() keeps the order", async () => {
+    await fc.assert(
       fc.property(tuple, tuple, (a, b) => {
         expect(sign(compareBytes(encodeTuple(a), encodeTuple(b)))).toBe(sign(compareTuples(a, b)));
       }),
       { seed: 8, numRuns: 1_500 },
     );
   });
-  test("encodeTuple() keeps the order of tuples that differ in one element", () => {
-    fc.assert(
+  test("encodeTuple() keeps the order of tuples that differ in one element", async () => {
+    await fc.assert(
       fc.property(tuple, leaf, leaf, tuple, tuple, (before, a, b, behindA, behindB) => {
         const [x, y] = [
           [...before, a, ...behindA],
@@ -259,25 +259,25 @@ describe("tuples", () => {
       { seed: 9, numRuns: 1_000 },
     );
   });
-  test("decodeTuple() returns the tuple; an integer becomes a number where that is exact", () => {
+  test("decodeTuple() returns the tuple; an integer becomes a number where that is exact", async () => {
     const normal = (element: TupleElement): TupleElement =>
       typeof element === "bigint" && element >= Number.MIN_SAFE_INTEGER && element <= Number.MAX_SAFE_INTEGER
         ? Number(element)
         : Array.isArray(element)
           ? element.map(normal)
           : element;
-    fc.assert(
+    await fc.assert(
       fc.property(tuple, (value) => {
         expect(decodeTuple(encodeTuple(value))).toEqual(value.map(normal));
       }),
       { seed: 10, numRuns: 800 },
     );
   });
-  test("TupleSequence.next() gives the same as decodeTuple(), whatever came before", () => {
+  test("TupleSequence.next() gives the same as decodeTuple(), whatever came before", async () => {
     // Few letters, so that neighbours often have a common prefix, which may end at a zero byte in a string.
     const text = fc.string({ unit: fc.constantFrom("a", "\0", "ü"), maxLength: 3 });
     const short = fc.array(fc.oneof({ weight: 4, arbitrary: text }, leaf), { maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(short, { maxLength: 12 }), (tuples) => {
         const sequence = new TupleSequence();
         for (const bytes of tuples.map(encodeTuple)) {
@@ -289,7 +289,7 @@ describe("tuples", () => {
       { seed: 11, numRuns: 400 },
     );
   });
-  test("decodeTuple() rejects what encodeTuple() does not write", () => {
+  test("decodeTuple() rejects what encodeTuple() does not write", async () => {
     const codes = fc.constantFrom(
       0,
       1,
@@ -312,7 +312,7 @@ describe("tuples", () => {
       0xff,
     );
     let read = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(codes, { maxLength: 12 }), (list) => {
         const bytes = Uint8Array.from(list);
         let value: Tuple;
@@ -348,8 +348,8 @@ describe("tuples", () => {
     expect(() => decodeTuple(Uint8Array.of(0x28, 0xff, 0xf8, 0, 0, 0, 0, 0, 1))).toThrow("another encoding");
     expect(() => decodeTuple(new Uint8Array(65).fill(0x40))).toThrow("too deep");
   });
-  test("tupleRange() contains the tuples that begin with the prefix and no others", () => {
-    fc.assert(
+  test("tupleRange() contains the tuples that begin with the prefix and no others", async () => {
+    await fc.assert(
       fc.property(tuple, tuple, fc.boolean(), (prefix, rest, joined) => {
         const whole = joined ? [...prefix, ...rest] : rest;
         const begins = whole.length >= prefix.length && compareTuples(whole.slice(0, prefix.length), prefix) === 0;

@@ -3,7 +3,7 @@
  * late or repeated, the ranges tile the keys.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, equalBytes, utf8 } from "../base/bytes.ts";
 import { type GroupId, groupId, nodeId } from "../base/ids.ts";
@@ -358,7 +358,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
  * Each update is made from the present directory, or from one of some time ago, and arrives once, twice, late or never.
  * Whatever happens, the tablets cover all keys, no id is used twice, and the refreshed map equals a new one.
  */
-test("the tablets always tile the keys, whatever updates are old, lost, late or repeated (tablet-map/ranges-tile)", () => {
+test("the tablets always tile the keys, whatever updates are old, lost, late or repeated (tablet-map/ranges-tile)", async () => {
   const anyEvent = fc.record({
     step: anyStep,
     age: fc.constantFrom(0, 0, 0, 0, 1, 2, 3),
@@ -368,7 +368,7 @@ test("the tablets always tile the keys, whatever updates are old, lost, late or 
   let splits = 0;
   let merges = 0;
   let rejections = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyEvent, { minLength: 100, maxLength: 120 }), fc.array(key), (events, keys) => {
       const records = newRecords();
       const views: Records[] = [records.copy()];
@@ -422,7 +422,7 @@ function expectFound(map: TabletMap, one: Uint8Array): void {
   expect(equalBytes(map.at(one).range.from, holds?.range.from ?? utf8("?"))).toBe(true);
 }
 
-test("decodeDescriptor() returns what encodeDescriptor() wrote", () => {
+test("decodeDescriptor() returns what encodeDescriptor() wrote", async () => {
   const change = fc.oneof(
     fc.constant(undefined),
     fc.record({ type: fc.constant("split" as const), at: key, child: tabletId, isSticky: fc.boolean() }),
@@ -439,7 +439,7 @@ test("decodeDescriptor() returns what encodeDescriptor() wrote", () => {
     bootstrap: fc.constantFrom(undefined, bootstrap),
     change,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(descriptor, (one) => {
       expect(decodeDescriptor(encodeDescriptor(one))).toEqual(one);
     }),

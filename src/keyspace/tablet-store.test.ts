@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { ByteReader, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -39,7 +39,7 @@ describe("TabletStore equals its naive twin", () => {
   test("on the memory engine, with power failures", isLong ? { timeout: 7_200_000 } : {}, async () => {
     const seen = new Map<string, number>();
     await fc.assert(
-      fc.asyncProperty(fc.nat(), async (seed) => {
+      fc.property(fc.nat(), async (seed) => {
         for (const [name, count] of Object.entries(await fuzzOnce(seed))) seen.set(name, (seen.get(name) ?? 0) + count);
       }),
       { numRuns: isLong ? 3_000 : 20, seed: 4 },
@@ -48,7 +48,9 @@ describe("TabletStore equals its naive twin", () => {
   });
 
   test("on a disk that is often full", isLong ? { timeout: 7_200_000 } : {}, async () => {
-    const seeds = fc.asyncProperty(fc.nat(), async (seed) => void (await fuzzOnce(seed, 0.3)));
+    const seeds = fc.property(fc.nat(), async (seed) => {
+      await fuzzOnce(seed, 0.3);
+    });
     await fc.assert(seeds, { numRuns: isLong ? 1_000 : 10, seed: 5, endOnFailure: true });
   });
 
@@ -528,7 +530,9 @@ describe("TabletStore.split()", () => {
       meta,
       side: () => "both",
       isKnown: false,
-      onDurable: () => void opened++,
+      onDurable: () => {
+        opened++;
+      },
     });
     const held = gate(engine);
     const failing = store.durable.checkpoint(meta);

@@ -1,5 +1,5 @@
 /** Aggregates as functions, and that partial results do not change them. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Aggregate, collect, count, distinct, first, max, mean, min, sum, topK } from "./aggregates.ts";
 import { Arena, ArenaCursor } from "./engine/arena.ts";
@@ -22,14 +22,14 @@ const all: readonly (readonly [Aggregate<number, unknown>, (values: readonly num
 
 test.each(all.map(([aggregate, naive]) => [aggregate.tag, aggregate, naive] as const))(
   "job-aggregate/associative %s gives the same however the values are cut",
-  (_, aggregate, naive) => {
+  async (_, aggregate, naive) => {
     const nonFinite = fc.constantFrom(Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY);
     const number = fc.oneof({ arbitrary: fc.integer({ min: -50, max: 50 }), weight: 9 }, nonFinite);
     const parts = fc.array(fc.array(number, { minLength: 1 }), {
       minLength: 1,
       maxLength: 5,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(parts, (lists) => {
         const expected = naive(lists.flat());
         expect(aggregate(lists.flat())).toEqual(expected);
@@ -48,7 +48,7 @@ test.each(all.map(([aggregate, naive]) => [aggregate.tag, aggregate, naive] as c
   },
 );
 
-test("the state of collect() keeps non-finite numbers, bytes and strings at any depth", () => {
+test("the state of collect() keeps non-finite numbers, bytes and strings at any depth", async () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -64,7 +64,7 @@ test("the state of collect() keeps non-finite numbers, bytes and strings at any 
     state.write(out, [given], false);
     expect(state.read(new ArenaCursor(out.bytes, 0, out.length), false)).toEqual([given]);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 test("distinct() estimates large numbers", () => {

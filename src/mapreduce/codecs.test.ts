@@ -1,5 +1,5 @@
 /** The order and the round trip of keys, against plain comparisons of the values. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { compareBytes } from "../base/bytes.ts";
 import { bytes, type Codec, desc, f64, json, jsonText, type KeyCodec, prefixEnd, str, tuple, u32 } from "./codecs.ts";
@@ -31,10 +31,10 @@ test.each([
   ["bytes", bytes, fc.uint8Array({ max: 2, maxLength: 5 }), compareBytes],
 ] as readonly [string, KeyCodec<unknown>, fc.Arbitrary<unknown>, (a: unknown, b: unknown) => number][])(
   "job-codec/key-order %s keeps the order, alone and within a tuple, and can be read again",
-  (_, codec, values, compare) => {
+  async (_, codec, values, compare) => {
     const pair = tuple(codec, u32);
     const down = tuple(desc(codec), codec);
-    fc.assert(
+    await fc.assert(
       fc.property(values, values, (a, b) => {
         const expected = Math.sign(compare(a, b));
         expect(Math.sign(compareBytes(encode(codec, a), encode(codec, b)))).toBe(expected);

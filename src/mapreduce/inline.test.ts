@@ -3,7 +3,7 @@
  * several times.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { type Aggregate, collect, count, first, mean, sum } from "./aggregates.ts";
@@ -59,7 +59,7 @@ const aggregates: readonly Aggregate<number, unknown>[] = [sum(), count(), mean(
 
 test.each(aggregates.map((aggregate) => [aggregate.tag, aggregate] as const))(
   "%s over random records is what a naive run gives, sorted over all partitions",
-  (_, aggregate) => {
+  async (_, aggregate) => {
     const jobOf = (partitionCount: number) =>
       job<Pair>({
         input: jsonl(),
@@ -68,7 +68,7 @@ test.each(aggregates.map((aggregate) => [aggregate.tag, aggregate] as const))(
         partition: "sorted",
         partitions: partitionCount,
       });
-    fc.assert(
+    await fc.assert(
       fc.property(pairs, engine, partitions, (input, options, partitionCount) => {
         const { records, counters } = runInline(jobOf(partitionCount), { input, engine: options });
         const groups = grouped(input);
@@ -82,9 +82,9 @@ test.each(aggregates.map((aggregate) => [aggregate.tag, aggregate] as const))(
   },
 );
 
-test("shuffle/stable-sort shuffle/stable-merge reduce/one-group-per-record a reduce gets the values of a key in the order of the input, and may stop early", () => {
+test("shuffle/stable-sort shuffle/stable-merge reduce/one-group-per-record a reduce gets the values of a key in the order of the input, and may stop early", async () => {
   const take = fc.integer({ min: 0, max: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(pairs, engine, partitions, take, (input, options, partitionCount, taken) => {
       const firstOnes = job<Pair>({
         input: jsonl(),
@@ -110,8 +110,8 @@ test("shuffle/stable-sort shuffle/stable-merge reduce/one-group-per-record a red
   );
 });
 
-test("a user's combine changes how much travels, and not the result", () => {
-  fc.assert(
+test("a user's combine changes how much travels, and not the result", async () => {
+  await fc.assert(
     fc.property(pairs, engine, (input, options) => {
       const jobWith = (combine: ((values: Iterable<number>, key: string) => number) | undefined) =>
         job<Pair, string, number>({
@@ -134,8 +134,8 @@ test("a user's combine changes how much travels, and not the result", () => {
   );
 });
 
-test("shuffle/partition-by-group secondary sort: groupBy sorts the values of a group by the rest of the key", () => {
-  fc.assert(
+test("shuffle/partition-by-group secondary sort: groupBy sorts the values of a group by the rest of the key", async () => {
+  await fc.assert(
     fc.property(pairs, engine, partitions, (input, options, partitionCount) => {
       const byNumber = job({
         input: jsonl<Pair>(),
@@ -222,7 +222,7 @@ test("an empty key is counted, also for the line in which words() forgets the st
   expect(runInline(lineCount, { input }).text).toBe("\t50\n");
 });
 
-test("slices count the same words as strings, and can be turned into them", () => {
+test("slices count the same words as strings, and can be turned into them", async () => {
   const byBytes = job({
     input: byteLines(),
     key: slice,
@@ -248,7 +248,7 @@ test("slices count the same words as strings, and can be turned into them", () =
     reduce: sum(),
     partition: "sorted",
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({
         unit: fc.constantFrom("a", "b", "Z", "_", "7", "ß", "語", " ", "-", "\n", "long".repeat(200), "b ".repeat(300)),
@@ -592,7 +592,7 @@ test.each(["NaN", "Infinity", "-Infinity"])(
   },
 );
 
-test("words() counts as its regular expression does, with non-ASCII letters and separators", () => {
+test("words() counts as its regular expression does, with non-ASCII letters and separators", async () => {
   const counted = job({
     input: lines(),
     map(line, emit) {
@@ -609,7 +609,7 @@ test("words() counts as its regular expression does, with non-ASCII letters and 
     const { records } = runInline(counted, { input, engine: options });
     expect(new Map(records)).toEqual(new Map(expected));
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
 test("with `groupBy` on all elements, a key does not join the group of a key that it begins with", () => {

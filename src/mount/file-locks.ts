@@ -94,7 +94,9 @@ export class FileLocks {
       const [kind, owner = ""] = key.split(" ");
       return holder === handle ? [this.#unlockAll(file, { kind: kind === "flock" ? kind : "posix", owner })] : [];
     });
-    await this.#files.close(handle, async () => void (await Promise.all(unlocks)));
+    await this.#files.close(handle, async () => {
+      await Promise.all(unlocks);
+    });
     return [];
   }
 

@@ -80,7 +80,10 @@ class Rig {
       cluster: this.cluster,
       kernel: {
         invalidateAttributes: () => undefined,
-        invalidateData: () => Promise.resolve(void this.invalidations++),
+        invalidateData: () => {
+          this.invalidations++;
+          return Promise.resolve();
+        },
         invalidateName: (_, name) => Promise.resolve(void this.invalidatedNames.push(name)),
       },
       root: this.#found(""),

@@ -25,7 +25,9 @@ class StoredFile implements WriteBackTarget {
     this.inode = new Inode(2, this.#found(), 0);
     const cache = {
       adopt: (inode: Inode, { attributes }: Found) => void (inode.attributes = attributes),
-      dropData: () => void this.drops++,
+      dropData: () => {
+        this.drops++;
+      },
     };
     this.writes = new WriteBack(this.inode, cache, memory, this);
   }

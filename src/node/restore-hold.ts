@@ -77,7 +77,9 @@ export function releaseRestoreHold({ ports, directory, settings, database }: Res
   const intervalMs = (): number | undefined => (isHeld() ? CHECK_MS : undefined);
   const task = new BackgroundTask(ports, { name: "restore-hold", intervalMs, step });
   // A node that has joined later learns of the hold with its first snapshot.
-  const stopListening = settings.onChange(() => void (isHeld() && task.wake(CHECK_MS)));
+  const stopListening = settings.onChange(() => {
+    if (isHeld()) task.wake(CHECK_MS);
+  });
   return {
     close: () => {
       stopListening();

@@ -184,7 +184,12 @@ test("a node reports nothing while a lost log would keep its incarnation (waterm
   const current = { incarnation: incarnation(2), joined: false };
   const watermarks = await Watermarks.open(fakePorts({ clock }), { identity: { current }, wal: { watermark: 7 } });
   let reports = 0;
-  watermarks.reportTo({ connected: [nodeId(2)], sendWatermark: () => void reports++ });
+  watermarks.reportTo({
+    connected: [nodeId(2)],
+    sendWatermark: () => {
+      reports++;
+    },
+  });
   await clock.advance(3_500);
   expect(reports).toBe(0);
   current.joined = true;

@@ -48,7 +48,7 @@ async function converse(...pieces: readonly Uint8Array[]): Promise<Conversation>
   const socket = dial();
   const started = performance.now();
   const chunks: Buffer[] = [];
-  socket.on("data", (chunk) => chunks.push(chunk));
+  socket.on("data", (chunk: Buffer) => chunks.push(chunk));
   const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
   for (const piece of pieces) {
     socket.write(piece);

@@ -1,5 +1,5 @@
 /** bounded-loads/capacity under random traffic, and for whole sets of keys. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { assignBounded, BoundedLoads } from "./bounded-loads.ts";
 import { Ring } from "./hash-ring.ts";
@@ -18,9 +18,9 @@ describe("BoundedLoads", () => {
     expect(() => assignBounded(ring, [key])).toThrow("Cannot place with hash popular");
   });
 
-  it("bounded-loads/capacity: acquire() never brings a node above its bound, whatever is acquired and released", () => {
+  it("bounded-loads/capacity: acquire() never brings a node above its bound, whatever is acquired and released", async () => {
     const steps = fc.array(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { minLength: 1, maxLength: 300, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(weighted, fc.double({ min: 0.01, max: 2, noNaN: true }), steps, (nodes, epsilon, hashes) => {
         const bounded = new BoundedLoads(new Ring({ nodes, virtualNodes: 10 }), { epsilon });
         const totalWeight = nodes.reduce((sum, { weight }) => sum + weight, 0);
@@ -77,8 +77,8 @@ describe("BoundedLoads", () => {
 });
 
 describe("assignBounded()", () => {
-  it("bounds every node of a whole set by its weight", () => {
-    fc.assert(
+  it("bounds every node of a whole set by its weight", async () => {
+    await fc.assert(
       fc.property(weighted, fc.integer({ min: 1, max: 500 }), (nodes, count) => {
         const ring = new Ring({ nodes, virtualNodes: 5 });
         const hashes = Array.from({ length: count }, (_, i) => mix(i));

@@ -1,5 +1,5 @@
 /** jumpHash() against the paper's figure in BigInt, and against numbers that other implementations publish. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Jump, jumpHash } from "./jump.ts";
 import { someNodes } from "./testing/placements.ts";
@@ -25,9 +25,9 @@ describe("jumpHash()", () => {
   ])("puts key %i of %i buckets into bucket %i, as published", (key, buckets, bucket) => {
     expect(jumpHash(0, key, buckets)).toBe(bucket);
   });
-  it("is figure 1 of the paper for any 64-bit key", () => {
+  it("is figure 1 of the paper for any 64-bit key", async () => {
     const half = fc.integer({ min: 0, max: 2 ** 32 - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(half, half, fc.integer({ min: 1, max: 100_000 }), (high, low, buckets) => {
         expect(jumpHash(high, low, buckets)).toBe(figure1((BigInt(high) << 32n) | BigInt(low), buckets));
       }),

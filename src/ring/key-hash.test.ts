@@ -1,5 +1,5 @@
 /** The published test vectors of XXH32, and key-hash/string-equals-utf8. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hashBytes, hashKey, hashString, mix, rehash } from "./key-hash.ts";
 
@@ -31,10 +31,10 @@ describe("hashBytes()", () => {
 
 describe("hashString()", () => {
   it("of abc is the published number", () => expect(hashString("abc")).toBe(0x32d153ff));
-  it("key-hash/string-equals-utf8: a string has the hash of its UTF-8 bytes, for any characters at any place", () => {
+  it("key-hash/string-equals-utf8: a string has the hash of its UTF-8 bytes, for any characters at any place", async () => {
     const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
     const texts = fc.oneof(fc.string({ maxLength: 80 }), fc.string({ unit: "binary", maxLength: 60 }));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, seeds, (text, seed) => {
         expect(hashString(text, seed)).toBe(hashBytes(new TextEncoder().encode(text), seed));
       }),

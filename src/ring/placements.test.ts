@@ -3,7 +3,7 @@
  * `golden.test.ts`.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { analyze } from "./analyze.ts";
 import { Anchor } from "./anchor.ts";
@@ -178,8 +178,8 @@ describe.each(kinds)("$name", ({ make, hasWeights, isMonotone, ignoresOrder, pea
 const monotone = kinds.filter(({ name, isMonotone }) => isMonotone && name !== "slot table");
 
 describe.each(monotone)("$name, monotone", ({ make, hasWeights, removes }) => {
-  it("moves no key between nodes that stay, over random changes", () => {
-    fc.assert(
+  it("moves no key between nodes that stay, over random changes", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 9 }),
         fc.array(fc.record({ isAdd: fc.boolean(), at: fc.nat(100), weight: fc.integer({ min: 1, max: 4 }) }), {

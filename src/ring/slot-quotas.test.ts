@@ -1,5 +1,5 @@
 /** Fair shares against their definition: no set of zones exceeds its limit, and no exchange would be fairer. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { checkNodes, type RingNode } from "./ring-node.ts";
 import { fairQuotas, type QuotaRules, quotaBounds } from "./slot-quotas.ts";
@@ -17,7 +17,7 @@ function boundsOf(nodes: readonly RingNode[], quotas: Float64Array, rules: Quota
 }
 
 describe("fairQuotas()", () => {
-  it("adds up to the total, keeps every limit, and allows no fairer exchange", () => {
+  it("adds up to the total, keeps every limit, and allows no fairer exchange", async () => {
     const nodeList = fc
       .array(fc.record({ weight: fc.integer({ min: 1, max: 20 }), zone: fc.integer({ min: 0, max: 4 }) }), {
         minLength: 1,
@@ -25,7 +25,7 @@ describe("fairQuotas()", () => {
       })
       .map((list) => checkNodes(list.map(({ weight, zone }, i) => ({ id: `n${i}`, weight, zone: `z${zone}` }))));
     const whole = fc.integer({ min: 0, max: 1_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(nodeList, whole, whole, (nodes, a, b) => {
         const replicas = 1 + (a % Math.min(nodes.length, 6));
         const minZones = 1 + (b % Math.min(replicas, new Set(nodes.map(({ zone }) => zone)).size));

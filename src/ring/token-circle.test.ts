@@ -1,5 +1,5 @@
 /** The search against a simple one: the first token at or after the hash, else the very first token. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { TokenCircle } from "./token-circle.ts";
 
@@ -10,8 +10,8 @@ const u32 = fc.oneof(
 );
 
 describe("TokenCircle", () => {
-  it("finds the same owner as a search through all tokens, at every token, next to it, and elsewhere", () => {
-    fc.assert(
+  it("finds the same owner as a search through all tokens, at every token, next to it, and elsewhere", async () => {
+    await fc.assert(
       fc.property(
         fc.array(u32, { minLength: 1, maxLength: 60, size: "max" }),
         fc.array(u32, { maxLength: 20 }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { runToEnd } from "../base/slices.ts";
 import { DEPTH_MAX } from "../database/value-codec.ts";
@@ -17,13 +17,13 @@ const { json } = fc.letrec((tie) => ({
   ),
 }));
 
-it("payload-slices/same-text: equals encodePayload(), and keeps a stored form", () => {
+it("payload-slices/same-text: equals encodePayload(), and keeps a stored form", async () => {
   const property = fc.property(json, (given) => {
     const text = encodePayload(given);
     expect(encoded(given)).toBe(text);
     expect(encoded(JSON.parse(text ?? ""), true)).toBe(text);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 it.each([1, 1n, { $type: 1 }, []])("payload-slices/same-text: rejects the same depths around %o", (inner) => {

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { crashEverywhere } from "../saga-testing.ts";
 import { SagaAbort } from "./failure.ts";
@@ -34,13 +34,13 @@ const { value } = fc.letrec((tie) => ({
   ),
 }));
 
-it("decodePayload() returns what encodePayload() was given, and the text is one line", () => {
+it("decodePayload() returns what encodePayload() was given, and the text is one line", async () => {
   const property = fc.property(value, (given) => {
     const stored = encodePayload(given);
     expect(stored).not.toContain("\n");
     expect(decodePayload(stored)).toStrictEqual(given);
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
 it.each([

@@ -52,7 +52,9 @@ function cli({ token }: Account, ...args: readonly string[]): ReturnType<typeof 
 const sqlServer = (): SqlServer => node.server.sql ?? expect.unreachable();
 
 const recorder = <E>(name: string, options: Parameters<typeof saga<E>>[1], seen: E[]): AnySaga =>
-  saga<E, void>(name, options, async (ctx, event) => void (await ctx.step("record", () => seen.push(event))));
+  saga<E, void>(name, options, async (ctx, event) => {
+    await ctx.step("record", () => seen.push(event));
+  });
 
 describe("on", () => {
   test("subscription/from-now-on, subscription/stable-log: a table's committed changes start runs in order", async () => {
@@ -138,10 +140,14 @@ describe("on", () => {
     await client.files.createBucket("loop");
     await client.sql`create table loop (id serial primary key)`;
     const ping = saga("ping", { on: { table: "loop", maxDepth: 4 } }, async (ctx) => {
-      await ctx.sql("put", async (sql) => void (await sql`select althing.put_file('loop/a', 'a')`));
+      await ctx.sql("put", async (sql) => {
+        await sql`select althing.put_file('loop/a', 'a')`;
+      });
     });
     const pong = saga("pong", { on: { bucket: "loop" } }, async (ctx) => {
-      await ctx.sql("insert", async (sql) => void (await sql`insert into loop default values`));
+      await ctx.sql("insert", async (sql) => {
+        await sql`insert into loop default values`;
+      });
     });
     const engine = await engineOf([ping, pong], ada, "loop");
     await client.sql`insert into loop default values`;
@@ -164,7 +170,9 @@ describe("on", () => {
     ];
     const on = { bucket: "own", events: ["created"], maxDepth: changes.length } as const;
     const again = saga("again", { on }, async (ctx, { path, depth }: FileEvent) => {
-      await ctx.step("change", async () => void (await changes[depth - 1]?.(path)));
+      await ctx.step("change", async () => {
+        await changes[depth - 1]?.(path);
+      });
     });
     const engine = await engineOf([again], ada, "own");
     await files.write("own/a", "text");
@@ -264,7 +272,9 @@ describe("on", () => {
     const request = { namespace: name, saga: name, version: 1, source: { table: name } };
     const subscribe = async () => (await node.post(account, "events/subscribe", request)).status;
     expect(await subscribe()).toBe(200);
-    onTestFinished(async () => void (await cli(ada, "delete", `${name}/${name}`)));
+    onTestFinished(async () => {
+      await cli(ada, "delete", `${name}/${name}`);
+    });
     const failure = async () => (await node.server.events?.subscriptions.get(`${name}/${name}`))?.failure ?? "";
     const runs = async () => (await sql`select id from althing.runs where namespace = ${name}`).length;
     return { subscribe, failure, runs };

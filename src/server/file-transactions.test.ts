@@ -67,7 +67,9 @@ test("sql-files/with-commit: a file of several parts appears with its row, and a
 
 test("sql-writes/begins-at-once: a stream that ends after the ROLLBACK changes nothing", async () => {
   await client.files.write("invoices/late", "old");
-  onTestFinished(async () => void (await client.files.remove("invoices/late")));
+  onTestFinished(async () => {
+    await client.files.remove("invoices/late");
+  });
   const [tx, source] = [await node.connectSql("ada"), new PassThrough()];
   await tx.query("begin");
   const written = client.files.write("invoices/late", source, { tx });

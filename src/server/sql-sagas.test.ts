@@ -423,7 +423,9 @@ describe("permissions", () => {
 
   test("a role cannot replace the functions by creating their schema", async () => {
     await db.query("begin; create role squatter; grant create on database althing to squatter");
-    onTestFinished(async () => void (await db.query("rollback")));
+    onTestFinished(async () => {
+      await db.query("rollback");
+    });
     await db.query("set local role squatter; create schema mine; savepoint s");
     for (const text of ["create schema althing", "alter schema mine rename to althing"]) {
       await expect(db.query(text)).rejects.toMatchObject(DENIED);

@@ -23,10 +23,10 @@ test.each([
   expect(sealed.slice(-32)).toBe("1ae10b594f09e26a7e902ecbd0600691");
 });
 
-test("both hosts encrypt alike, and reject a ciphertext with one flipped bit", () => {
+test("both hosts encrypt alike, and reject a ciphertext with one flipped bit", async () => {
   const bytes = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
   const cipher = fc.record({ key: bytes(32), nonce: bytes(12), context: fc.uint8Array({ maxLength: 40 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(cipher, fc.uint8Array({ maxLength: 200 }), fc.nat(), (secret, plain, at) => {
       const sealed = nodeKernels.encrypt(secret, plain);
       expect(hex(simKernels.encrypt(secret, plain))).toBe(hex(sealed));
@@ -60,9 +60,9 @@ test.each([
   }
 });
 
-test("aes256Gcm() is the same on both hosts, and rejects one flipped bit", () => {
+test("aes256Gcm() is the same on both hosts, and rejects one flipped bit", async () => {
   const bytes = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes(32), bytes(12), fc.uint8Array({ maxLength: 200 }), fc.nat(), (key, nonce, plain, at) => {
       const sealed = Buffer.concat(nodeKernels.aes256Gcm(key).seal(nonce, plain));
       expect(hex(Buffer.concat(simKernels.aes256Gcm(key).seal(nonce, plain)))).toBe(hex(sealed));

@@ -1,5 +1,5 @@
 import { crc32 as zlibCrc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { crc32, latin1, simKernels } from "./sim-kernels.ts";
@@ -10,16 +10,16 @@ describe("crc32()", () => {
     expect(crc32(new Uint8Array(0))).toBe(0);
   });
 
-  it("equals zlib's for any bytes and any seed", () => {
-    fc.assert(
+  it("equals zlib's for any bytes and any seed", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(0xffff_ffff), (bytes, seed) => {
         expect(crc32(bytes, seed)).toBe(zlibCrc32(bytes, seed));
       }),
     );
   });
 
-  it("continues a CRC: the parts give the CRC of the whole", () => {
-    fc.assert(
+  it("continues a CRC: the parts give the CRC of the whole", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(64), (bytes, cut) => {
         expect(crc32(bytes.subarray(cut), crc32(bytes.subarray(0, cut)))).toBe(crc32(bytes));
       }),
@@ -35,8 +35,8 @@ describe("latin1()", () => {
 });
 
 describe.each(["md5", "sha1", "sha256"] as const)("%s()", (name) => {
-  it("equals Node's, for parts of any length", () => {
-    fc.assert(
+  it("equals Node's, for parts of any length", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 130 }), { maxLength: 3 }), (parts) => {
         const [sim, host] = [simKernels[name](), nodeKernels[name]()];
         for (const part of parts) {

@@ -150,7 +150,13 @@ class Simulation<TNode extends SimNode> {
   readonly #cluster: SimCluster<TNode>;
   readonly #injector: FaultInjector;
   readonly #faults: readonly Fault[];
-  readonly #control = { stopping: false, progressed: 0, progress: (): void => void this.#control.progressed++ };
+  readonly #control = {
+    stopping: false,
+    progressed: 0,
+    progress: (): void => {
+      this.#control.progressed++;
+    },
+  };
   #clientsLeft = 0;
   /** The last voters that any node reported. */
   #voters: VoterSets = [];

@@ -1,6 +1,6 @@
 /** The bytes between nodes: decoding returns what was encoded, and other bytes are a `BytesError`. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../base/bytes.ts";
 import type { Codec } from "../base/codec.ts";
@@ -256,8 +256,8 @@ function rejectionOf(decode: (bytes: Uint8Array) => unknown, bytes: Uint8Array):
 }
 
 describe.each(sorts)("decode() of $name", ({ sent, decode }) => {
-  test("is inverse to its encoder", () => {
-    fc.assert(
+  test("is inverse to its encoder", async () => {
+    await fc.assert(
       fc.property(sent, ({ given, bytes }) => {
         expect(decode(bytes)).toEqual(given);
       }),
@@ -265,8 +265,8 @@ describe.each(sorts)("decode() of $name", ({ sent, decode }) => {
     );
   });
 
-  test("throws BytesError for a shortened message, for extra bytes, and for another version", () => {
-    fc.assert(
+  test("throws BytesError for a shortened message, for extra bytes, and for another version", async () => {
+    await fc.assert(
       fc.property(sent, ({ bytes }) => {
         for (let end = 0; end < bytes.length; end++) {
           expect(rejectionOf(decode, bytes.subarray(0, end))).toBeInstanceOf(BytesError);
@@ -278,7 +278,7 @@ describe.each(sorts)("decode() of $name", ({ sent, decode }) => {
     );
   });
 
-  test("returns a message or throws BytesError, whatever the bytes are", () => {
+  test("returns a message or throws BytesError, whatever the bytes are", async () => {
     const spoilt = fc
       .tuple(sent, fc.array(fc.tuple(fc.nat(400), fc.nat(255)), { minLength: 1, maxLength: 4 }))
       .map(([{ bytes }, changes]) => {
@@ -289,7 +289,7 @@ describe.each(sorts)("decode() of $name", ({ sent, decode }) => {
     const kind = fc
       .tuple(fc.nat(20), fc.uint8Array({ maxLength: 80 }))
       .map(([tag, rest]) => Uint8Array.of(1, tag, ...rest));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(spoilt, kind, fc.uint8Array({ maxLength: 80 })), (bytes) => {
         const error = rejectionOf(decode, bytes);
         if (error !== undefined) expect(error).toBeInstanceOf(BytesError);

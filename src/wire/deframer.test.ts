@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { frame } from "../protocols/testing/grpc-client.ts";
@@ -30,10 +30,10 @@ function run(chunks: readonly Uint8Array[], budget = new ByteBudget(1 << 20), li
 }
 
 describe("Deframer", () => {
-  it("gives the same messages however the bytes are cut", () => {
+  it("gives the same messages however the bytes are cut", async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 3_000 }), { maxLength: 6 });
     const cuts = fc.array(fc.nat({ max: 20_000 }), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, cuts, (sent, at) => {
         const body = Buffer.concat(sent.map((message) => frame(message)));
         const marks = [0, ...at.map((one) => one % (body.length + 1)), body.length].sort((a, b) => a - b);

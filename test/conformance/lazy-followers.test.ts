@@ -20,7 +20,9 @@ function rig(nodes = 3) {
     random: (id) => () => (id - 1) / 10,
     tunables: { lazyMs: LAZY_MS, heartbeatMs: 100 },
     latencyMs: ONE_WAY_MS,
-    observe: (fact) => void (fact.type === "delivered" && received.set(fact.id, (received.get(fact.id) ?? 0) + 1)),
+    observe: (fact) => {
+      if (fact.type === "delivered") received.set(fact.id, (received.get(fact.id) ?? 0) + 1);
+    },
   });
   /** Returns the time until the leader has applied the entry. */
   const write = (waiting: readonly NodeId[] = []): number => {

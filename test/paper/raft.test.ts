@@ -4,7 +4,7 @@
  * invariants of `safety.ts`. Combinations of faults are tested in `test/scenario` and
  * `test/conformance`.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { logIndex, nodeId, term } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/consensus/raft/messages.ts";
@@ -119,8 +119,8 @@ describe("§5.2 leader election", () => {
     expect([1, 2, 3].map((id) => made.core(n(id)).role)).toEqual(["leader", "follower", "follower"]);
   });
 
-  test("an election timeout is random, from one to two times electionMs", () => {
-    fc.assert(
+  test("an election timeout is random, from one to two times electionMs", async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 0.999_999, noNaN: true }), (draw) => {
         const core = lone({ random: () => draw });
         expect(core.core.deadlineMs).toBeGreaterThanOrEqual(electionMs);
@@ -267,8 +267,8 @@ describe("§5.3 log replication", () => {
     },
   );
 
-  test("log matching: after any appends in any order, the log equals the leader's up to the confirmed index", () => {
-    fc.assert(
+  test("log matching: after any appends in any order, the log equals the leader's up to the confirmed index", async () => {
+    await fc.assert(
       fc.property(
         fc.nat(8),
         fc.array(fc.constantFrom(2, 4, 6), { maxLength: 5 }),
@@ -351,9 +351,9 @@ describe("§5.3 log replication", () => {
 });
 
 describe("§5.4.1 election restriction", () => {
-  test("a vote goes only to a log that is at least as new: by the last term first, then by length", () => {
+  test("a vote goes only to a log that is at least as new: by the last term first, then by length", async () => {
     const logs = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 4 }).map((log) => log.sort((a, b) => a - b));
-    fc.assert(
+    await fc.assert(
       fc.property(logs, logs, (mine, theirs) => {
         const [lastMine = 0, lastTheirs = 0] = [mine.at(-1), theirs.at(-1)];
         const isNewEnough = lastTheirs > lastMine || (lastTheirs === lastMine && theirs.length >= mine.length);
@@ -792,12 +792,12 @@ describe("thesis 10.2.1 writing to the leader's disk in parallel", () => {
 });
 
 describe("frames from outside", () => {
-  test("any bytes are ignored or handled, never fatal, and change neither term, vote nor log", () => {
+  test("any bytes are ignored or handled, never fatal, and change neither term, vote nor log", async () => {
     const valid: RaftMessage[] = [
       appendOf({ term: 2, leaderLog: [1, 2], previous: 0 }),
       voteRequest({ term: 2, lastIndex: 2, lastTerm: 2 }),
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (frame) => {
         fc.pre(frame[0] === undefined || frame[0] === 0 || frame[0] > 7);
         const core = lone({ log: [1, 1], term: 1 });

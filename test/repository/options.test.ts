@@ -86,7 +86,9 @@ async function inSaga(probe: (ctx: saga.SagaContext) => Promise<unknown>): Promi
 
 async function inSimulation(probe: (client: object) => Promise<unknown>): Promise<void> {
   const plan = { ...sim.replicatedGroup({ nodes: 1, machine: () => machine }), durationMs: 100, clients: 1 };
-  const client = async (target: object): Promise<void> => void (await probe(target));
+  const client = async (target: object): Promise<void> => {
+    await probe(target);
+  };
   await sim.simulate(() => ({ ...plan, faults: "none", client }), { seed: 1, shrink: false });
 }
 

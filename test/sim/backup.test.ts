@@ -790,7 +790,9 @@ test.each([
     throw new AlthingError(code, "Cannot sync the directory");
   });
   const synced: string[] = [];
-  world.fault = (operation, name) => void (operation === "sync" && synced.push(name));
+  world.fault = (operation, name) => {
+    if (operation === "sync") synced.push(name);
+  };
   const story = storyOf(async (client) => {
     expect(await world.backUp(client, "full")).toMatchObject({ state: "succeeded" });
   });

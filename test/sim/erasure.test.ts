@@ -181,12 +181,16 @@ test("blob-upkeep/safe-removal: a dead node whose shards were rebuilt is removed
     cluster.gone.add(4);
     await cluster.until(
       "the timeout is set",
-      async ({ node }) => void (await node.coordination.settings.set("replication.dead_node_timeout", "10s")),
+      async ({ node }) => {
+        await node.coordination.settings.set("replication.dead_node_timeout", "10s");
+      },
       1,
     );
     await cluster.until(
       "the node is removed",
-      async ({ node }) => void (await node.coordination.cluster.remove({ id: 4n, quorums: "", force: false })),
+      async ({ node }) => {
+        await node.coordination.cluster.remove({ id: 4n, quorums: "", force: false });
+      },
       1,
     );
     expect(cluster.restarts(), "the removal does not need the dead node").toBe(0);
@@ -247,7 +251,9 @@ test.each([wide, null])(
       await cluster.setPolicy(null);
       await cluster.until(
         "the backup ends",
-        async ({ database }) => void (await blobHoldRows(database).end("backup")),
+        async ({ database }) => {
+          await blobHoldRows(database).end("backup");
+        },
         1,
       );
       await cluster.settled(null);

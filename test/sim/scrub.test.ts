@@ -142,8 +142,8 @@ const checkpoint = (client: Client, node: number): Promise<unknown> =>
 const overwrite = (client: Client, name: string): Promise<void> =>
   call(client, 2, ({ database }) =>
     database.transaction(async (tx) => {
-      await tx.put(name, `row ${name}`);
-      for (let i = 0; i < BULK_WRITES; i++) await tx.put(`${name}/${i}`, "");
+      tx.put(name, `row ${name}`);
+      for (let i = 0; i < BULK_WRITES; i++) tx.put(`${name}/${i}`, "");
     }),
   );
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parsePolicy } from "./policy.ts";
 import { isLike } from "./wildcards.ts";
@@ -148,7 +148,7 @@ test("isLike() is fast for patterns that make others slow", () => {
   expect(isLike("*.example.com", "a.b.example.com")).toBe(true);
 });
 
-test("isLike() agrees with a regular expression over code points", () => {
+test("isLike() agrees with a regular expression over code points", async () => {
   const strings = (...units: string[]): fc.Arbitrary<string> =>
     fc.string({ unit: fc.constantFrom(...units), maxLength: 5 });
   const agrees = fc.property(strings("a", "é", "😀", "*", "?"), strings("a", "é", "😀", "😁"), (pattern, text) => {
@@ -156,5 +156,5 @@ test("isLike() agrees with a regular expression over code points", () => {
       isLike(pattern, text) === new RegExp(`^${pattern.replaceAll("?", ".").replaceAll("*", ".*")}$`, "u").test(text)
     );
   });
-  fc.assert(agrees, { seed: 1, numRuns: 3_000 });
+  await fc.assert(agrees, { seed: 1, numRuns: 3_000 });
 });

@@ -279,7 +279,8 @@ test("a manifest that arrives at any step of a removal is not listed (backup/lat
       if (operation === "delete" && stepsLeft-- === 0) throw new Error("crash");
     };
     const access = { ...collection.access, target: new MemoryTarget({ files: target.files, fault }) };
-    await Promise.allSettled([(await BackupCollection.open(access)).remove(idOf(3))]);
+    const interrupted = await BackupCollection.open(access);
+    await Promise.allSettled([interrupted.remove(idOf(3))]);
     await target.put(name, manifest);
     expect(await collection.list()).toMatchObject({ manifests: { length: 2 }, damaged: [{ id: idOf(3) }] });
     expect(await collection.allManifests()).toHaveLength(3); // for retention
@@ -297,7 +298,8 @@ test("nor is it listed if another former leader writes the list of files (backup
       if (operation === "delete" && stepsLeft-- === 0) throw new Error("crash");
     };
     const access = { ...collection.access, target: new MemoryTarget({ files: target.files, fault }) };
-    await Promise.allSettled([(await BackupCollection.open(access)).remove(idOf(3))]);
+    const interrupted = await BackupCollection.open(access);
+    await Promise.allSettled([interrupted.remove(idOf(3))]);
     for (const [name, bytes] of late) await target.put(name, bytes);
     expect(await collection.list()).toMatchObject({ manifests: { length: 2 }, damaged: [{ id: idOf(3) }] });
   }

@@ -1,5 +1,5 @@
 /** The parts of the commands that need no cluster. The rest: `test/e2e/cli-*.test.ts`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { fromValidUtf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
@@ -33,10 +33,10 @@ describe("keyRange()", () => {
     expect(() => keyRange("a", "b", { prefix: true })).toThrow("specify only one of");
   });
 
-  test("prefixEnd() is the first key after every key with the prefix", () => {
+  test("prefixEnd() is the first key after every key with the prefix", async () => {
     expect(prefixEnd(Uint8Array.of(1, 0xff, 0xff))).toEqual(Uint8Array.of(2));
     expect(prefixEnd(Uint8Array.of(0xff))).toEqual(Uint8Array.of(0));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 4 }), fc.uint8Array({ maxLength: 4 }), (prefix, rest) => {
         const end = prefixEnd(prefix);
         const inside = Buffer.concat([prefix, rest]);

@@ -353,7 +353,9 @@ test("creates, changes, pauses and deletes a schedule, whose runs a worker start
 
 test("rejects the stored form of a bigint, which a run would receive as an object", async () => {
   await engine.schedules.create({ id: "typed", cron: "0 8 1 1 *", saga: "payout", input: { ids: [7n] } });
-  onTestFinished(async () => void (await engine.schedules.delete("typed")));
+  onTestFinished(async () => {
+    await engine.schedules.delete("typed");
+  });
   const { input = "" } = await engine.schedules.get("typed");
   expect(await json("schedule", "list")).toMatchObject([{ input }]);
   for (const args of [

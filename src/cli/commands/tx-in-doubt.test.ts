@@ -98,7 +98,9 @@ class ProcessClock extends NodeClock {
   }
 
   override timer(delayMs: number, callback: () => void): Timer {
-    return super.timer(delayMs, () => void (this.isStopped || callback()));
+    return super.timer(delayMs, () => {
+      if (!this.isStopped) callback();
+    });
   }
 }
 

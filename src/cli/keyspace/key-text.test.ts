@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { KeyJson } from "../../api/keys-json.ts";
 import { printable } from "../text-width.ts";
@@ -12,8 +12,8 @@ const key: fc.Arbitrary<KeyJson> = fc.oneof(
   fc.uint8Array().map((bytes) => ({ base64: Buffer.from(bytes).toString("base64") })),
 );
 
-test("parseKey() reads what showKey() prints, which has no control characters or outer spaces", () => {
-  fc.assert(
+test("parseKey() reads what showKey() prints, which has no control characters or outer spaces", async () => {
+  await fc.assert(
     fc.property(key, (one) => {
       const shown = showKey(one);
       expect(parseKey(shown)).toEqual(one);

@@ -41,7 +41,7 @@ async function listen(server: Server | http2.Http2Server): Promise<string> {
 async function serve(handler: Handler): Promise<string> {
   const server = http2.createServer();
   server.on("session", (session) => closers.push(() => session.destroy()));
-  server.on("stream", (stream, headers) => {
+  server.on("stream", (stream: http2.ServerHttp2Stream, headers) => {
     stream.on("error", () => undefined);
     handler(stream, headers);
   });

@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { frameMessage } from "../../wire/grpc.ts";
 import { FramingError, MessageParser } from "./framing.ts";
 
 describe("MessageParser", () => {
-  test("finds the same messages wherever the stream is cut", () => {
+  test("finds the same messages wherever the stream is cut", async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1 }), (sent, cuts) => {
         const stream = Buffer.concat(sent.map(frameMessage));
         const parser = new MessageParser();

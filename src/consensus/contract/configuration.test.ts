@@ -2,7 +2,7 @@
  * Configurations as bytes: every valid one can be read back, and invalid bytes throw `BytesError` instead of failing an
  * assert.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -67,8 +67,8 @@ function written(list: readonly { id: number; flags: number }[], outgoing: reado
 }
 
 describe("encodeConfiguration() and decodeConfiguration()", () => {
-  test("round-trip every valid configuration", () => {
-    fc.assert(
+  test("round-trip every valid configuration", async () => {
+    await fc.assert(
       fc.property(configurations, (configuration) => {
         checkConfiguration(configuration);
         expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
@@ -120,8 +120,8 @@ describe("decodeConfiguration() rejects with BytesError", () => {
     expect(() => decodeConfiguration(bytes)).toThrow(BytesError);
   });
 
-  test("every truncated configuration, and a changed byte never causes another error", () => {
-    fc.assert(
+  test("every truncated configuration, and a changed byte never causes another error", async () => {
+    await fc.assert(
       fc.property(configurations, fc.nat(), fc.integer({ min: 0, max: 255 }), (configuration, position, value) => {
         const bytes = encodeConfiguration(configuration);
         const at = position % bytes.length;

@@ -1,5 +1,5 @@
 /** When a node may campaign: the bounds of every timeout, and each reason not to campaign on its own. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { type Configuration, EMPTY_CONFIGURATION, type Member } from "./configuration.ts";
@@ -38,8 +38,8 @@ describe("timeouts", () => {
     expect(electionTimeoutMs({ ...timing, random: () => 0.999 })).toBeCloseTo(199.9);
   });
 
-  test("electionTimeoutMs() is never below the least timeout, and a higher priority never draws a later one", () => {
-    fc.assert(
+  test("electionTimeoutMs() is never below the least timeout, and a higher priority never draws a later one", async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 0.999, noNaN: true }), fc.nat(9), (draw, priority) => {
         const random = () => draw;
         const low = electionTimeoutMs({ ...timing, priority, random });

@@ -2,7 +2,7 @@
  * paxos/acceptor-trim and paxos/stop-entry-keeps-state as pure functions: which slots acceptors may drop, and which
  * configurations may follow.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type LogIndex, logIndex, nodeId, term } from "../../base/ids.ts";
 import { type Configuration, configurationQuorums, type Member } from "../contract/configuration.ts";
@@ -62,9 +62,9 @@ describe("acceptorTrimIndex()", () => {
     expect(trimIndex({ members: loose, outgoing: [] }, holding(9, 9, 0))).toBeUndefined();
   });
 
-  test("is the highest index that a full voter in every phase-1 quorum holds", () => {
+  test("is the highest index that a full voter in every phase-1 quorum holds", async () => {
     const kinds = fc.constantFrom("FFA", "FFFAA", "FFFFAAA", "FFFA", "FFFFA", "FA");
-    fc.assert(
+    await fc.assert(
       fc.property(kinds, fc.array(fc.nat(6), { minLength: 7, maxLength: 7 }), (text, indexes) => {
         const configuration = group(text);
         const upTo = trimIndex(configuration, holding(...indexes)) ?? 0;

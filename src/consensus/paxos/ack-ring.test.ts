@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { AckRing } from "./ack-ring.ts";
 
 fc.configureGlobal({ seed: 2001 });
 
-test("AckRing keeps the same masks as a naive map, over any mix of push(), mark() and shift()", () => {
+test("AckRing keeps the same masks as a naive map, over any mix of push(), mark() and shift()", async () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant("push" as const), count: fc.integer({ min: 1, max: 40 }) }),
     fc.record({
@@ -15,7 +15,7 @@ test("AckRing keeps the same masks as a naive map, over any mix of push(), mark(
     }),
     fc.record({ type: fc.constant("shift" as const), count: fc.integer({ min: 1, max: 30 }) }),
   );
-  fc.assert(
+  await fc.assert(
     // Long lists: the ring has to grow more than once, also with its first slot in the middle.
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const ring = new AckRing(7);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import {
@@ -29,7 +29,7 @@ const parts = fc.record({
 });
 
 describe("ballotOf()", () => {
-  test("returns its parts, also at the bounds", () => {
+  test("returns its parts, also at the bounds", async () => {
     const check = (p: { era: number; round: number; node: number }): void => {
       const ballot = ballotOf(p);
       expect(Number.isSafeInteger(ballot)).toBe(true);
@@ -37,11 +37,11 @@ describe("ballotOf()", () => {
       expect(ballotFromLow(p.era, lowOf(ballot))).toBe(ballot);
     };
     check({ era: ERA_MAX, round: ROUND_CHOSEN, node: NODE_MAX });
-    fc.assert(fc.property(parts, check));
+    await fc.assert(fc.property(parts, check));
   });
 
-  test("is ordered as (era, round, node)", () => {
-    fc.assert(
+  test("is ordered as (era, round, node)", async () => {
+    await fc.assert(
       fc.property(parts, parts, (a, b) => {
         const naive = [a.era - b.era, a.round - b.round, a.node - b.node].find((d) => d !== 0) ?? 0;
         expect(Math.sign(ballotOf(a) - ballotOf(b))).toBe(Math.sign(naive));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError, utf8 } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, nodeId, term } from "../../base/ids.ts";
@@ -110,7 +110,7 @@ describe("decodePaxosMessage()", () => {
     }
   });
 
-  test("throws only BytesError, whatever the bytes are", () => {
+  test("throws only BytesError, whatever the bytes are", async () => {
     const survives = (bytes: Uint8Array): void => {
       try {
         decodePaxosMessage(bytes);
@@ -118,9 +118,11 @@ describe("decodePaxosMessage()", () => {
         expect(error).toBeInstanceOf(BytesError);
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), survives));
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (tail) => survives(new Uint8Array([0x70, 1, ...tail]))));
-    fc.assert(
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), survives));
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 60 }), (tail) => survives(new Uint8Array([0x70, 1, ...tail]))),
+    );
+    await fc.assert(
       fc.property(fc.constantFrom(...messages), fc.nat(200), fc.nat(255), (message, place, byte) => {
         const frame = encodePaxosMessage(message).slice();
         frame[place % frame.length] = byte;

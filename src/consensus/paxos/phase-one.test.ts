@@ -119,7 +119,7 @@ describe("parts", () => {
     expect(recovery.furthest.chosen).toBe(1);
   });
 
-  test("of several promises of one acceptor never make one promise together, however they are mixed and repeated", () => {
+  test("of several promises of one acceptor never make one promise together, however they are mixed and repeated", async () => {
     const LAST = 12;
     // The acceptor has a value in each slot. It repeats its promise, and has learned of more chosen slots by then.
     const promises = fc.array(
@@ -130,7 +130,7 @@ describe("parts", () => {
       },
     );
     const arrivals = fc.array(fc.record({ promise: fc.nat(3), part: fc.nat(3) }), { maxLength: 40, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(promises, arrivals, (drawn, list) => {
         const sent = [...new Map(drawn.map((one) => [one.chosen, one])).values()];
         const recovery = new PhaseOne(at(9));

@@ -2,7 +2,7 @@
  * "Paxos made simple": the acceptor's rule for every relation of ballots, the value that a proposer takes, when a
  * learner knows the value, and runs with all three in which messages arrive in random orders.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { type Ballot, ballotOf, NO_BALLOT } from "./ballot.ts";
@@ -151,9 +151,9 @@ describe("three acceptors, several proposers, any order", () => {
     [2, 2],
     [3, 1],
     [1, 3],
-  ])("at most one value is chosen with quorums of %i and %i", (phase1, phase2) => {
+  ])("at most one value is chosen with quorums of %i and %i", async (phase1, phase2) => {
     let decided = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(schedules, (schedule) => {
         const { size } = play(schedule, phase1, phase2);
         if (size === 1) decided++;
@@ -164,9 +164,9 @@ describe("three acceptors, several proposers, any order", () => {
     expect(decided).toBeGreaterThan(20);
   });
 
-  test("the check can fail: quorums that share no node choose two values", () => {
+  test("the check can fail: quorums that share no node choose two values", async () => {
     let broken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(schedules, (schedule) => {
         if (play(schedule, 1, 2).size > 1) broken++;
       }),

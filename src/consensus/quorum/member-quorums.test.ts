@@ -2,7 +2,7 @@
  * Which specifications fit which members: named members without a vote, voters without a name, and the proof for the
  * others.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import { memberQuorums } from "./member-quorums.ts";
@@ -74,10 +74,10 @@ describe("memberQuorums()", () => {
     expect(why({ type: "sizes", phase1: 2.5, phase2: 2 }, [1, 2, 3])).toBe("quorum sizes and weights must be integers");
   });
 
-  test("quorums still overlap when any of the named members lose their vote", () => {
+  test("quorums still overlap when any of the named members lose their vote", async () => {
     const parts = fc.subarray([1, 2, 3, 4, 5, 6], { minLength: 1 });
     let handed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(parts, (voters) => {
         const nonVoters = [1, 2, 3, 4, 5, 6].filter((id) => !voters.includes(id));
         const verdict = memberQuorums(zones, n(...voters), n(...nonVoters));

@@ -1,5 +1,5 @@
 /** Quorum systems against a naive version that compares all pairs of subsets. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { QuorumSpec } from "./quorum-spec.ts";
@@ -50,11 +50,11 @@ describe("quorumSystem() returns systems whose quorums overlap", () => {
     }
   });
 
-  test("weights: the result equals that of the naive version", () => {
+  test("weights: the result equals that of the naive version", async () => {
     const weights = fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 1, maxLength: 5 });
     const sum = fc.integer({ min: 1, max: 14 });
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(weights, sum, sum, (list, phase1, phase2) => {
         const voters = ids(list.length);
         const named = voters.map((id, i) => ({ id, weight: list[i] ?? 0 }));
@@ -140,8 +140,8 @@ test("disprove() finds two quorums without a common voter in a system made by ha
   expect(findQuorumFault(system)).toMatchObject({ phase1: [1], phase2: [3] });
 });
 
-test("bitCount() counts", () => {
-  fc.assert(
+test("bitCount() counts", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 30 - 1 }), (mask) => {
       expect(bitCount(mask)).toBe(mask.toString(2).replaceAll("0", "").length);
     }),

@@ -2,7 +2,7 @@
  * Quorum arithmetic against a naive version: a quorum is any subset with more than half of the set, and every result is
  * found by enumerating subsets. The sets have up to seven of nine ids, some of them repeated.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { committedIndex, hasQuorum, jointCommittedIndex, jointVoteResult, majority, voteResult } from "./quorum.ts";
@@ -62,8 +62,8 @@ describe("majority()", () => {
 });
 
 describe("quorums", () => {
-  test("quorum/majorities-intersect: any two winning sets overlap in each half", () => {
-    fc.assert(
+  test("quorum/majorities-intersect: any two winning sets overlap in each half", async () => {
+    await fc.assert(
       fc.property(ids, ids, fc.array(fc.boolean(), { minLength: 20, maxLength: 20 }), (incoming, outgoing, coin) => {
         const one = (id: NodeId): boolean => coin[id] === true;
         const other = (id: NodeId): boolean => coin[id + 10] === true;
@@ -78,8 +78,8 @@ describe("quorums", () => {
 });
 
 describe("committedIndex()", () => {
-  test("equals the highest index that all members of some quorum hold", () => {
-    fc.assert(
+  test("equals the highest index that all members of some quorum hold", async () => {
+    await fc.assert(
       fc.property(ids, matches, (voters, held) => {
         expect(committedIndex(voters, at(held))).toBe(oracle.committed(quorums(voters), at(held)));
       }),
@@ -87,8 +87,8 @@ describe("committedIndex()", () => {
     );
   });
 
-  test("does not depend on the order or repetition of names", () => {
-    fc.assert(
+  test("does not depend on the order or repetition of names", async () => {
+    await fc.assert(
       fc.property(ids, matches, (voters, held) => {
         const shown = committedIndex(voters, at(held));
         expect(committedIndex([...voters].reverse(), at(held))).toBe(shown);
@@ -98,8 +98,8 @@ describe("committedIndex()", () => {
     );
   });
 
-  test("never falls when the match of one voter rises", () => {
-    fc.assert(
+  test("never falls when the match of one voter rises", async () => {
+    await fc.assert(
       fc.property(ids, matches, fc.integer({ min: 1, max: 9 }), (voters, held, grown) => {
         const before = committedIndex(voters, at(held));
         const after = held.with(grown, (held[grown] ?? 0) + 1);
@@ -125,8 +125,8 @@ describe("committedIndex()", () => {
 });
 
 describe("jointCommittedIndex()", () => {
-  test("equals the highest index that some quorum of each half holds", () => {
-    fc.assert(
+  test("equals the highest index that some quorum of each half holds", async () => {
+    await fc.assert(
       fc.property(ids, ids, matches, (incoming, outgoing, held) => {
         const expected = oracle.committed(jointQuorums(incoming, outgoing), at(held));
         expect(jointCommittedIndex({ incoming, outgoing }, at(held))).toBe(expected);
@@ -145,8 +145,8 @@ describe("jointCommittedIndex()", () => {
 });
 
 describe("voteResult()", () => {
-  test("equals the result over all quorums", () => {
-    fc.assert(
+  test("equals the result over all quorums", async () => {
+    await fc.assert(
       fc.property(ids, votes, (voters, cast) => {
         expect(voteResult(voters, at(cast))).toBe(oracle.vote(quorums(voters), at(cast)));
       }),
@@ -154,8 +154,8 @@ describe("voteResult()", () => {
     );
   });
 
-  test("once decided, a late response changes nothing", () => {
-    fc.assert(
+  test("once decided, a late response changes nothing", async () => {
+    await fc.assert(
       fc.property(ids, votes, fc.integer({ min: 1, max: 9 }), fc.boolean(), (voters, cast, late, answer) => {
         const before = voteResult(voters, at(cast));
         if (before === "pending" || cast[late] !== undefined) return;
@@ -178,8 +178,8 @@ describe("voteResult()", () => {
 });
 
 describe("jointVoteResult() and hasQuorum()", () => {
-  test("equal the result over all pairs of quorums", () => {
-    fc.assert(
+  test("equal the result over all pairs of quorums", async () => {
+    await fc.assert(
       fc.property(ids, ids, votes, (incoming, outgoing, cast) => {
         const all = jointQuorums(incoming, outgoing);
         const joint = { incoming, outgoing };

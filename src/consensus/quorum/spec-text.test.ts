@@ -1,5 +1,5 @@
 /** Quorum specifications as text and as bytes: each can be read back, and anything else is rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, BytesError } from "../../base/bytes.ts";
 import { nodeId } from "../../base/ids.ts";
@@ -26,8 +26,8 @@ const specs: fc.Arbitrary<QuorumSpec> = fc.oneof(
 );
 
 describe("parseQuorums() and formatQuorums()", () => {
-  test("round-trip every specification", () => {
-    fc.assert(
+  test("round-trip every specification", async () => {
+    await fc.assert(
       fc.property(specs, (spec) => {
         expect(parseQuorums(formatQuorums(spec))).toEqual(spec);
       }),
@@ -101,8 +101,8 @@ describe("parseQuorums() and formatQuorums()", () => {
 });
 
 describe("quorumSpec", () => {
-  test("round-trip every specification, and reject every truncated one", () => {
-    fc.assert(
+  test("round-trip every specification, and reject every truncated one", async () => {
+    await fc.assert(
       fc.property(specs, fc.nat(), (spec, cut) => {
         const bytes = quorumSpec.encode(spec);
         const input = new ByteReader(bytes);

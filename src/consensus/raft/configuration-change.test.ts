@@ -1,5 +1,5 @@
 /** Which configuration is appended for a requested set of members. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import { checkConfiguration, incomingVoters, type Member } from "../contract/configuration.ts";
@@ -41,7 +41,7 @@ describe("planChange()", () => {
     expect(planChange(now, [member(1), member(1, "learner")])).toBeUndefined();
   });
 
-  test("the result is a valid configuration of exactly the requested members, in whatever order they are given", () => {
+  test("the result is a valid configuration of exactly the requested members, in whatever order they are given", async () => {
     const wantedSets = fc
       .uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 })
       .chain((ids) =>
@@ -49,7 +49,7 @@ describe("planChange()", () => {
           ...ids.map((id) => fc.constantFrom("voter", "learner").map((role) => member(id, role as Member["role"]))),
         ),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(wantedSets, (requested) => {
         const plan = planChange(now, requested);
         expect(plan === undefined).toBe(requested.every((m) => m.role === "learner"));

@@ -1,5 +1,5 @@
 /** The log in memory against a naive version: a plain array of entries from index 1 that drops nothing. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { logIndex, nodeId, term } from "../../base/ids.ts";
 import { type Configuration, encodeConfiguration, type Member } from "../contract/configuration.ts";
@@ -80,8 +80,8 @@ function perform(log: RaftLog, twin: Twin, act: Act): void {
 }
 
 describe("RaftLog", () => {
-  test("gives the same responses as a plain array, through appends, cuts and trims", () => {
-    fc.assert(
+  test("gives the same responses as a plain array, through appends, cuts and trims", async () => {
+    await fc.assert(
       fc.property(fc.array(acts, { maxLength: 30, size: "max" }), (list) => {
         const log = new RaftLog(begin());
         const twin: Twin = { entries: [], startIndex: 0 };
@@ -122,8 +122,8 @@ describe("RaftLog", () => {
     expect(lengths(1, 1_000)).toEqual([10, 0, 5, 100, 1]);
   });
 
-  test("lastIndexWithTermAtMost() is the highest such index, and never below the start", () => {
-    fc.assert(
+  test("lastIndexWithTermAtMost() is the highest such index, and never below the start", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.nat(2), { maxLength: 12 }),
         fc.nat(14),

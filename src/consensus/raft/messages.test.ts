@@ -1,5 +1,5 @@
 /** Raft's messages: each can be read back, and invalid bytes throw `BytesError`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import { logIndex, nodeId, term } from "../../base/ids.ts";
@@ -81,8 +81,8 @@ const messages: fc.Arbitrary<RaftMessage> = fc.oneof(
 );
 
 describe("decodeRaftMessage()", () => {
-  test("returns what encodeRaftMessage() was given", () => {
-    fc.assert(
+  test("returns what encodeRaftMessage() was given", async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         expect(decodeRaftMessage(encodeRaftMessage(message))).toEqual(message);
       }),
@@ -90,8 +90,8 @@ describe("decodeRaftMessage()", () => {
     );
   });
 
-  test("rejects every frame that is truncated or has extra bytes", () => {
-    fc.assert(
+  test("rejects every frame that is truncated or has extra bytes", async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), (message, at) => {
         const frame = encodeRaftMessage(message);
         expect(() => decodeRaftMessage(frame.subarray(0, at % frame.length))).toThrow(BytesError);
@@ -101,8 +101,8 @@ describe("decodeRaftMessage()", () => {
     );
   });
 
-  test("throws only BytesError, whatever the bytes are", () => {
-    fc.assert(
+  test("throws only BytesError, whatever the bytes are", async () => {
+    await fc.assert(
       fc.property(fc.nat(8), fc.uint8Array({ maxLength: 60 }), (tag, rest) => {
         try {
           decodeRaftMessage(new Uint8Array([tag, ...rest]));

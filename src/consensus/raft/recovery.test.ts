@@ -1,6 +1,6 @@
 /** Vote records, and what a replica concludes from them when it starts. A lost vote still binds. */
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, nodeId, term } from "../../base/ids.ts";
@@ -62,8 +62,8 @@ describe("encodeVote() and decodeVote()", () => {
     isBlank: fc.boolean(),
   });
 
-  test("round-trip every vote", () => {
-    fc.assert(
+  test("round-trip every vote", async () => {
+    await fc.assert(
       fc.property(votes, (v) => {
         expect(decodeVote(encodeVote(v, crc32))).toEqual(v);
       }),

@@ -3,7 +3,7 @@
  * tools.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BytesError, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import { SliceMeter, unlimited } from "../../base/slices.ts";
@@ -32,9 +32,9 @@ const plain = (entries: Iterable<BoltEntry | undefined>): readonly unknown[] =>
   Array.from(entries, (one) => one && `${(one[0]).toHex()}=${one[1].length}*${one[1][0] ?? 0}`);
 
 describe("boltFile() and BoltFile", () => {
-  it("returns what was written: empty buckets, leaves of several pages, and trees with several levels", () => {
+  it("returns what was written: empty buckets, leaves of several pages, and trees with several levels", async () => {
     const sizes = fc.array(fc.oneof(fc.nat(200), fc.nat(20_000)), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, sizes, (a, z) => {
         const buckets = [bucket("z", z), bucket("empty", []), bucket("a", a)];
         const file = written(buckets);

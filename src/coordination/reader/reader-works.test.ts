@@ -118,7 +118,7 @@ async function inThread<T>(rig: Rig, planning: Planning<T>, during: readonly Cha
 
 test("a range has the same bytes as one that is read in one step when it was planned", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(change, { minLength: 5, maxLength: 25, size: "max" }),
       range,
       fc.array(changes, { minLength: 3, maxLength: 30, size: "max" }),
@@ -139,7 +139,7 @@ test("a range has the same bytes as one that is read in one step when it was pla
 
 test("a checksum is that of the moment in which it was planned", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(change, { minLength: 5, maxLength: 25, size: "max" }),
       fc.boolean(),
       fc.array(changes, { minLength: 3, maxLength: 30, size: "max" }),

@@ -358,7 +358,7 @@ class Bench {
 
 test("the directory equals a plain map, through checkpoints, restarts and snapshots", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(anyStep, { minLength: 10, maxLength: 40, size: "max" }), async (steps) => {
+    fc.property(fc.array(anyStep, { minLength: 10, maxLength: 40, size: "max" }), async (steps) => {
       const bench = new Bench();
       for (const step of steps) {
         if (step.type === "update") bench.update(step.changes, step.expect);

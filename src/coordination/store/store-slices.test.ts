@@ -107,7 +107,7 @@ const all = RangeRequest.make({ key: new Uint8Array([0]), rangeEnd: new Uint8Arr
 test("a read in slices gives the state as of its first slice, whatever is written, compacted or saved meanwhile (kv-mvcc/pinned-read)", async () => {
   let cut = 0;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(change, { minLength: 5, maxLength: 25, size: "max" }),
       fc.array(fc.tuple(read, fc.array(change, { minLength: 1, maxLength: 6 })), { minLength: 1, maxLength: 6 }),
       async (before, reads) => {
@@ -140,9 +140,9 @@ test("a read in slices gives the state as of its first slice, whatever is writte
 });
 
 describe("a change in slices", () => {
-  test("has the result of one that is made in one step, and until its end reads see the state before it (kv-mvcc/sliced-txn, kv-store/sliced-command)", () => {
+  test("has the result of one that is made in one step, and until its end reads see the state before it (kv-mvcc/sliced-txn, kv-store/sliced-command)", async () => {
     let seen = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { minLength: 10, maxLength: 40, size: "max" }), (changes) => {
         const sliced = new Rig();
         const whole = new Rig();

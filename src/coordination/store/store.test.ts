@@ -411,7 +411,7 @@ async function bytesOf(store: Store): Promise<Buffer> {
 describe("against the naive store", () => {
   test("every result, revision and change is the same, through restarts, snapshots and compactions", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.boolean(), fc.array(step, { maxLength: 45, size: "max" }), (isFilled, steps) =>
+      fc.property(fc.boolean(), fc.array(step, { maxLength: 45, size: "max" }), (isFilled, steps) =>
         compareRun(isFilled ? [...filling, ...steps] : steps),
       ),
       { numRuns: 150 },

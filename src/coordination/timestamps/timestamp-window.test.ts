@@ -235,10 +235,10 @@ const steps = fc.array(
   { minLength: 50, maxLength: 120, size: "max" },
 );
 
-test("no history of leaders, clocks and lost results repeats a timestamp, or gives a later leader an earlier one", () => {
+test("no history of leaders, clocks and lost results repeats a timestamp, or gives a later leader an earlier one", async () => {
   let taken = 0;
   let late = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (history) => {
       let bound = 0;
       let wallUs = NOW_US;

@@ -6,8 +6,8 @@ import { WatcherIndex } from "./watcher-index.ts";
 const point = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
 const interval = fc.record({ from: point, to: fc.option(point, { nil: undefined }) });
 
-test("IntervalTree finds the same intervals as a search through a list, after any additions and removals", () => {
-  fc.assert(
+test("IntervalTree finds the same intervals as a search through a list, after any additions and removals", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ interval, add: fc.boolean() }), { maxLength: 60, size: "max" }),
       point,

@@ -606,7 +606,7 @@ describe("a replica that is replaced by a snapshot", () => {
 describe("many watchers", () => {
   test("each watcher gets exactly its changes, with any mix of starts, filters, pauses and checkpoints", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 0, max: 2 ** 31 }), async (seed) => {
+      fc.property(fc.integer({ min: 0, max: 2 ** 31 }), async (seed) => {
         const random = new Prng(seed);
         const f = new Fixture(simKernels);
         const streams = Array.from({ length: 3 }, () => f.watch());

@@ -92,7 +92,7 @@ describe("a progress response", () => {
   test("never overtakes an event, with any mix of watches, slow clients, lost connections and small turns", async () => {
     const total = { answers: 0, unsynced: 0, reconnects: 0 };
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 0, max: 2 ** 31 }), async (seed) => {
+      fc.property(fc.integer({ min: 0, max: 2 ** 31 }), async (seed) => {
         const random = new Prng(seed);
         const watchQueueBytesMax = random.pick([60, 200, 100_000]);
         const f = new Fixture(simKernels, { limits: { watchQueueBytesMax, requestBytesMax: 4_096 } });

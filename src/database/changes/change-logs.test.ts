@@ -76,7 +76,10 @@ describe("ChangeLogs", () => {
     for (let hasMore = true; hasMore;) {
       const page = await cluster.until(logs.read(log));
       const acknowledge = () => db.transaction((tx) => logs.acknowledge(tx, log, page));
-      expect((await cluster.until(Promise.all([acknowledge(), acknowledge()]))).sort()).toEqual([false, true]);
+      expect((await cluster.until(Promise.all([acknowledge(), acknowledge()]))).sort((a, b) => +a - +b)).toEqual([
+        false,
+        true,
+      ]);
       ({ hasMore } = page);
     }
     expect(await maintain()).toMatchObject([{ bytes: 0, isInvalid: false }]);

@@ -1,5 +1,5 @@
 /** The wire format of remote calls: decoding returns what was encoded, and other bytes are rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
@@ -42,21 +42,21 @@ const response = fc.oneof(
 ) as fc.Arbitrary<CallResponse>;
 
 describe("encoded calls and responses", () => {
-  test("decode to what was encoded", () => {
-    fc.assert(
+  test("decode to what was encoded", async () => {
+    await fc.assert(
       fc.property(call, (it) => {
         expect(decodeCall(encodeCall(it))).toEqual(it);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(response, (it) => {
         expect(decodeCallResponse(encodeCallResponse(it))).toEqual(it);
       }),
     );
   });
 
-  test("are rejected when bytes are missing or left over, the version is another one, or they are random", () => {
-    fc.assert(
+  test("are rejected when bytes are missing or left over, the version is another one, or they are random", async () => {
+    await fc.assert(
       fc.property(call, fc.nat(), (it, place) => {
         const whole = encodeCall(it);
         expect(() => decodeCall(whole.subarray(0, place % whole.length))).toThrow(BytesError);
@@ -64,7 +64,7 @@ describe("encoded calls and responses", () => {
         expect(() => decodeCall(Uint8Array.from([9, ...whole.subarray(1)]))).toThrow("version 9");
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
         try {
           decodeCall(Uint8Array.from([1, ...noise]));

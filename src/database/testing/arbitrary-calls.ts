@@ -1,5 +1,5 @@
 /** Arbitrary remote calls and their parts, for property tests and the fuzzer. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { timestamp } from "../../base/timestamp.ts";
 import { rowLockStrengths } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";

@@ -1,7 +1,7 @@
 /** Parquet on its own: round trips, statistics, and corrupt and hostile files. Other programs: `parquet-peers.test.ts`. */
 // @slow
 import { crc32, zstdCompressSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteWriter } from "hyparquet-writer/src/bytewriter.js";
 import { serializeTCompactProtocol } from "hyparquet-writer/src/thrift.js";
 import { expect, test } from "vitest";
@@ -211,7 +211,7 @@ test("a truncated file is an error, and a changed byte gives rows or an error wi
   for (const length of [0, 4, 11, 12, 500, bytes.length - 1])
     await expect(rowsOf(bytes.subarray(0, length))).rejects.toThrow(position);
   const change = fc.tuple(fc.nat(bytes.length - 1), fc.constantFrom(0, 1, 0x7f, 0x80, 0xff));
-  for (const [at, byte] of fc.sample(change, { seed: 1, numRuns: 200 * scale, unbiased: true })) {
+  for (const [at, byte] of await fc.sample(fc.noBias(change), { seed: 1, numRuns: 200 * scale })) {
     const error = await rowsOf(bytes.with(at, byte), { memoryBytes: 2 ** 22 }).then(
       () => undefined,
       (caught: unknown) => caught,
@@ -279,7 +279,12 @@ test("an INT96 of Spark is read with the overflow with which it was written", as
 test("a large Snappy page is unpacked in steps", async () => {
   const bytes = fileOf([{ name: "s", type: string }], [["ab".repeat(2 ** 21)]]);
   let pauses = 0;
-  const file = await opened(bytes, { pause: () => Promise.resolve(void pauses++) });
+  const file = await opened(bytes, {
+    pause: () => {
+      pauses++;
+      return Promise.resolve();
+    },
+  });
   pauses = 0;
   await file.read(0, ["s"])[Symbol.asyncIterator]().next();
   expect(pauses).toBeGreaterThan(3);

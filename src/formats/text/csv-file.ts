@@ -124,7 +124,9 @@ export class CsvFile implements RecordReader {
       return sink.row(fields, numbers);
     };
     // PostgreSQL and DuckDB write NULL in the only column as a blank line.
-    const blank = (): void => void (isSingle && isEmptyNull && !isFirst && sink.row([null], 0));
+    const blank = (): void => {
+      if (isSingle && isEmptyNull && !isFirst) sink.row([null], 0);
+    };
     return { row, blank: isSingle ? blank : () => this.#passEmptyRow(), bad: sink.bad };
   }
 }

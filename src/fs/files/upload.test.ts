@@ -1,6 +1,6 @@
 /** Long data: cut into parts of any size, few of them in memory, and nothing left of an upload that fails. */
 import { Readable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { PARTS_MAX } from "../objects/object-store.ts";
@@ -34,7 +34,7 @@ describe("partsOf()", () => {
     const pieces = fc.array(fc.string({ minLength: 0, maxLength: 9, unit: "binary-ascii" }), { maxLength: 8 });
     const sizes = fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1, maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(pieces, sizes, fc.boolean(), async (given, wanted, isStream) => {
+      fc.property(pieces, sizes, fc.boolean(), async (given, wanted, isStream) => {
         const sizeOf = (index: number): number => wanted[index % wanted.length] ?? 1;
         const stream = async function* (): AsyncGenerator<string> {
           yield* given;

@@ -1,6 +1,6 @@
 /** The tree compared with a flat map of paths, and renames that meet. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
@@ -152,7 +152,7 @@ const step = fc.oneof(
 
 test("name-tree/flat-order, name-tree/folder-has-entry, name-tree/trailing-slash: lists, after any puts, removals and renames, what a flat list of paths would (SeaweedFS 8346)", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60, size: "max" }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60, size: "max" }), async (steps) => {
       begin();
       const model: Model = new Map();
       const pick = (nth: number): string => [...model.keys()][nth % Math.max(1, model.size)] ?? "missing";
@@ -303,11 +303,11 @@ test("a listing reads few rows besides those that it returns", async () => {
   expect(Math.max(...sparse), "between such files").toBe(128);
 });
 
-test("paths sort as their UTF-8 bytes do, and pathAfter() is the end of a prefix", () => {
+test("paths sort as their UTF-8 bytes do, and pathAfter() is the end of a prefix", async () => {
   const text = fc.array(fc.constantFrom("a", "/", "é", "\u{d7ff}", "\u{e000}", "\u{ffee}", "\u{1f600}", "\u{10ffff}"), {
     maxLength: 5,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (x, y) => {
       const [a, b] = [x.join(""), y.join("")];
       expect(Math.sign(comparePaths(a, b))).toBe(Buffer.compare(Buffer.from(a), Buffer.from(b)));

@@ -1,5 +1,5 @@
 /** Quotas compared with one number, with any order of changes by several nodes, and with changes that meet. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -50,7 +50,7 @@ const step = fc.record({
 
 test("bucket-quota/never-exceeded, bucket-quota/no-false-reject: a change is rejected exactly if the sum would exceed the quota, whichever node makes it", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 20, maxLength: 60, size: "max" }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 20, maxLength: 60, size: "max" }), async (steps) => {
       const bucket = new Bucket();
       let total: Amount = { bytes: 0, objects: 0 };
       for (const { node, change, quota } of steps) {

@@ -265,7 +265,9 @@ class DatabaseObjectStore implements OpenObjectStore {
       requireSessions,
       pending: this.#pending,
       partsOf: (counter) => ({ ...this.#parts, ...countingAs(counter) }),
-      load: async (rows, needs) => void (await this.#load(rows, needs)),
+      load: async (rows, needs) => {
+        await this.#load(rows, needs);
+      },
       removeGarbage: (prefix) => this.#garbage.removeNow(prefix),
     });
     this.#uploads = new Uploads(this.#parts, node);

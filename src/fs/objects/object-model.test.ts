@@ -3,7 +3,7 @@
  * together.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -531,7 +531,7 @@ function rejectionOf(condition: string | undefined, newest: PlainVersion | undef
 
 test("objects, versions and lists are those of flat lists, after any requests", async () => {
   await fc.assert(
-    fc.asyncProperty(run, anySizes, async (steps, sizes) => {
+    fc.property(run, anySizes, async (steps, sizes) => {
       const pair = new Pair(sizes);
       await pair.world.bucket();
       for (const one of steps) await pair.run(one);

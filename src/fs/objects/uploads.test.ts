@@ -3,7 +3,7 @@
  */
 // @slow
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -46,8 +46,8 @@ class Upload extends ObjectWorld {
 describe("checksums of parts", () => {
   const bytes = fc.uint8Array({ maxLength: 40 });
 
-  test("joined are those of the whole", () => {
-    fc.assert(
+  test("joined are those of the whole", async () => {
+    await fc.assert(
       fc.property(
         fc.array(bytes, { minLength: 1 }),
         fc.constantFrom("crc32", "crc32c", "crc64nvme"),
@@ -79,9 +79,9 @@ describe("checksums of parts", () => {
   });
 });
 
-test("cutExtents() gives the bytes that are asked for", () => {
+test("cutExtents() gives the bytes that are asked for", async () => {
   const texts = fc.array(fc.string({ unit: "grapheme-ascii", minLength: 1, maxLength: 20 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, fc.nat(60), fc.nat(60), (all, a, b) => {
       const { contents } = new ObjectWorld();
       const extents = all.flatMap((text) => {

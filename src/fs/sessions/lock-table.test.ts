@@ -1,5 +1,5 @@
 /** The lock table against a naive twin, which records the lock of each holder on each byte. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { conflictOf, type HeldLock, withLock, withoutRange } from "./lock-table.ts";
 
@@ -21,8 +21,8 @@ const locks: fc.Arbitrary<HeldLock> = fc
   })
   .map(({ length, ...lock }) => ({ ...lock, pid: 1, ...(lock.from + length < BYTES && { to: lock.from + length }) }));
 
-test("lock-table/exclusion, lock-table/canonical: the table agrees with a map of bytes, and has the fewest ranges", () => {
-  fc.assert(
+test("lock-table/exclusion, lock-table/canonical: the table agrees with a map of bytes, and has the fewest ranges", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(3), locks), { maxLength: 40, size: "max" }), (steps) => {
       const twin = new Map<string, (HeldLock["type"] | undefined)[]>();
       let table: readonly HeldLock[] = [];

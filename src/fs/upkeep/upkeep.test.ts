@@ -220,7 +220,9 @@ it("blob-audit/no-partial-sweep: deletes nothing if the scan fails, or if the ta
   await world.untilAudited();
   expect(world.placesOf(blob(2))).toEqual([1]);
   expect(world.observer.of("task-delayed").length).toBeGreaterThan(0);
-  world.duringScan = async () => void world.version++;
+  world.duringScan = async () => {
+    world.version++;
+  };
   await world.untilAudited();
   expect(world.placesOf(blob(2))).toEqual([1]);
   world.duringScan = async () => undefined;

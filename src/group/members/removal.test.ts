@@ -19,7 +19,9 @@ describe("a node that may have been removed", () => {
   test("believes its removal if its log does not reach that index, reports it once, and gets no more ticks (removal/receiver-checks-log)", async () => {
     const rig = await new Rig().open();
     let changes = 0;
-    rig.group.onChange(() => void changes++);
+    rig.group.onChange(() => {
+      changes++;
+    });
     rig.core.deadlineMs = rig.clock.monotonicMs();
     await rig.lead({});
     await rig.clock.advance(500);

@@ -83,7 +83,15 @@ describe("ConnectionHeartbeats", () => {
       self: nodeId(1),
       announce: () => undefined,
       connections: () => [
-        { peer: nodeId(2), activity, isSending: true, ping: () => undefined, close: () => void given++ },
+        {
+          peer: nodeId(2),
+          activity,
+          isSending: true,
+          ping: () => undefined,
+          close: () => {
+            given++;
+          },
+        },
       ],
     });
     watch.begin();

@@ -1,7 +1,7 @@
 /** Two ends of a connection that delivers only when the test says so. `slow-link.test.ts` measures real links. */
 // @slow
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Connection } from "../../ports/network.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
@@ -112,10 +112,10 @@ test("multiplexer/bounded-queue: send() rejects a frame when too much is waiting
   expect(rig.sender.send(frame(10, 0))).toBe(true);
 });
 
-test("any frames arrive complete, once, and in the order of their lines", () => {
+test("any frames arrive complete, once, and in the order of their lines", async () => {
   const sizes = fc.oneof(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 1, max: 60_000 }));
   const sent = fc.record({ size: sizes, channel: fc.option(fc.integer({ min: 0, max: 40 })), steps: fc.nat(4) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(sent, { maxLength: 60, size: "max" }), (frames) => {
       const rig = new Rig();
       for (const [i, { size, channel, steps }] of frames.entries()) {

@@ -1,5 +1,5 @@
 /** Frames between nodes and the body of log entries: encoding and decoding, and input that is truncated or random. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { groupId, logIndex, nodeId, sessionId, term } from "../../base/ids.ts";
@@ -104,8 +104,8 @@ function failure(run: () => unknown): unknown {
 }
 
 describe("decodePeerFrame()", () => {
-  test("returns what encodePeerFrame() was given", () => {
-    fc.assert(
+  test("returns what encodePeerFrame() was given", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 1_000 }), frame, (group, f) => {
         expect(decodePeerFrame(encodePeerFrame(groupId(group), f))).toEqual({ group, frame: f });
       }),
@@ -113,8 +113,8 @@ describe("decodePeerFrame()", () => {
     );
   });
 
-  test("throws BytesError, and nothing else, for a truncated frame", () => {
-    fc.assert(
+  test("throws BytesError, and nothing else, for a truncated frame", async () => {
+    await fc.assert(
       fc.property(frame, (f) => {
         const whole = encodePeerFrame(groupId(7), f);
         for (let length = 0; length < whole.length - openEnd(f); length++) {
@@ -125,9 +125,9 @@ describe("decodePeerFrame()", () => {
     );
   });
 
-  test("throws BytesError or returns a frame for random bytes", () => {
+  test("throws BytesError or returns a frame for random bytes", async () => {
     const offer = 8; // it contains a configuration, which has its own tests
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 80 }), (made) => {
         fc.pre(made[0] !== offer);
         const error = failure(() => decodePeerFrame(made));
@@ -158,8 +158,8 @@ const part: fc.Arbitrary<EntryPart> = fc.oneof(
 );
 
 describe("decodeParts()", () => {
-  test("returns the parts that were joined", () => {
-    fc.assert(
+  test("returns the parts that were joined", async () => {
+    await fc.assert(
       fc.property(fc.array(part, { maxLength: 6 }), (parts) => {
         const body = Uint8Array.from(parts.flatMap((p) => [...encodePart(p)]));
         expect([...decodeParts(body)]).toEqual(parts);
@@ -168,8 +168,8 @@ describe("decodeParts()", () => {
     );
   });
 
-  test("throws BytesError for a truncated part and for other bytes", () => {
-    fc.assert(
+  test("throws BytesError for a truncated part and for other bytes", async () => {
+    await fc.assert(
       fc.property(part, fc.uint8Array({ maxLength: 40 }), (p, made) => {
         const whole = encodePart(p);
         for (let length = 1; length < whole.length; length++) {

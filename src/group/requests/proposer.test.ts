@@ -4,7 +4,7 @@
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -339,7 +339,7 @@ describe("Proposer", () => {
     expect(rig.ended).toEqual(["open", "sent", "unsent"]);
   });
 
-  test("with any network faults: in order, at most once, rejected means never executed, and every call ends", () => {
+  test("with any network faults: in order, at most once, rejected means never executed, and every call ends", async () => {
     const action = fc.oneof(
       fc.record({ type: fc.constant("submit" as const), size: fc.nat(12) }),
       fc.record({ type: fc.constant("flush" as const) }),
@@ -352,7 +352,7 @@ describe("Proposer", () => {
     );
     // Some runs begin just before the proposer cuts the handled part off its queue.
     const before = fc.oneof({ weight: 9, arbitrary: fc.constant(0) }, fc.constant(1_024));
-    fc.assert(
+    await fc.assert(
       fc.property(before, fc.array(action, { maxLength: 120, size: "max" }), (answered, actions) => {
         const rig = new Rig();
         let count = 0;

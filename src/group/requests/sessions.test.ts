@@ -1,5 +1,5 @@
 /** The table of sessions, compared with a simple model that remembers everything, and its special cases. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { logIndex, type SessionId, sessionId } from "../../base/ids.ts";
@@ -100,9 +100,9 @@ describe("Sessions", () => {
     expect(() => table().restore(new Uint8Array([...bytes, 0]), numbers)).toThrow(BytesError);
   });
 
-  test("each command is executed once and in order, whatever is repeated, lost or reordered; replicas agree", () => {
+  test("each command is executed once and in order, whatever is repeated, lost or reordered; replicas agree", async () => {
     const part = fc.record({ session: fc.nat(2), first: fc.integer({ min: 1, max: 12 }), count: fc.nat(4) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { maxLength: 60, size: "max" }), (parts) => {
         let sessions = table();
         const ids: SessionId[] = [0, 1, 2].map((i) => sessions.open(logIndex(i + 1)));

@@ -21,7 +21,9 @@ class Texts {
       async *chunks() {
         for (const text of texts) yield utf8(text);
       },
-      close: () => void this.closed++,
+      close: () => {
+        this.closed++;
+      },
     };
   }
 

@@ -1,6 +1,6 @@
 /** Chunks of snapshots over a stream. `snapshot-transfer.test.ts` has whole transfers. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
@@ -23,7 +23,9 @@ class Rig {
   readonly channel = new ChunkChannel({
     openStream: () => (this.hasStreams ? this.#open() : undefined),
     sendFrame: (one) => void this.frames.push(one),
-    onCapacity: () => void this.rooms++,
+    onCapacity: () => {
+      this.rooms++;
+    },
   });
 
   get waiting(): number {
@@ -62,7 +64,7 @@ test("chunks of any size arrive whole and in order, also if one is larger than t
   const usual = fc.oneof(fc.nat(10), fc.integer({ min: 1, max: 300_000 }));
   const size = fc.oneof({ arbitrary: usual, weight: 19 }, { arbitrary: fc.constant(huge), weight: 1 });
   await fc.assert(
-    fc.asyncProperty(fc.array(size, { minLength: 1, maxLength: 30, size: "max" }), async (sizes) => {
+    fc.property(fc.array(size, { minLength: 1, maxLength: 30, size: "max" }), async (sizes) => {
       const rig = new Rig();
       const chunks = sizes.map((length, i) => chunk(i, length, i === sizes.length - 1));
       for (const one of chunks) {

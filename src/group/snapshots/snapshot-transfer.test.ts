@@ -72,7 +72,9 @@ class Rig {
         async *chunks() {
           yield* chunks;
         },
-        close: () => void this.closed++,
+        close: () => {
+          this.closed++;
+        },
       },
       bytesPerSecond: 1_000_000,
       crc32: fakeKernels.crc32,

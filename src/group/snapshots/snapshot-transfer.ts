@@ -383,7 +383,9 @@ export class SnapshotReceiver {
   #enqueue(work: () => Promise<void>): Promise<void> {
     this.#queued++;
     const result = this.#queue.then(work);
-    const dequeue = (): void => void this.#queued--;
+    const dequeue = (): void => {
+      this.#queued--;
+    };
     this.#queue = result.then(dequeue, dequeue);
     return result;
   }

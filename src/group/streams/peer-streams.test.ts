@@ -2,7 +2,7 @@
  * Streams between two nodes, over a connection that delivers when the test says so. `test/sim/bulk-streams.test.ts` has
  * whole nodes, and `host/network/streams.test.ts` real sockets.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, concatBytes, utf8 } from "../../base/bytes.ts";
@@ -71,7 +71,9 @@ describe("a stream", () => {
     let arrived = 0;
     let drains = 0;
     reader.onBytes = (bytes) => void (arrived += bytes.length);
-    writer.onDrain = () => void drains++;
+    writer.onDrain = () => {
+      drains++;
+    };
     const written = fill(writer);
     pair.settle();
     expect([written, arrived, drains]).toEqual([2 * STREAM_WINDOW_BYTES, STREAM_WINDOW_BYTES, 0]);
@@ -119,7 +121,9 @@ describe("a stream", () => {
       const other = side === "writer" ? ends.reader : ends.writer;
       const [own, others] = [endsOf(ends[side]), endsOf(other)];
       let arrived = 0;
-      ends.reader.onBytes = () => void arrived++;
+      ends.reader.onBytes = () => {
+        arrived++;
+      };
       ends.writer.write(new Uint8Array(100 * KB));
       ends[side].abort("no longer needed\n");
       ends.writer.write(new Uint8Array(100));
@@ -255,9 +259,9 @@ interface Followed {
   isAborted: boolean;
 }
 
-test("peer-stream/ordered-prefix, peer-stream/backpressure and peer-stream/ends-once hold for any order of writes, credit, deliveries, ends, aborts and a break", () => {
+test("peer-stream/ordered-prefix, peer-stream/backpressure and peer-stream/ends-once hold for any order of writes, credit, deliveries, ends, aborts and a break", async () => {
   const reached = { full: 0, complete: 0, tooMany: 0, broken: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300, size: "max" }), fc.boolean(), (steps, breaks) => {
       const pair = new StreamPair();
       const nodes = [pair.near, pair.far] as const;

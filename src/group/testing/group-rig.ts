@@ -247,7 +247,9 @@ class SlowMachine extends AppendMachine {
         await gate;
         yield* inner.chunks();
       },
-      close: () => void this.open--,
+      close: () => {
+        this.open--;
+      },
     };
   }
 }

@@ -5,7 +5,7 @@ import { type FileHandle, open as openFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { constantDelay } from "../../base/backoff.ts";
 import { compareBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -79,7 +79,7 @@ describe("LmdbEngine against a naive twin", () => {
     const plain = (entries: Iterable<readonly [Uint8Array, Uint8Array]>) =>
       [...entries].map(([key, value]) => `${name(key)}:${name(value)}`);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(write, { maxLength: 25, size: "max" }),
         fc.array(range, { maxLength: 8 }),
         async (writes, ranges) => {

@@ -5,7 +5,7 @@
  * A kill at the wrong moment also leaves a marker, and costs one check. If the child cannot run, this process opens and
  * verifies the file itself; if that crashes it, the marker makes the next startup check again.
  */
-import { type ExecFileException, execFile } from "node:child_process";
+import { type ExecException, execFile } from "node:child_process";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -36,7 +36,7 @@ export async function openProbed<T>(directory: string, verifyBytesMax: number, o
 
 async function checkInChild(directory: string, verifyBytesMax: number): Promise<void> {
   const script = fileURLToPath(siblingModule(import.meta.url, "lmdb-check"));
-  const [failure, stdout] = await new Promise<readonly [ExecFileException | null, string]>((resolve) => {
+  const [failure, stdout] = await new Promise<readonly [ExecException | null, string]>((resolve) => {
     execFile(process.execPath, [script, directory, String(verifyBytesMax)], (error, out) => resolve([error, out]));
   }).catch(() => [null, ""] as const);
   const [, output] = stdout.split(OPENING_LINE);

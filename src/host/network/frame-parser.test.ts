@@ -1,5 +1,5 @@
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { StreamWriter } from "../../group/streams/stream-writer.ts";
@@ -26,8 +26,8 @@ const frame = fc.oneof(
 );
 
 describe("FrameParser.push()", () => {
-  test("frame-parser/lent-buffer: lends the same frames, although they share one buffer", () => {
-    fc.assert(
+  test("frame-parser/lent-buffer: lends the same frames, although they share one buffer", async () => {
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 30 }), (sent, places) => {
         const seen: string[] = [];
         const parser = new FrameParser((lent) => void seen.push(lent.join()));
@@ -39,8 +39,8 @@ describe("FrameParser.push()", () => {
     );
   });
 
-  test("returns what encodeFrames() encoded, however the stream is cut", () => {
-    fc.assert(
+  test("returns what encodeFrames() encoded, however the stream is cut", async () => {
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 30 }), (sent, places) => {
         const stream = concatBytes(encodeFrames(sent));
         const { frames, fault, parser } = parse(cut(stream, places));

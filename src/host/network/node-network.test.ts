@@ -96,7 +96,7 @@ describe("NodeNetwork", () => {
 
   test("send() gathers the frames of an iteration into one write", async () => {
     const chunks: Buffer[] = [];
-    const server = rawServer((socket) => socket.on("data", (chunk) => chunks.push(chunk)));
+    const server = rawServer((socket) => socket.on("data", (chunk: Buffer) => chunks.push(chunk)));
     scope.defer(() => {
       server.close();
     });

@@ -34,7 +34,9 @@ async function serve() {
   const accept = (connection: Connection): void => {
     seen.accepted.push(connection);
     connection.onFrame = (frame) => void seen.frames.push(fromUtf8(frame));
-    connection.onClose = () => void seen.closed++;
+    connection.onClose = () => {
+      seen.closed++;
+    };
     scope.defer(() => connection.close());
   };
   const onRejected = (why: string): void => void seen.rejections.push(why);

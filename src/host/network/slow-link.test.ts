@@ -72,7 +72,9 @@ class Pair {
       },
     );
     peers.register(GROUP, {
-      frame: (_, frame: PeerFrame) => void (frame.type === "consensus" && this.received.push(frame.frame.length)),
+      frame: (_, frame: PeerFrame) => {
+        if (frame.type === "consensus") this.received.push(frame.frame.length);
+      },
       connected: () => undefined,
       disconnected: (peer) => void this.lost.push(`${id} lost ${peer}`),
       foreign: () => undefined,

@@ -24,7 +24,10 @@ export function rateLimited(log: Observer, nowMs: () => number = () => performan
       const window = windows.get(event.type) ?? { endMs: 0, passed: 0, omitted: 0 };
       windows.set(event.type, window);
       if (nowMs() >= window.endMs) Object.assign(window, { endMs: nowMs() + WINDOW_MS, passed: 0 });
-      if (window.passed++ >= LINES_MAX) return void window.omitted++; // log-limit/per-type
+      if (window.passed++ >= LINES_MAX) {
+        window.omitted++;
+        return;
+      } // log-limit/per-type
       log.observe(window.omitted === 0 ? event : { ...event, omitted: window.omitted });
       window.omitted = 0;
     },

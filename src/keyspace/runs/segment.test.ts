@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
@@ -36,7 +36,7 @@ const asText = (rows: unknown[]): string =>
   );
 
 describe("a segment", () => {
-  test("returns the rows of any range, forwards, backwards and after a seek", () => {
+  test("returns the rows of any range, forwards, backwards and after a seek", async () => {
     const rows = fc.uniqueArray(row, {
       minLength: 1,
       maxLength: 60,
@@ -69,7 +69,7 @@ describe("a segment", () => {
         expect(segment.summary.rows).toBe(all.length);
       },
     );
-    fc.assert(property, { numRuns: 150, seed: 1 });
+    await fc.assert(property, { numRuns: 150, seed: 1 });
   });
 
   test("has one span for each table", () => {
@@ -112,7 +112,7 @@ test("many writes of one key in several segments are merged without moving rows,
   expect(found).toEqual(descending(111).map((stamp) => [stamp, utf8(String(stamp))]));
 });
 
-test("discarded intervals contain exactly the sequence numbers that were discarded", () => {
+test("discarded intervals contain exactly the sequence numbers that were discarded", async () => {
   const interval = fc.record({ from: fc.nat(20), to: fc.nat(20), keepsLocks: fc.constant(false) });
   const property = fc.property(fc.array(interval, { maxLength: 6 }), fc.nat(20), fc.nat(5), (all, lowest, length) => {
     const discards = all.reduce(withDiscard, NO_DISCARDS);
@@ -121,7 +121,7 @@ test("discarded intervals contain exactly the sequence numbers that were discard
     expect(numbers.map((n) => includes(discards.removed, n))).toEqual(expected);
     expect(affects(discards, lowest, lowest + length)).toBe(expected.includes(true));
   });
-  fc.assert(property, { numRuns: 300, seed: 2 });
+  await fc.assert(property, { numRuns: 300, seed: 2 });
 });
 
 test("the block cache stays within its size, and admits a block that is read often", () => {

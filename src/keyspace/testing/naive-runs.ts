@@ -119,7 +119,9 @@ export class NaiveRuns {
         return keys[at] ?? [];
       },
       key: () => key().slice(),
-      next: () => void at++,
+      next: () => {
+        at++;
+      },
       seek: (target) => {
         assert(!reverse, "a reverse cursor does not seek");
         for (at = 0; at < keys.length && compareBytes(key(), target) < 0;) at++;

@@ -142,7 +142,9 @@ test("job-hooks/teardown-once: each task has its own state, and is torn down aft
       emit(line, 1);
     },
     partition: (key) => Number(key === "b"),
-    reduce: (_key, _values, _emit, { state }) => void state.calls++,
+    reduce: (_key, _values, _emit, { state }) => {
+      state.calls++;
+    },
     async teardown({ state, count: add }) {
       await pause(9);
       add("calls", state.calls);

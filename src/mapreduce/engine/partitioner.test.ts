@@ -1,11 +1,11 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { rangePartitioner } from "./partitioner.ts";
 
-test("the range of a key is the number of bounds that are not behind it", () => {
+test("the range of a key is the number of bounds that are not behind it", async () => {
   const key = fc.array(fc.constantFrom(0, 1, 255), { maxLength: 6 }).map((bytes) => Uint8Array.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(key, { maxLength: 12 }), key, (bounds, one) => {
       const partitioner = rangePartitioner(bounds.toSorted(compareBytes));
       const expected = bounds.filter((bound) => compareBytes(bound, one) <= 0).length;

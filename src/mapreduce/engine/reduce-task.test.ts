@@ -2,7 +2,7 @@
  * `identityReduce` copies records of bytes itself: with the same result as the function would have. The other reduces
  * are tested in `../inline.test.ts`.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { portableCrc32 } from "../../base/crc.ts";
@@ -47,12 +47,12 @@ function sorted(
   return { output, counters };
 }
 
-test("identityReduce copies records as the function writes them", () => {
+test("identityReduce copies records as the function writes them", async () => {
   const record = fc.oneof(
     fc.uint8Array({ max: 2, maxLength: 6 }),
     fc.integer({ min: 8, max: 600 }).map((length) => Uint8Array.from({ length }, (_, i) => length + i * 7)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(record, { maxLength: 40 }), fc.constantFrom(1, 300, 100_000), (records, memoryBytes) => {
       const options = { ...defaultEngineOptions, memoryBytes, blockBytes: 50, fanIn: 2 };
       const expected = sorted((key, values, emit) => identityReduce(key, values, emit), records, options);

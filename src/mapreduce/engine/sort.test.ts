@@ -2,7 +2,7 @@
  * The sort of record numbers against a naive one, with so many keys that begin alike that each way through it is taken.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { Arena } from "./arena.ts";
@@ -11,11 +11,11 @@ import { sortRecords } from "./sort.ts";
 
 const compare = (...differences: readonly number[]): number => differences.find((one) => one !== 0) ?? 0;
 
-test("shuffle/stable-sort records are sorted by partition, by all bytes of the key, and then by age", () => {
+test("shuffle/stable-sort records are sorted by partition, by all bytes of the key, and then by age", async () => {
   const byte = fc.constantFrom(0, 1, 2, 8, 97, 98, 255);
   const key = fc.array(byte, { maxLength: 9 }).map((bytes) => Uint8Array.from(bytes));
   const record = fc.record({ key, partition: fc.integer({ min: 0, max: 2 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(record, { maxLength: 400, size: "max" }), fc.boolean(), (records, isOne) => {
       const arena = new Arena(16);
       const rows = new RecordRows();
@@ -63,22 +63,26 @@ test("shuffle/stable-sort keys that begin alike are sorted by the rest after a r
   expect([...sortRecords(arena.bytes, rows, 1)]).toEqual(expected);
 });
 
-test("shuffle/stable-sort keys with long common parts, duplicates and trailing zeros", () => {
+test("shuffle/stable-sort keys with long common parts, duplicates and trailing zeros", async () => {
   const part = fc.constantFrom("", "\0", "\0\0\0\0\0", "é", "usr/share/", "usr/share/doc/", "usr/shard/");
   const key = fc.tuple(part, part, part).map((parts) => Buffer.from(parts.join("")));
-  fc.assert(
-    fc.property(fc.array(key, { minLength: 1, maxLength: 12 }), fc.infiniteStream(fc.nat(99)), (distinct, picks) => {
-      const keys = [...picks.take(300)].map((pick) => distinct[pick % distinct.length] ?? Buffer.alloc(0));
-      const arena = new Arena(16);
-      const rows = new RecordRows();
-      for (const one of keys) {
-        const at = arena.length;
-        arena.append(one, 0, one.length);
-        rows.add(arena.bytes, at, arena.length, arena.length, 0);
-      }
-      const expected = [...keys.entries()].sort(([, a], [, b]) => compareBytes(a, b)).map(([i]) => i);
-      expect([...sortRecords(arena.bytes, rows, 1)]).toEqual(expected);
-    }),
+  await fc.assert(
+    fc.property(
+      fc.array(key, { minLength: 1, maxLength: 12 }),
+      fc.iterator(fc.nat(99), { minLength: 300 }),
+      (distinct, picks) => {
+        const keys = [...picks.take(300)].map((pick) => distinct[pick % distinct.length] ?? Buffer.alloc(0));
+        const arena = new Arena(16);
+        const rows = new RecordRows();
+        for (const one of keys) {
+          const at = arena.length;
+          arena.append(one, 0, one.length);
+          rows.add(arena.bytes, at, arena.length, arena.length, 0);
+        }
+        const expected = [...keys.entries()].sort(([, a], [, b]) => compareBytes(a, b)).map(([i]) => i);
+        expect([...sortRecords(arena.bytes, rows, 1)]).toEqual(expected);
+      },
+    ),
     { numRuns: 300 },
   );
 });

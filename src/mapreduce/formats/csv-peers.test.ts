@@ -7,7 +7,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DuckDBInstance } from "@duckdb/node-api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -29,7 +29,7 @@ print(json.dumps([rows(*case) for case in json.load(sys.stdin.buffer)]))
 `;
 
 whenInstalled(spawnSync("python3", ["-V"]).status === 0, "CSV (Debian: python3)", () => {
-  test("csv() with `raw` returns the rows that Python returns, and a bad record where Python fails", () => {
+  test("csv() with `raw` returns the rows that Python returns, and a bad record where Python fails", async () => {
     const unit = fc.constantFrom(
       '"',
       '"',
@@ -54,7 +54,7 @@ whenInstalled(spawnSync("python3", ["-V"]).status === 0, "CSV (Debian: python3)"
       splitBytes: size,
       pageBytes: size,
     });
-    const files = fc.sample(file, { seed: 1, numRuns: 5_000 * scale });
+    const files = await fc.sample(file, { seed: 1, numRuns: 5_000 * scale });
     const input = JSON.stringify(files.map(({ text, separator }) => [text, separator]));
     const output = execFileSync("python3", ["-c", python], { input, encoding: "utf8", maxBuffer: 2 ** 28 });
     const expected = JSON.parse(output) as readonly unknown[];
@@ -91,7 +91,7 @@ test("csv() and byteCsv() return the rows that DuckDB returns", async () => {
     splitBytes: size,
     pageBytes: size,
   });
-  for (const { rows, start, end, isTerminated, splitBytes, pageBytes } of fc.sample(file, {
+  for (const { rows, start, end, isTerminated, splitBytes, pageBytes } of await fc.sample(file, {
     seed: 1,
     numRuns: 200 * scale,
   })) {

@@ -1,6 +1,6 @@
 /** Record formats: however a file is cut into splits, and the splits into pages, each record comes once. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { isPlain } from "../../base/realm.ts";
@@ -18,9 +18,9 @@ import { lines, words } from "./lines.ts";
 
 const cut = fc.record({ splitBytes: fc.integer({ min: 1, max: 40 }), pageBytes: fc.integer({ min: 1, max: 40 }) });
 
-test("job-input/each-record-once job-input/line-ownership lines() gives each line once, with its offset", () => {
+test("job-input/each-record-once job-input/line-ownership lines() gives each line once, with its offset", async () => {
   const text = fc.string({ unit: fc.constantFrom("a", "\n", "\r\n", "ä", "\u{1f600}", " "), maxLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, cut, (content, { splitBytes, pageBytes }) => {
       const file = utf8(content);
       const expected = content.split("\n");
@@ -61,10 +61,10 @@ test.each([true, false])(
   },
 );
 
-test("job-input/each-record-once csv() without quoted line ends is read in splits, with the names of the first row", () => {
+test("job-input/each-record-once csv() without quoted line ends is read in splits, with the names of the first row", async () => {
   const row = fc.tuple(fc.constantFrom("a", 'b"c', "x,y", ""), fc.constantFrom("z", "ä"));
   const beginning = fc.constantFrom("", "\r\n\n", "\ufeff");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(row, { maxLength: 8 }), beginning, cut, (rows, before, { splitBytes, pageBytes }) => {
       const cell = (value: string): string => (/[",]/.test(value) ? `"${value.replaceAll('"', '""')}"` : value);
       const file = utf8(`${before}"name",n\r\n${rows.map((cells) => `${cells.map(cell).join(",")}\r\n`).join("")}`);
@@ -101,11 +101,11 @@ test("csv() reads quoted line ends, and names what is wrong", () => {
   });
 });
 
-test("job-input/each-record-once job-input/row-end csv() gives the same rows and errors however a file with quoted line ends is cut", () => {
+test("job-input/each-record-once job-input/row-end csv() gives the same rows and errors however a file with quoted line ends is cut", async () => {
   const unit = fc.constantFrom('"', '"', "\n", "\r\n", ",", "a", "ä", "\xff", '"x\ny"', '""');
   // "ÿ" is one wrong byte
   const bytes = (text: string): Uint8Array => utf8(text).filter((_, i, all) => all[i] !== 0xc3 || all[i + 1] !== 0xbf);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, maxLength: 50 }), fc.boolean(), cut, (text, header, { splitBytes, pageBytes }) => {
       const file = bytes(`${header ? "name,n\n" : ""}${text}`);
       const input = csv([], { header: header as false });
@@ -185,9 +185,9 @@ test("the CPU time of a format is linear in text that is not ASCII, also when th
     expect(cpuUs(input, "René")).toBeLessThan(20 * Math.max(5_000, cpuUs(input, "Rene")));
 });
 
-test("byteCsv() reads rows of any width, with and without quotes, in any order", () => {
+test("byteCsv() reads rows of any width, with and without quotes, in any order", async () => {
   const widths = fc.constantFrom(1, 2, 62, 63, 64, 65, 127, 128, 129, 300);
-  fc.assert(
+  await fc.assert(
     fc.property(widths, fc.array(fc.boolean(), { minLength: 1, maxLength: 4 }), (width, quoted) => {
       const rows = quoted.map((_, row) => Array.from({ length: width }, (_, i) => `${"é".repeat(row)}${i}`));
       const text = rows.map((row, i) => `${quoted[i] === true ? `"${row.join('","')}"` : row.join(",")}\n`);
@@ -250,7 +250,7 @@ test.each([3, 11, 999])("byteCsv() skips a title, and asks for another separator
   expect(() => rowsOf("Report\nname,n\nx,y\nx,z\n")).toThrow("`skip: 1`");
 });
 
-test("the scan of short fields gives the rows of the search, and marks only numbers", () => {
+test("the scan of short fields gives the rows of the search, and marks only numbers", async () => {
   const unit = fc.constantFrom(",", ",", "\n", "\r\n", "\r", '"', '"a",', "1", "23", ".", "-", "ä", "€", "😀");
   const rowsOf = (pages: readonly string[]): readonly unknown[] => {
     const seen: unknown[] = [];
@@ -266,7 +266,7 @@ test("the scan of short fields gives the rows of the search, and marks only numb
     for (const page of pages) reader.push(utf8(page));
     return seen;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, maxLength: 30 }), (text) => {
       // The first block is searched, and its short fields select the scan for the next one.
       expect(rowsOf(["a,b\n", `${text}\n`])).toEqual(rowsOf([`a,b\n${text}\n`]));
@@ -331,9 +331,9 @@ test("Slice.field() looks at its own bytes only: a page without separators takes
   expect(length).toBe(900_000);
 });
 
-test("Slice.toNumber() is what Number() says of the text", () => {
+test("Slice.toNumber() is what Number() says of the text", async () => {
   const unit = fc.constantFrom("0", "1", "5", "9", ".", "-", "e", " ");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string({ unit, maxLength: 20 }), fc.double().map(String)), (text) => {
       expect(new Slice(utf8(`x${text}y`), 1, text.length + 1).toNumber()).toBe(Number(text));
     }),
@@ -356,8 +356,8 @@ test("jsonl() skips blank lines and reports broken ones", () => {
   expect(bad).toHaveLength(1);
 });
 
-test("job-input/each-record-once fixed() gives each record once", () => {
-  fc.assert(
+test("job-input/each-record-once fixed() gives each record once", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 0, max: 12 }), cut, (size, count, pieces) => {
       const file = Uint8Array.from({ length: size * count + (size > 1 ? 1 : 0) }, (_, i) => i);
       const { records, bad } = read(fixed(size), file, pieces.splitBytes, pieces.pageBytes);
@@ -372,7 +372,7 @@ test("files() gives whole files up to a limit", () => {
   expect(read(files(), utf8("abc"), 1, 2, 2).bad).toEqual(["the file is larger than 2 bytes"]);
 });
 
-test("words() and eachWord() find what \\w+ finds, and other letters", () => {
+test("words() and eachWord() find what \\w+ finds, and other letters", async () => {
   const word = fc.constantFrom(
     "a",
     "Z9_",
@@ -383,7 +383,7 @@ test("words() and eachWord() find what \\w+ finds, and other letters", () => {
     "x".repeat(600),
     ", ".repeat(300),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string({ unit: "grapheme-ascii" }), fc.string({ unit: word, maxLength: 300 })), (line) => {
       const expected = line.match(/\w+/g) ?? [];
       expect(words(line)).toEqual(expected);

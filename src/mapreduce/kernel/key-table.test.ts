@@ -1,5 +1,5 @@
 /** The table against a map of strings, with so many keys that it grows several times. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import {
@@ -46,7 +46,7 @@ const keyOf = (table: KeyTable, row: number): string => {
   return fromUtf8(table.bytes.subarray(from, from + table.lengthOf(row)));
 };
 
-test("key-table/one-row-per-key each key has one row with its sum, also when the table has grown, and a forgotten one comes again as new", () => {
+test("key-table/one-row-per-key each key has one row with its sum, also when the table has grown, and a forgotten one comes again as new", async () => {
   const word = fc.oneof(
     fc.nat(3_000).map((n) => `w${n}`),
     fc.nat(300).map((n) => `${"long".repeat(n % 9)}word${n}`),
@@ -62,7 +62,7 @@ test("key-table/one-row-per-key each key has one row with its sum, also when the
     ),
   );
   const table = KeyTable.acquire();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word, { minLength: 1, maxLength: 9_000, size: "max" }), (keys) => {
       table.clear();
       const rows = settle(table, keys);

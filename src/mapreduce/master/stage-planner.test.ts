@@ -33,7 +33,9 @@ test("rows are held while a job waits for an executor that samples them, and unt
   let held = 0;
   const hold = (): ReturnType<NonNullable<JobStorage["hold"]>> => {
     held++;
-    const end = (): void => void held--;
+    const end = (): void => {
+      held--;
+    };
     return { end: () => Promise.resolve(end()), leave: end };
   };
   const files = [{ path: "[]", size: 9, version: "snapshot" }];

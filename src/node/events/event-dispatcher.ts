@@ -173,7 +173,12 @@ export class EventDispatcher {
     const { subscription } = delivery;
     if (subscription.type === "webhook") {
       const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
-      await callWebhook(calls, subscription, page, { signal, onSent: () => void this.counts.webhook.delivered++ });
+      await callWebhook(calls, subscription, page, {
+        signal,
+        onSent: () => {
+          this.counts.webhook.delivered++;
+        },
+      });
       return;
     }
     const beganMs = clock.monotonicMs();

@@ -37,11 +37,11 @@ async function inSession<T>(
 export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   return {
     attach: (database, table, log, column) =>
-      inSession(sql, client, database, async (it) => void (await it.subscriptions.subscribe(table, log, column))).catch(
-        (error: unknown) => {
-          throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
-        },
-      ),
+      inSession(sql, client, database, async (it) => {
+        await it.subscriptions.subscribe(table, log, column);
+      }).catch((error: unknown) => {
+        throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
+      }),
     detach: (database, log) =>
       inSession(sql, client, database, (it) => it.subscriptions.unsubscribe(log)).catch((error: unknown) => {
         if (!hasState(error, "3D000")) throw translated("remove the subscription", error); // else it was dropped

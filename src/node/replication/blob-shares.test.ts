@@ -1,5 +1,5 @@
 /** The shares of blobs on a model of a cluster. `test/sim/repair.test.ts` fills the disk of a whole node. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { DiskStatus } from "../files/disks/disk-status.ts";
 import { blobCapacity, type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
@@ -50,7 +50,7 @@ test.each<[string, NodeShape[]]>([
   expect(settle(shapes).halvings).toEqual({});
 });
 
-test("blob-shares/converges: the changes end, with as many copies and zones as before", () => {
+test("blob-shares/converges: the changes end, with as many copies and zones as before", async () => {
   const node = fc.tuple(fc.oneof(fc.constant(0), fc.nat(1_200)), fc.constantFrom("a", "b", "c", "d"), fc.nat(3));
   const zones = (nodes: readonly { zone?: string }[]): number => Math.min(3, new Set(nodes.map((n) => n.zone)).size);
   const property = fc.property(fc.array(node, { minLength: 3, maxLength: 9 }), (nodes) => {
@@ -59,5 +59,5 @@ test("blob-shares/converges: the changes end, with as many copies and zones as b
     const { holders } = settle(shapes, from);
     expect([holders.length >= 3, zones(holders)]).toEqual([true, zones(shapes)]);
   });
-  fc.assert(property, { numRuns: process.env["ALTHING_LONG"] === "1" ? 10_000 : 100, seed: 31 });
+  await fc.assert(property, { numRuns: process.env["ALTHING_LONG"] === "1" ? 10_000 : 100, seed: 31 });
 });

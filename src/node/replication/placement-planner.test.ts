@@ -1,6 +1,6 @@
 /** The planner on a model of a cluster. `test/sim/repair.test.ts` runs it on whole nodes. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import { isNearlyFull, isUsable } from "./placement-model.ts";
@@ -60,15 +60,15 @@ function checkMove({ descriptor, replicas, reason }: PlannedMove, survey: Survey
 }
 
 describe("planPlacement()", () => {
-  test("placement/converges: in any cluster the plans end, and every move is allowed", () => {
+  test("placement/converges: in any cluster the plans end, and every move is allowed", async () => {
     const numRuns = process.env["ALTHING_LONG"] === "1" ? 20_000 : 200;
     const property = fc.property(clusters, ({ nodes, tablets, factor }) => {
       new ModelCluster(nodes, tablets, factor).settle(200, checkMove);
     });
-    fc.assert(property, { numRuns, seed: 31 });
+    await fc.assert(property, { numRuns, seed: 31 });
   });
 
-  test("with enough space, every tablet with a quorum ends with all its copies, in as many zones as possible", () => {
+  test("with enough space, every tablet with a quorum ends with all its copies, in as many zones as possible", async () => {
     const property = fc.property(clusters, ({ nodes, tablets, factor }) => {
       const roomy = nodes.map((node) => ({
         ...node,
@@ -91,7 +91,7 @@ describe("planPlacement()", () => {
         expect(new Set(holders.map(({ zone }) => zone)).size).toBe(zones);
       }
     });
-    fc.assert(property, { numRuns: 100, seed: 31 });
+    await fc.assert(property, { numRuns: 100, seed: 31 });
   });
 
   test("a node that is only down keeps its replicas; a dead one is replaced in its zone", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import { nextVoterChange, type VoterCandidate } from "./voter-choice.ts";
@@ -38,8 +38,8 @@ describe("nextVoterChange()", () => {
     expect(change && [change.demote, change.promote]).toEqual(expected);
   });
 
-  test("ends with as many zones as the healthy members allow (voters/converge)", () => {
-    fc.assert(
+  test("ends with as many zones as the healthy members allow (voters/converge)", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom("a", "b", "c", "d", "e", "f"), { minLength: 5, maxLength: 20 }), (zones) => {
         let members = membersOf(zones.map((zone, i) => (i < 5 ? zone.toUpperCase() : zone)).join(" "));
         for (let steps = 0; ; steps++) {

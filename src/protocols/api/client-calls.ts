@@ -78,7 +78,9 @@ export class ClientCalls {
       if (isWatch) longPolls.add(response);
       const result = await this.#sessions.respond(
         call,
-        async ({ range, at }) => void (await this.#options.tables.require(principal, range, at)),
+        async ({ range, at }) => {
+          await this.#options.tables.require(principal, range, at);
+        },
         caller,
       );
       if (isWatch) caller.checkCall(call); // the permission may have been revoked during the wait

@@ -85,7 +85,9 @@ test("garbage in a row of a saga fails at most the request that reads it", async
         // The API turns every other error into a response.
         const failure = await damaged.until(
           answer.then(
-            () => void answered++,
+            () => {
+              answered++;
+            },
             (error: unknown) => error,
           ),
         );

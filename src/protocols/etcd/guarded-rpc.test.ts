@@ -74,6 +74,8 @@ test("access/current-before-deciding: a stream accepts a token that another node
   });
   const node = memoryAccess({ directory, guestAccess: "none" });
   await node.users.refresh();
-  directory.refresh = async () => void (await directory.update({ expect: [], changes: ahead.list("") }));
+  directory.refresh = async () => {
+    await directory.update({ expect: [], changes: ahead.list("") });
+  };
   expect(await firstLine(node, token, "watch", { create_request: { key: btoa("a") } })).toContain('"created":true');
 });

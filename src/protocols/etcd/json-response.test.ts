@@ -25,8 +25,8 @@ function inThread(pieces: readonly Uint8Array[]): string {
   return Buffer.concat([...output].filter((piece) => piece !== undefined)).toString();
 }
 
-test("jsonInSlices() gives the text of the whole message, wherever it is cut", () => {
-  fc.assert(
+test("jsonInSlices() gives the text of the whole message, wherever it is cut", async () => {
+  await fc.assert(
     fc.property(range, range, fc.constantFrom(0, 1, 30, 100_000), (first, second, unslicedBytesMax) => {
       const text = (message: Parameters<typeof jsonInSlices>[0], pieces: readonly Uint8Array[]): string =>
         Buffer.concat(runToEnd(jsonInSlices(message, pieces, new SliceMeter(1), unslicedBytesMax))).toString();

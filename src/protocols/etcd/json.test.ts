@@ -1,5 +1,5 @@
 /** The JSON of the gateway: splitting and parsing, and converting messages to JSON and back. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import type { FieldInfo } from "../../base/protobuf.ts";
@@ -28,9 +28,9 @@ describe("JsonSplitter", () => {
     return last === undefined ? values : [...values, last];
   };
 
-  it("finds the same values however the bytes are cut", () => {
+  it("finds the same values however the bytes are cut", async () => {
     const value = fc.dictionary(fc.string(), fc.oneof(fc.string(), fc.integer(), fc.constant([{}, "}"])));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { maxLength: 5 }), fc.integer({ min: 1, max: 50 }), (values, size) => {
         const text = values.map((one) => JSON.stringify(one)).join(size % 2 === 0 ? "" : "\n ");
         expect(split(text, size, 100_000).map((one) => JSON.parse(one) as unknown)).toEqual(values);
@@ -165,7 +165,7 @@ describe("fromJson()", () => {
     expect(decodeJson(m.RangeRequest, "null")).toEqual({});
   });
 
-  it("is the inverse of toJson()", () => {
+  it("is the inverse of toJson()", async () => {
     const bytes = fc.uint8Array({ maxLength: 20 }).map((one) => Buffer.from(one));
     const kv = fc.record({
       key: bytes,
@@ -175,7 +175,7 @@ describe("fromJson()", () => {
       version: fc.maxSafeNat(),
       lease: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(kv), fc.boolean(), (kvs, more) => {
         const bytesOf = m.RangeResponse.encode({ kvs, more }).slice();
         const json = JSON.stringify(toJson(m.RangeResponse, m.RangeResponse.decode(bytesOf)));

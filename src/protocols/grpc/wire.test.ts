@@ -1,6 +1,6 @@
 /** The small codecs of gRPC's wire: Status-Message, Timeout, message prefix, encodings. */
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { frameInPlace, frameMessage } from "../../wire/grpc.ts";
 import { decompressMessage, parseEncoding } from "./message.ts";
@@ -24,8 +24,8 @@ describe("encodeGrpcMessage()", () => {
     expect(encodeGrpcMessage("100% \n é")).toBe("100%25 %0A %C3%A9");
   });
 
-  it("can be percent-decoded, and is a valid header value", () => {
-    fc.assert(
+  it("can be percent-decoded, and is a valid header value", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         const wire = encodeGrpcMessage(text);
         expect(wire).toMatch(/^[\x20-\x7e]*$/);

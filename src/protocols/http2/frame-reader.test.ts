@@ -1,5 +1,5 @@
 /** The frame reader returns the same frames, however the bytes are split into chunks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { uint32 } from "../../wire/big-endian.ts";
 import { frameBytes } from "../testing/http2-peer.ts";
@@ -27,8 +27,8 @@ const frames = fc.array(
 );
 
 describe("FrameReader", () => {
-  it("returns the same frames for any chunks, without the reserved bit", () => {
-    fc.assert(
+  it("returns the same frames for any chunks, without the reserved bit", async () => {
+    await fc.assert(
       fc.property(frames, fc.array(fc.nat(600)), (list, cuts) => {
         const bytes = Buffer.concat(
           list.map((one) => frameBytes(one.type, one.flags, one.reserved ? one.id + 2 ** 31 : one.id, one.payload)),

@@ -1,5 +1,5 @@
 /** The examples of RFC 7541, appendix C, and invalid header blocks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { blockBytes } from "../testing/http2-peer.ts";
 import { ConnectionError, ErrorCode } from "./frame.ts";
@@ -183,10 +183,10 @@ describe("invalid header blocks", () => {
     expectRefused(new HpackDecoder(), hex(block));
   });
 
-  it("a cut block is rejected or is a valid shorter block, and random bytes cause no other error", () => {
+  it("a cut block is rejected or is a valid shorter block, and random bytes cause no other error", async () => {
     const whole = hex("8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf");
     for (let end = 0; end <= whole.length; end++) tolerate(whole.subarray(0, end));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => tolerate(bytes)),
       { numRuns: 3_000, seed: 7541 },
     );

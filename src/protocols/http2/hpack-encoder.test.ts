@@ -1,6 +1,6 @@
 /** Our header blocks, decoded by our own decoder and by `node:http2`, with different sizes of the peer's table. */
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Http2Rig } from "../testing/http2-rig.ts";
 import { HpackDecoder } from "./hpack-decoder.ts";
@@ -36,7 +36,7 @@ describe("HpackEncoder", () => {
     }
   });
 
-  it("writes blocks that the decoder reads correctly, for any fields in any order", () => {
+  it("writes blocks that the decoder reads correctly, for any fields in any order", async () => {
     const common = Array.from({ length: 50 }, (_, i) => wireField(`x-common-${i}`, "v".repeat(i * 5), true));
     const rare = Array.from({ length: 10 }, (_, i) => wireField(`x-rare-${i}`, "w".repeat(i * 40)));
     const all = [OK_STATUS, ...common, ...rare];
@@ -47,7 +47,7 @@ describe("HpackEncoder", () => {
           ? `x-common-${i - 1}: ${"v".repeat((i - 1) * 5)}`
           : `x-rare-${i - 51}: ${"w".repeat((i - 51) * 40)}`,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.array(fc.nat(all.length - 1), { maxLength: 8 }), { maxLength: 40 }),
         fc.option(fc.tuple(fc.nat(39), fc.constantFrom(0, 100, 4_095, 4_096, 65_536))),

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect } from "node:http2";
 import { createServer } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { CLIENT_PREFACE, FrameType } from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
@@ -57,7 +57,7 @@ describe("decodeHuffman()", () => {
   });
 
   it("decodes random strings, as node:http2 encodes them", async () => {
-    const texts = fc.sample(
+    const texts = await fc.sample(
       fc.string({ minLength: 150, maxLength: 300, unit: fc.constantFrom(...Array.from("abcdeiostu019 -./,:_~é<{")) }),
       {
         numRuns: 80,
@@ -92,8 +92,8 @@ describe("decodeHuffman()", () => {
     expect(decodeHuffman(buffer, 0, buffer.length)).toBe("\0\n\r\x16");
   });
 
-  it("never throws, and never returns more than 8 characters for 5 bytes", () => {
-    fc.assert(
+  it("never throws, and never returns more than 8 characters for 5 bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const text = decodeHuffman(bytes, 0, bytes.length);
         if (text !== undefined) expect(text.length).toBeLessThanOrEqual((bytes.length * 8) / 5);

@@ -1,11 +1,11 @@
 /** The queue compared with a simple one. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ReceiveBuffer } from "./receive-buffer.ts";
 
 describe("ReceiveBuffer", () => {
-  it("returns all bytes in order, for any sequence of pushes and shifts", () => {
-    fc.assert(
+  it("returns all bytes in order, for any sequence of pushes and shifts", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(fc.nat(40_000), fc.nat(20), fc.constant("shift" as const)), { maxLength: 20 }),
         (steps) => {

@@ -132,7 +132,11 @@ async function setUp(port: TestPort): Promise<{ readonly admin: RawClient; reado
 async function cancelled(work: Promise<unknown>, cancel: () => unknown): Promise<unknown> {
   let sqlState: unknown;
   void sqlStateOf(work).then((found) => (sqlState = found));
-  await expect.poll(async () => sqlState ?? void (await cancel()), { interval: 20 }).toBeDefined();
+  const attempt = async (): Promise<unknown> => {
+    if (sqlState === undefined) await cancel();
+    return sqlState;
+  };
+  await expect.poll(attempt, { interval: 20 }).toBeDefined();
   return sqlState;
 }
 

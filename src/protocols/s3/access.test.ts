@@ -101,7 +101,9 @@ describe("a signature", () => {
   test("s3/unknown-after-catch-up: of a key that this node has not seen yet is accepted when it has caught up", async () => {
     const key = { ...rig.admin, id: "AKIALATE" };
     const late = vi.spyOn(rig.users, "refresh");
-    late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));
+    late.mockImplementationOnce(async () => {
+      await rig.users.createKey(key.user, key);
+    });
     expect(await put({ key })).toBe(200);
     late.mockRestore();
   });

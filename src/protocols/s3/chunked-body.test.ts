@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { SignatureVerifier } from "../../wire/aws/signature.ts";
@@ -57,8 +57,8 @@ describe("a signed body", () => {
   const open = (): ChunkedBody => new ChunkedBody(nodeKernels, { signed: true, signer, trailers: false });
   const cut = fc.oneof(fc.nat({ max: 200 }), fc.integer({ min: 65_500, max: signed.length }));
 
-  test("gives its content, wherever it is cut", () => {
-    fc.assert(
+  test("gives its content, wherever it is cut", async () => {
+    await fc.assert(
       fc.property(fc.array(cut, { maxLength: 60, size: "max" }), (cuts) => {
         const chunked = open();
         expect(read(signed, cuts, chunked)).toBe("a".repeat(66_560));

@@ -6,7 +6,7 @@
 // @slow
 
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { compareBytes, concatBytes, utf8 } from "../../base/bytes.ts";
@@ -353,7 +353,7 @@ test.each(["none", "SSE-S3"])(
   "random requests have the results of the model (encryption: %s)",
   async (encryption) => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40, size: "max" }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 5, maxLength: 40, size: "max" }), async (steps) => {
         const rig = new Rig();
         const model = new Model();
         await rig.send("PUT", "/photos");

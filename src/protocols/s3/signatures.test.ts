@@ -3,7 +3,7 @@
 import { createHmac } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { type RawCall, type RawResponse, rawCall, S3Rig, withV2Urls } from "../testing/s3-rig.ts";
@@ -93,7 +93,7 @@ describe("a valid signature", () => {
       .map((parts) => `x${parts.join("").replaceAll("\u00a0", "à")}`);
     const names = ["content-disposition", "content-type", "x-amz-meta-name"];
     await fc.assert(
-      fc.asyncProperty(values, fc.constantFrom(1, 9_000), async (value, size) => {
+      fc.property(values, fc.constantFrom(1, 9_000), async (value, size) => {
         const headersOf = (text: string): Record<string, string> =>
           Object.fromEntries(names.map((name) => [name, text]));
         const put = (sent: string): Promise<string | number> =>

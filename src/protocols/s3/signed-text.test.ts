@@ -1,6 +1,6 @@
 /** Two requests that differ in a signed part, and that are both accepted, never have the same signature. */
 import { createHmac } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { S3Error } from "../../wire/aws/s3-error.ts";
@@ -58,7 +58,7 @@ describe("sigv2/unambiguous", () => {
     return { ...addressOf(path, undefined), query };
   }
 
-  test("an accepted request can be restored from its signed text, so no other has that text", () => {
+  test("an accepted request can be restored from its signed text, so no other has that text", async () => {
     // The low bytes of the last two characters are a line break and a colon.
     const hostile = textsOf("\n", "&", "=", "?", ":", "/", " ", "a", "acl", "&versionId", "x-amz-acl", "上", "为");
     const values = fc.oneof({ arbitrary: fc.constant("1"), weight: 3 }, hostile);
@@ -77,7 +77,7 @@ describe("sigv2/unambiguous", () => {
         .map(([lines, others]) => ({ ...lines, ...others })),
     });
     let accepted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(urls, (url) => {
         if (!isAccepted(url)) return;
         accepted++;
@@ -125,7 +125,7 @@ describe("sigv2/unambiguous", () => {
   });
 });
 
-test("sigv4/covers-request: URLs with the same signature have the same key and parameters", () => {
+test("sigv4/covers-request: URLs with the same signature have the same key and parameters", async () => {
   const verifier = new SignatureVerifier(nodeKernels);
   const scope = { accessKeyId: "id", day: "20130524", region: "us-east-1", time: "20130524T000000Z" };
   const claim = { ...scope, signedHeaders: ["host"], payload: UNSIGNED_PAYLOAD };
@@ -133,7 +133,7 @@ test("sigv4/covers-request: URLs with the same signature have the same key and p
   const paths = textsOf(...pieces).map((key) => ({ path: `/b/${key}`, query: "" }));
   const queries = textsOf(...pieces, "?", "%", "%FF").map((end) => ({ path: "/b/a", query: `x=${end}` }));
   const meanings = new Map<string, unknown>();
-  for (const { path, query } of fc.sample(fc.oneof(paths, queries), { seed: 1, numRuns: 5_000 })) {
+  for (const { path, query } of await fc.sample(fc.oneof(paths, queries), { seed: 1, numRuns: 5_000 })) {
     const signature = verifier.signatureOf({ method: "GET", path, query, headers: { host: "h" } }, claim, secret);
     const parameters = [...new URLSearchParams(query)].filter(([name]) => name !== "");
     const meaning = { ...addressOf(path, undefined), query: new Map(parameters) };

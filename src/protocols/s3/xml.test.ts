@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { readXml, type XmlElement } from "../../wire/aws/xml-reader.ts";
 import { element, field, quoted, type Xml, xmlDocument, xmlTime } from "../../wire/aws/xml-writer.ts";
@@ -78,7 +78,7 @@ describe("readXml()", () => {
     );
     const asText = ({ name, text: own, children }: XmlElement): unknown => [name, own, ...children.map(asText)];
     await fc.assert(
-      fc.asyncProperty(text, fc.array(tree, { maxLength: 3 }), async (value, more) => {
+      fc.property(text, fc.array(tree, { maxLength: 3 }), async (value, more) => {
         const root = await readXml(xmlDocument("A", field("T", value), more), "A");
         expect(asText(root.children[0] ?? root)).toEqual(["T", value]);
         expect(root.children).toHaveLength(1 + more.length);

@@ -13,7 +13,11 @@ it.each([{ rate }, { perKey: { rate } }])(
   async (q) => {
     const rig = new SagaRig();
     let begun = 0;
-    const call = saga("call", (ctx) => ctx.step("call", () => void begun++));
+    const call = saga("call", (ctx) =>
+      ctx.step("call", () => {
+        begun++;
+      }),
+    );
     const engine = await rig.engine([call], { queues: { q } });
     const start = () => rig.until(engine.start(call, undefined, { queue: "q", key: "k" }));
     rig.clock.wallOffsetMs += YEAR_MS;

@@ -121,7 +121,9 @@ describe("ctx.lock()", () => {
     let ready = 0;
     const batch = saga("batch", async (ctx, [own, other]: readonly [string, string]) => {
       for (let index = 0; index < 101; index++) await ctx.lock(`${own} ${index}`);
-      await ctx.step("ready", () => void ready++);
+      await ctx.step("ready", () => {
+        ready++;
+      });
       await ctx.signal("go");
       await ctx.lock(`${other} 0`);
     });

@@ -213,7 +213,9 @@ it.each([
       : Promise.resolve({ status, headers: {}, body: "a".repeat(bytes), retryAfterMs: undefined });
   };
   rig.services = { participants: new Participants({ send }, rig.clock) };
-  const go = saga("go", async (ctx) => void (await ctx.http("go", `${shop}/go`, { compensate: `${shop}/undo` })));
+  const go = saga("go", async (ctx) => {
+    await ctx.http("go", `${shop}/go`, { compensate: `${shop}/undo` });
+  });
   const engine = await rig.engine([go]);
   const run = await rig.until(engine.start(go, undefined));
   await rig.clock.advance(1_000);

@@ -40,7 +40,8 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
   scope.defer(() => inDoubt?.task.stop());
   return async () => {
     const { leader } = group;
-    const [disk, clockOffsetMs] = await Promise.all([sources.disk?.get(), leader && offsetTo?.(leader)]);
+    const offset = leader === undefined ? undefined : offsetTo?.(leader);
+    const [disk, clockOffsetMs] = await Promise.all([sources.disk?.get(), offset]);
     const isCounter = leader === group.nodeId && keyspace?.tabletCount !== 0; // a read would create the keyspace
     return {
       disk,

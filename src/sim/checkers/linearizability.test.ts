@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { History, type Operation } from "./history.ts";
@@ -131,9 +131,9 @@ describe("checkLinearizability() against a naive implementation", () => {
     ),
   });
 
-  it("agrees on random small histories of a register", () => {
+  it("agrees on random small histories of a register", async () => {
     const seen = { ok: 0, violation: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(raw, { maxLength: 7 }), (raws) => {
         const operations = raws.map(({ call, length, what }): RegisterOp => {
           const end = length === undefined ? INFINITY : call + length;
@@ -154,9 +154,9 @@ describe("checkLinearizability() against a naive implementation", () => {
     expect(Math.min(seen.ok, seen.violation)).toBeGreaterThan(200); // both responses were tested
   });
 
-  it("agrees on random small histories of the etcd-like store", () => {
+  it("agrees on random small histories of the etcd-like store", async () => {
     const seen = { ok: 0, violation: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 31 }), (seed) => {
         const operations = kvHistory(new Prng(seed), 7, 0.3, 0.15);
         const expected = isLinearizable(kvModel, operations) ? "ok" : "violation";

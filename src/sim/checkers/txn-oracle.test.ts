@@ -1,6 +1,6 @@
 /** Both transaction checkers against the definition of serializability: every order of a small history. */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { levels } from "./anomalies.ts";
@@ -115,9 +115,9 @@ function historyOf<Op>(
 }
 
 describe("the checkers on arbitrary responses", () => {
-  it.each(["serializable", "strict-serializable"] as const)("lists: agrees with every order, %s", (level) => {
+  it.each(["serializable", "strict-serializable"] as const)("lists: agrees with every order, %s", async (level) => {
     const seen = { ok: 0, violation: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(anyHistory, (raws) => {
         const history = historyOf(raws, ({ key, isWrite, saw }, value): AppendOp => {
           // Most lists are in order, because otherwise nearly no history would be serializable.
@@ -135,9 +135,9 @@ describe("the checkers on arbitrary responses", () => {
 
   it.each(["serializable", "strict-serializable"] as const)(
     "registers: reports only histories that have no order, %s",
-    (level) => {
+    async (level) => {
       const seen = { ok: 0, right: 0, missed: 0 };
-      fc.assert(
+      await fc.assert(
         fc.property(anyHistory, (raws) => {
           const history = historyOf(
             raws,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { type CrashDamage, DiskImage, PAGE_BYTES } from "./disk-image.ts";
@@ -18,13 +18,13 @@ function filled(length: number, byte: number): Uint8Array {
 }
 
 describe("DiskImage", () => {
-  it("equals a plain array under writes and truncations", () => {
+  it("equals a plain array under writes and truncations", async () => {
     const op = fc.oneof(
       fc.record({ write: fc.uint8Array({ minLength: 1, maxLength: 300 }), at: fc.nat(2 * PAGE_BYTES) }),
       fc.record({ truncate: fc.nat(2 * PAGE_BYTES) }),
       fc.constant({ sync: true }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(op, { maxLength: 30, size: "max" }), (ops) => {
         const image = new DiskImage();
         let twin = new Uint8Array(0);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { minimize } from "./delta-debugging.ts";
 
@@ -7,7 +7,7 @@ const always = (): boolean => true;
 describe("minimise()", () => {
   it("finds a failing subset in which every item is needed, in the original order", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(fc.nat(40), { maxLength: 24 }),
         fc.array(fc.array(fc.nat(40))),
         async (items, causes) => {

@@ -1,5 +1,5 @@
 /** Inference and decoding, with files in memory. Statements are in `server/sql-file-columns.test.ts`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { fileOf } from "../../formats/testing/parquet-files.ts";
@@ -93,14 +93,16 @@ test.each([
   "the type that inferColumns() chooses for %s accepts every sampled value of a type",
   async (format, kinds) => {
     const columns = [...kinds, fc.oneof(...kinds)].map((kind) => fc.array(kind, { minLength: 1, maxLength: 3 }));
-    const property = fc.asyncProperty(fc.oneof(...columns), async (texts) => void (await inferredType(format, texts)));
+    const property = fc.property(fc.oneof(...columns), async (texts) => {
+      await inferredType(format, texts);
+    });
     await fc.assert(property, { numRuns: 2_000 });
   },
 );
 
 test.each(["csv", "json"] as const)("an inferred float8 of %s keeps every digit of an amount", async (format) => {
   const amounts = fc.stringMatching(/^-?[1-9]\d{11,14}\.\d[1-9]$/, { size: "max" });
-  const property = fc.asyncProperty(amounts, async (text) => {
+  const property = fc.property(amounts, async (text) => {
     if ((await inferredType(format, [text])) !== "float8") return;
     expect([Number(text).toFixed(2), String(Number(text))].includes(text) || isTie(text)).toBe(true);
   });
@@ -111,7 +113,7 @@ test.each(["csv", "json"] as const)("an inferred float8 of %s keeps every digit 
 const isTie = (amount: string): boolean => Number(amount).toFixed(10) === `${amount}50000000`;
 
 test("inferColumns() chooses float8 for the usual texts of any float8", async () => {
-  const property = fc.asyncProperty(fc.double({ noNaN: true, noDefaultInfinity: true }), async (value) => {
+  const property = fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), async (value) => {
     expect(await inferredType("csv", [value.toExponential(), value.toExponential(16)])).toBe("float8");
   });
   await fc.assert(property, { numRuns: 500 });

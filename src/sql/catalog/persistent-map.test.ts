@@ -1,11 +1,11 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { IntegerMap, StringMap } from "./persistent-map.ts";
 
 const key = fc.oneof(fc.nat(40), fc.nat(0xffff_ffff), fc.constantFrom(0x8000_0000, 0xffff_fffe, 0xffff_ffff));
 const batches = fc.array(fc.array(fc.tuple(key, fc.option(fc.nat(3), { nil: undefined }))));
 
-test("IntegerMap: each version keeps its entries, and knows how it differs from any other", () => {
+test("IntegerMap: each version keeps its entries, and knows how it differs from any other", async () => {
   const property = fc.property(batches, (all) => {
     const versions = [{ map: new IntegerMap<string>(), model: new Map<number, string | undefined>() }];
     for (const changes of all) {
@@ -28,7 +28,7 @@ test("IntegerMap: each version keeps its entries, and knows how it differs from 
       }
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 50 });
+  await fc.assert(property, { seed: 1, numRuns: 50 });
 });
 
 test("StringMap keeps keys with the same hash apart", () => {

@@ -6,7 +6,11 @@ import { MemoryServer } from "../session/testing/memory-server.ts";
 
 async function setUp(clusterMs = 1_000) {
   const events: ObservedEvent[] = [];
-  const observer = { observe: (event: ObservedEvent) => void (event.type === "slow-statement" && events.push(event)) };
+  const observer = {
+    observe: (event: ObservedEvent) => {
+      if (event.type === "slow-statement") events.push(event);
+    },
+  };
   const memory = new MemoryServer([], { observer, slowStatementMs: () => clusterMs });
   const [a, b] = [await memory.connect(), await memory.connect()];
   await a.run("create table t (id int primary key, v text); insert into t values (1, '')");

@@ -15,7 +15,9 @@ const TABLES = `create table org (id int primary key, name text);
   insert into item select i, i % 2, array[i] from generate_series(1, 300) i`;
 
 const memory = new MemoryServer();
-beforeAll(async () => void (await (await memory.connect()).run(TABLES)));
+beforeAll(async () => {
+  await (await memory.connect()).run(TABLES);
+});
 
 describe.each([
   ["on the gateway", 1_000_000],

@@ -15,7 +15,13 @@ async function observed(setup: string, sql: string): Promise<{ result: string; p
       return new Promise((resolve) => resolve(packStatements(text)));
     },
   };
-  const client = await new MemoryServer([], { parser, pause: () => Promise.resolve(void seen.pauses++) }).connect();
+  const client = await new MemoryServer([], {
+    parser,
+    pause: () => {
+      seen.pauses++;
+      return Promise.resolve();
+    },
+  }).connect();
   await client.run(setup);
   [seen.pauses, seen.parsed] = [0, []];
   seen.result = (await client.run(sql)).at(-1) ?? "";

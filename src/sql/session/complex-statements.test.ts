@@ -12,7 +12,14 @@ const nulls = (depth: number): string => nested(depth, "a", (e) => `nullif(${e},
 async function connect() {
   const server = new MemoryServer();
   const seen = { pauses: 0 };
-  const client = await server.connect(server.newServer(2, { pause: () => Promise.resolve(void seen.pauses++) }));
+  const client = await server.connect(
+    server.newServer(2, {
+      pause: () => {
+        seen.pauses++;
+        return Promise.resolve();
+      },
+    }),
+  );
   await client.run("create table t (id int primary key, a int, b int); create index on t (a, b)");
   return { server, client, seen };
 }

@@ -45,7 +45,14 @@ describe("an INSERT in chunks", () => {
 test("a large statement that is prepared has turns for other work around its planning, and runs with the catalog of its execution", async () => {
   const server = new MemoryServer();
   let pauses = 0;
-  const client = await server.connect(server.newServer(2, { pause: () => Promise.resolve(void pauses++) }));
+  const client = await server.connect(
+    server.newServer(2, {
+      pause: () => {
+        pauses++;
+        return Promise.resolve();
+      },
+    }),
+  );
   const { session } = client;
   await client.run("CREATE TABLE t (n int, b text DEFAULT 'old')");
   const values = Array.from({ length: 3_000 }, (_, i) => i);

@@ -100,7 +100,10 @@ export class PointRunner implements PointFrame {
   run(call: PointCall): PointResult {
     const { statement, block, catalog } = call;
     if (!allowsPoints(block, catalog) || (statement.isWriting && block.isReadOnly)) return undefined;
-    if (statement.skips > 0) return void statement.skips--;
+    if (statement.skips > 0) {
+      statement.skips--;
+      return;
+    }
     this.#caller = undefined;
     return this.#begin(call);
   }
@@ -312,7 +315,10 @@ export class PointRunner implements PointFrame {
       waiter.wait(call.block.transaction.lockMs, this.#resumed);
       return this.#suspended().then((isReady) => (isReady ? this.#runLocal(call, waiter) : undefined));
     }
-    if (draw === undefined) return void (isMiss && recordMiss(call.statement));
+    if (draw === undefined) {
+      if (isMiss) recordMiss(call.statement);
+      return;
+    }
     return this.#interruptibly(draw.value, (value) => {
       this.#session.drawnValues.add(draw.storage, value);
       this.#discard();

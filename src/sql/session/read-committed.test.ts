@@ -259,8 +259,9 @@ describe("lock-order/spare-locks: a statement that starts again", () => {
     await a.run(`begin; ${COUNT}`);
     link.readsNow = false;
     let requests = 0;
-    link.onSend = (request) =>
-      void (requestedLocks(request).some(({ strength }) => strength === "no-key-update") && requests++);
+    link.onSend = (request) => {
+      if (requestedLocks(request).some(({ strength }) => strength === "no-key-update")) requests++;
+    };
     const running = b.start("begin; update post set n = n + 1 where id < 2");
     await server.cluster.pass(30);
     const before = requests;

@@ -24,7 +24,9 @@ describe("a point query on a node that does not lead", () => {
   test("needs one request, and leaves its errors and a tablet's failure to the general executor", async () => {
     const { server, link, read } = await setUp();
     let requests = 0;
-    link.onSend = () => void requests++;
+    link.onSend = () => {
+      requests++;
+    };
     expect([await server.until(read()), requests]).toEqual(["5", 1]);
     expect(await server.until(read(0))).toBe("22012 division by zero");
     requests = 0;

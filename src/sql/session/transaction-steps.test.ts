@@ -104,7 +104,10 @@ test.each([
 test("a small transaction takes no turn of the node for itself, and one with many small statements leaves some to others", async () => {
   const server = new MemoryServer();
   let pauses = 0;
-  const pause = (): Promise<void> => Promise.resolve(void pauses++);
+  const pause = (): Promise<void> => {
+    pauses++;
+    return Promise.resolve();
+  };
   const session = await server.connect(server.newServer(2, { pause }));
   const transactions = transactionsOf("threads", server.cluster.newGateway());
   const withoutPrograms = await server.connect(server.newServer(3, { pause, transactions }));

@@ -1,5 +1,5 @@
 /** The external sort against `Array.sort`, with buffers down to one record. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { ExternalSort, type SortedRecords } from "./external-sort.ts";
@@ -13,7 +13,7 @@ test("external-sort/stable: returns all records in order, again, and frees its f
   const sizes = fc.record({ sortBytes: fc.constantFrom(1, 100, 1e6), sortFanIn: fc.constantFrom(1, 3, 128) });
   const keys = fc.array(key, { maxLength: 300, size: "max" });
   await fc.assert(
-    fc.asyncProperty(keys, key, sizes, async (suffixes, prefix, batchSizes) => {
+    fc.property(keys, key, sizes, async (suffixes, prefix, batchSizes) => {
       let heldBytes = 0;
       const files = new SpillFiles(undefined, (bytes) => (heldBytes += bytes));
       const sort = new ExternalSort({ files, batchSizes, pause: () => Promise.resolve() });

@@ -510,7 +510,13 @@ export class SqlStatement implements StatementWrites {
   async getUnlocked(keys: readonly Uint8Array[], at?: Timestamp): Promise<{ values: StoredValues; at: Timestamp }> {
     await this.timestamp(); // sql-txn/statement-snapshot: it must precede the statement's writes
     const { isLatest } = this.#context;
-    const step = { type: "read", keys, isLatest, ...(at && { at }), ...this.#undecidedLimit(keys) } as const;
+    const step = {
+      type: "read",
+      keys,
+      isLatest,
+      ...(at !== undefined && { at }),
+      ...this.#undecidedLimit(keys),
+    } as const;
     const result = await this.#context.run(step);
     assert(result.type === "values" && result.at !== undefined, "a read returns values and their timestamp");
     return { values: result.values, at: result.at };

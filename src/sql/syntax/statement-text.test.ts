@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 import { loadParser, parseStatements } from "./parse-statement.ts";
 import { redactedStatement } from "./statement-text.ts";
@@ -37,7 +37,7 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
     "alter table t alter c set data type s.ty using a = b, add d int",
   ])("keeps %j", (text) => expect(redactedStatement(text)).toBe(text));
 
-  it("agrees with PostgreSQL's scanner on what is inside a string, wherever the text is truncated", () => {
+  it("agrees with PostgreSQL's scanner on what is inside a string, wherever the text is truncated", async () => {
     const pieces = ["'", "'", "e'", "\\", "$$", "$é$", "/*", "*/", "--", "\n", "\u2028", "\u00a0", " ", "||", '"'];
     const texts = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(""));
     const isInString = (text: string): boolean => {
@@ -54,7 +54,7 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
       strings++;
       expect(redactedStatement(text) + redactedStatement(text.slice(0, -1))).not.toContain("Q");
     });
-    fc.assert(property, { numRuns: 3_000, seed: 1 });
+    await fc.assert(property, { numRuns: 3_000, seed: 1 });
     expect(strings).toBeGreaterThan(100);
   });
 });

@@ -1,5 +1,5 @@
 /** Keys sort as values do, and rows return what they got. Over values of all types. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
@@ -27,9 +27,9 @@ describe("encodeKey()", () => {
 
   it.each(types)(
     "sql-key/byte-order, sql-key/canonical: sorts %s as compare() does, with another column behind it",
-    (name, type) => {
+    async (name, type) => {
       const value = fc.option(valuesOf(name), { freq: 20 });
-      fc.assert(
+      await fc.assert(
         fc.property(
           value,
           value,
@@ -52,8 +52,8 @@ describe("encodeKey()", () => {
 });
 
 describe("compare(), keyOf()", () => {
-  it.each(types)("agree on which values of %s are equal", (name, type) => {
-    fc.assert(
+  it.each(types)("agree on which values of %s are equal", async (name, type) => {
+    await fc.assert(
       fc.property(valuesOf(name), valuesOf(name), (a, b) => {
         const keys = new Set([type.keyOf(a), type.keyOf(b)]);
         expect(keys.size === 1).toBe(type.compare(a, b) === 0);
@@ -65,8 +65,8 @@ describe("compare(), keyOf()", () => {
 
 describe("binaryOf(), readBinary(), textOf(), parse()", () => {
   const environment = testEnvironment();
-  it.each(types)("give each value of %s back", (name, type) => {
-    fc.assert(
+  it.each(types)("give each value of %s back", async (name, type) => {
+    await fc.assert(
       fc.property(valuesOf(name), (value) => {
         const isReadable =
           !(typeof value === "string" && value.includes("\0")) &&
@@ -82,8 +82,8 @@ describe("binaryOf(), readBinary(), textOf(), parse()", () => {
 
   const byte = fc.oneof(fc.constantFrom(0, 1, 0x40, 0x7f, 0x80, 0xff), fc.nat(255));
   const changes = fc.array(fc.tuple(fc.nat(200), byte), { minLength: 1, maxLength: 3 });
-  it.each(types)("accept changed bytes of %s only if the value can be dumped and restored", (name, type) => {
-    fc.assert(
+  it.each(types)("accept changed bytes of %s only if the value can be dumped and restored", async (name, type) => {
+    await fc.assert(
       fc.property(valuesOf(name), changes, (value, changed) => {
         const bytes = type.binaryOf(value, environment).slice();
         for (const [at, to] of changed) bytes[at % bytes.length] = to;
@@ -121,9 +121,9 @@ describe("binaryOf(), readBinary(), textOf(), parse()", () => {
 });
 
 describe("RowReader", () => {
-  it("returns each column alone, in any order", () => {
+  it("returns each column alone, in any order", async () => {
     const row = fc.tuple(...types.map(([name]) => fc.option(valuesOf(name), { freq: 4 })));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(row, { minLength: 1, maxLength: 3 }), fc.constantFrom(1, 7, 300), (rows, step) => {
         const columns = types.map(([, type], i): StoredColumn => ({ id: 1 + i * step, type, missing: null }));
         const reader = new RowReader(columns, builtinTypes);

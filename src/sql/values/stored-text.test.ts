@@ -1,7 +1,7 @@
 /** The encoders that skip values, against those that do not. */
 // @slow
 import { isUtf8 } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { ByteWriter, utf8 } from "../../base/bytes.ts";
 import { encodeKey, putStoredKey } from "./key-codec.ts";
@@ -62,7 +62,7 @@ test.each([
   ["timestamp", [], [...stamps, "2000-01-01 00:00:01"]],
   ["timestamp", ["1"], stamps],
   ["timestamptz", [], stamps.flatMap((stamp) => [`${stamp}+00`, `${stamp}-15`])],
-])("stored-text/same-bytes: %s%j", (name, modifiers, samples) => {
+])("stored-text/same-bytes: %s%j", async (name, modifiers, samples) => {
   const [type, environment] = [typeOf(name), testEnvironment()];
   const typmod = modifiers.length === 0 ? -1 : (type.typmodOf?.(modifiers) ?? -1);
   const converts = (text: string): boolean => {
@@ -74,7 +74,7 @@ test.each([
   };
   expect(samples.filter(converts)).not.toEqual([]);
   const edit = fc.tuple(fc.nat(40), fc.nat(1), fc.constantFrom("", ..."01369.-+: eAé€".split(""), "😀"));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...samples), edit, (text, [position, removed, added]) => {
       const at = position % (text.length + 1);
       converts(text.slice(0, at) + added + text.slice(at + removed));
@@ -102,30 +102,33 @@ test("stored-text/same-bytes: a uuid with a byte above ASCII is declined", () =>
   expect(textConverter(typeOf("uuid"), -1)?.(text, 0, 36, new Uint8Array(64), 0)).toBe(DECLINED);
 });
 
-test.each(["int4", "oid", "time", "int8", "text", "bpchar", "uuid"])("putStoredKey equals encodeKey for %s", (name) => {
-  const type = typeOf(name);
-  let count = 0;
-  fc.assert(
-    fc.property(arbitraryValues[name] ?? fc.constant(null), fc.boolean(), (value, isDescending) => {
-      const [column, row, out] = [
-        { type, isDescending, areNullsFirst: false },
-        stored(value, type),
-        new Uint8Array(99),
-      ];
-      const end = putStoredKey(column, Uint8Array.from([9, ...row, 9]), 1, 1 + row.length, out, 2);
-      if (end >= 0) expect(out.subarray(2, end)).toEqual(encodeKey([value], [column], builtinTypes));
-      count += Number(end >= 0);
-    }),
-    runs,
-  );
-  expect(count).toBeGreaterThan(0);
-});
+test.each(["int4", "oid", "time", "int8", "text", "bpchar", "uuid"])(
+  "putStoredKey equals encodeKey for %s",
+  async (name) => {
+    const type = typeOf(name);
+    let count = 0;
+    await fc.assert(
+      fc.property(arbitraryValues[name] ?? fc.constant(null), fc.boolean(), (value, isDescending) => {
+        const [column, row, out] = [
+          { type, isDescending, areNullsFirst: false },
+          stored(value, type),
+          new Uint8Array(99),
+        ];
+        const end = putStoredKey(column, Uint8Array.from([9, ...row, 9]), 1, 1 + row.length, out, 2);
+        if (end >= 0) expect(out.subarray(2, end)).toEqual(encodeKey([value], [column], builtinTypes));
+        count += Number(end >= 0);
+      }),
+      runs,
+    );
+    expect(count).toBeGreaterThan(0);
+  },
+);
 
-test.each([1, 254])("RowBuilder equals encodeRow, with ids from %i", (first) => {
+test.each([1, 254])("RowBuilder equals encodeRow, with ids from %i", async (first) => {
   const columns = [0, 1, 2].map((i) => ({ id: first + i, type: typeOf("text"), missing: null }));
   const builder = new RowBuilder(columns, 1_000);
   const lengths = fc.array(fc.option(fc.constantFrom(0, 1, 127, 128)), { minLength: 3, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(lengths, (row) => {
       const values = row.map((length, i) => (length === null ? null : String(i).repeat(length)));
       let at = builder.begin(values.filter((value) => value !== null).length);

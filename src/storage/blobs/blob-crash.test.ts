@@ -5,7 +5,7 @@
  */
 // @slow
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
@@ -340,7 +340,7 @@ describe("blobs with power failures", () => {
     timeout: 3_600_000,
   }, async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 30, maxLength: 100, size: "max" }),
         fc.constantFrom(8_192, 16_384, 65_536),
         run,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { blobIdText } from "./blob-id.ts";
 import { BlobIndex, INDEX_PARTS, type IndexEntry } from "./blob-index.ts";
@@ -16,9 +16,9 @@ const entry = fc.record({
   slot: fc.nat({ max: 16_383 }),
 });
 
-test("BlobIndex equals a map, also when its parts have grown many times", () => {
+test("BlobIndex equals a map, also when its parts have grown many times", async () => {
   const step = fc.oneof({ weight: 3, arbitrary: entry }, { weight: 2, arbitrary: id });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 6_000, size: "max" }), (steps) => {
       const index = new BlobIndex();
       const model = new Map<string, IndexEntry>();

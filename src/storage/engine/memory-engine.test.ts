@@ -2,7 +2,7 @@
  * The memory engine: the conformance suite, and tests of its own for crashes, bit rot, compaction, and full and failing
  * disks.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -47,7 +47,7 @@ describe("MemoryEngine after a crash", () => {
       maxLength: 4,
     });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.tuple(batch, fc.integer({ min: 0, max: 9 })), { minLength: 1, maxLength: 12 }),
         fc.nat(),
         async (steps, seed) => {

@@ -4,7 +4,7 @@
  * order must be right; only the tail may be missing. Groups 1 to 3 write entries, groups 4 and 5 slots.
  */
 // @slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hasCode } from "../../base/errors.ts";
 import { type GroupId, groupId, logIndex } from "../../base/ids.ts";
@@ -251,7 +251,7 @@ async function run(steps: readonly Step[], segmentBytes: number): Promise<void> 
 describe("a log with power failures", () => {
   it("returns all acknowledged records in order, and no others", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 40, maxLength: 100, size: "max" }),
         fc.constantFrom(4_096, 8_192, 16_384),
         run,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, timestamp } from "../../base/timestamp.ts";
@@ -11,8 +11,8 @@ const key = fc.stringMatching(/^[a-cé]{1,2}$/);
 const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
 
 describe("splitWork()", () => {
-  it("puts every key and every piece of a range into exactly one part, and has one anchor", () => {
-    fc.assert(
+  it("puts every key and every piece of a range into exactly one part, and has one anchor", async () => {
+    await fc.assert(
       fc.property(
         fc.array(key, { maxLength: 4 }),
         fc.uniqueArray(key, { maxLength: 6 }),

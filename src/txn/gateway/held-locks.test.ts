@@ -38,7 +38,7 @@ describe("HeldLocks", () => {
     },
   );
 
-  test("held-locks/first-grant: keeps the first grant of each key and its greatest strength, over any mix of grants and savepoints", () => {
+  test("held-locks/first-grant: keeps the first grant of each key and its greatest strength, over any mix of grants and savepoints", async () => {
     const granted = fc.record({
       type: fc.constant("take" as const),
       key: fc.constantFrom("a", "b", "c"),
@@ -48,7 +48,7 @@ describe("HeldLocks", () => {
     });
     const dropped = fc.record({ type: fc.constant("drop" as const), count: fc.nat(3) });
     const steps = fc.array(fc.oneof({ weight: 5, arbitrary: granted }, dropped), { maxLength: 30, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (list) => {
         const locks = new HeldLocks();
         let grants: Grant[] = [];

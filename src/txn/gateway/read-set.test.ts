@@ -12,9 +12,9 @@ const range = fc
   .map(({ from, length, isOpen }): KeyRange => ({ from: at(from), to: isOpen ? undefined : at(from + length) }));
 const keys = Array.from({ length: 256 }, (_, byte) => at(byte));
 
-test("read-set/covers-all: covers every key that was read, in few ranges that do not touch, however many there were", () => {
+test("read-set/covers-all: covers every key that was read, in few ranges that do not touch, however many there were", async () => {
   const ranges = fc.array(range, { maxLength: 40, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 9 }), ranges, (spansMax, list) => {
       const set = new ReadSet(spansMax);
       for (const each of list) set.add(each);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -33,8 +33,8 @@ function respond({ request }: SendEffect, store: ReadonlyMap<string, string>, ro
 }
 
 describe("ScanCursor", () => {
-  it("returns the same as a plain map, over any tablets, in both directions, with own writes (scan-cursor/key-order, scan-cursor/exact-coverage)", () => {
-    fc.assert(
+  it("returns the same as a plain map, over any tablets, in both directions, with own writes (scan-cursor/key-order, scan-cursor/exact-coverage)", async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           store: fc.dictionary(key, fc.string({ maxLength: 2 }), { maxKeys: 12 }),

@@ -1,5 +1,5 @@
 /** A gateway's synchronous responses against those with messages, and its checks at the boundaries of their batches. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
@@ -50,7 +50,7 @@ test("two transactions get the same results whether their gateway leads the tabl
     { maxLength: 14, size: "max" },
   );
   await fc.assert(
-    fc.asyncProperty(steps, async (list) => {
+    fc.property(steps, async (list) => {
       const play = async (isLocal: boolean): Promise<readonly unknown[]> => {
         const cluster = new MemoryCluster(["n"]);
         cluster.link.readsNow = isLocal;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
@@ -24,8 +24,8 @@ const op: fc.Arbitrary<Op> = fc.oneof(
 );
 
 describe("WriteBuffer", () => {
-  it("is what it was after rolling back to a position, and shows what it was at an earlier one (write-buffer/rollback, write-buffer/stable-position)", () => {
-    fc.assert(
+  it("is what it was after rolling back to a position, and shows what it was at an earlier one (write-buffer/rollback, write-buffer/stable-position)", async () => {
+    await fc.assert(
       fc.property(fc.array(op, { maxLength: 40, size: "max" }), (ops) => {
         const buffer = new WriteBuffer();
         let log: Extract<Op, { readonly type: "put" }>[] = [];
@@ -80,8 +80,8 @@ describe("WriteBuffer", () => {
 });
 
 describe("ReadSet", () => {
-  it("covers everything that was added, in order, and stays within its limit (read-set/covers-all)", () => {
-    fc.assert(
+  it("covers everything that was added, in order, and stays within its limit (read-set/covers-all)", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(key, fc.option(key, { nil: undefined })), { maxLength: 40, size: "max" }),
         fc.integer({ min: 1, max: 6 }),

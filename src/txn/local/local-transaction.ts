@@ -296,7 +296,8 @@ export class LocalTransaction implements LocalCalls {
       queueMicrotask(() => this.#waited(result, resume));
     };
     if (blockedOn === undefined) return again(undefined);
-    if (blockedOn.type !== "lock") return this.#owner.waitFor(at ? { ...blockedOn, at } : blockedOn, false, again);
+    if (blockedOn.type !== "lock")
+      return this.#owner.waitFor(at === undefined ? blockedOn : { ...blockedOn, at }, false, again);
     this.#owner.runEffects(state.releaseSpareLocks()); // lock-order/spare-locks
     tablet.setFollowing(state.id, true);
     this.#owner.waitFor({ ...blockedOn, waitMs }, true, again);

@@ -2,7 +2,7 @@
  * Row locks: PostgreSQL's conflict table, queue order, upgrades, pins; and random histories against a simple model of
  * the queue.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { timestamp } from "../../base/timestamp.ts";
 import { combineStrengths, strengthCovers, strengthsConflict } from "../lock-strength.ts";
@@ -261,7 +261,7 @@ describe("LockTable", () => {
     expect([...rig.table.transactions()]).toEqual([A]);
   });
 
-  test("random histories: invariants hold, every request is served in the end, and nothing is left", () => {
+  test("random histories: invariants hold, every request is served in the end, and nothing is left", async () => {
     const strength = fc.constantFrom(...lockStrengths);
     const turnMs = fc.constantFrom(undefined, undefined, undefined, 10);
     const step = fc.oneof(
@@ -279,7 +279,7 @@ describe("LockTable", () => {
       { weight: 1, arbitrary: fc.record({ type: fc.constant("unpin" as const), who: fc.nat(4), key: fc.nat(1) }) },
     );
     let waited = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
         const rig = new Rig();
         const { table } = rig;

@@ -53,7 +53,9 @@ test("reads a key once for a request that is queued behind many others", () => {
   const [key, state] = [utf8("k"), new NaiveTablet()];
   const unexpected = (): never => expect.unreachable();
   let reads = 0;
-  state.row = () => void reads++;
+  state.row = () => {
+    reads++;
+  };
   const stuck = new StuckTransactions({ machine: { query: unexpected, state }, suspect: unexpected });
   const blockers = intents.map(({ transaction }) => ({ transaction, key, anchor: undefined }));
   stuck.blocked(1, [...blockers, ...blockers.slice(0, 1).map((one) => ({ ...one, key: utf8("other") }))], 0);

@@ -1,5 +1,5 @@
 /** The bytes of commands, results and rows: decoding returns what was encoded, and other bytes are rejected. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { groupId, term } from "../../base/ids.ts";
@@ -149,8 +149,8 @@ function normal(given: TabletCommand<Write>): unknown {
 }
 
 describe("codecs", () => {
-  test("decodeCommand() is inverse to encodeCommand()", () => {
-    fc.assert(
+  test("decodeCommand() is inverse to encodeCommand()", async () => {
+    await fc.assert(
       fc.property(command, (given) => {
         expect(plain(decodeCommand(encodeCommand(given)))).toEqual(normal(given));
       }),
@@ -158,8 +158,8 @@ describe("codecs", () => {
     );
   });
 
-  test("decodeCommand() throws BytesError for a shortened command, and for extra bytes", () => {
-    fc.assert(
+  test("decodeCommand() throws BytesError for a shortened command, and for extra bytes", async () => {
+    await fc.assert(
       fc.property(command, (given) => {
         const bytes = encodeCommand(given);
         for (let length = 0; length < bytes.length; length += 1 + Math.floor(bytes.length / 20)) {
@@ -172,8 +172,8 @@ describe("codecs", () => {
     expect(() => decodeCommand(Uint8Array.of(200))).toThrow(BytesError);
   });
 
-  test("decodeResult() is inverse to encodeResult()", () => {
-    fc.assert(
+  test("decodeResult() is inverse to encodeResult()", async () => {
+    await fc.assert(
       fc.property(result, (given) => {
         expect(decodeResult(encodeResult(given))).toEqual(given);
       }),
@@ -182,14 +182,14 @@ describe("codecs", () => {
     expect(() => decodeResult(Uint8Array.of(99))).toThrow(BytesError);
   });
 
-  test("rows: intents and records are decoded as they were, and a split moves records with their anchors", () => {
+  test("rows: intents and records are decoded as they were, and a split moves records with their anchors", async () => {
     const stored = fc.option(fc.uint8Array({ minLength: 1, maxLength: 20 }), { nil: undefined });
     const intent: fc.Arbitrary<Intent> = fc.record({ transaction: id, attempt, at, anchor: key, stored });
     const record: fc.Arbitrary<TransactionRecord> = fc.record({
       anchor: key,
       state: fc.oneof(decision, fc.record({ type: fc.constant("staging" as const), attempt, at, keys })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(intent, record, id, key, (givenIntent, givenRecord, transaction, border) => {
         expect(decodeIntent(encodeIntent(givenIntent))).toEqual(givenIntent);
         const tablet = new NaiveTablet();
@@ -203,8 +203,8 @@ describe("codecs", () => {
     );
   });
 
-  test("transaction ids: text, bytes and row key agree, and sort by age", () => {
-    fc.assert(
+  test("transaction ids: text, bytes and row key agree, and sort by age", async () => {
+    await fc.assert(
       fc.property(id, id, (a, b) => {
         const out = new ByteWriter();
         encodeTransactionId(out, a);

@@ -11,7 +11,7 @@
  * - READ COMMITTED: each read equals the state at its statement.
  * - All levels: what was seen under a lock is unchanged at the commit, and absent keys were absent.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -361,9 +361,9 @@ function newestBefore(committed: readonly Committed[], name: string, at: Timesta
   return Math.max(0, ...committed.filter((each) => each.at < at && each.writes.has(name)).map((each) => each.at));
 }
 
-test("transactions of all levels keep their guarantees, whatever happens to the log and its leaders", () => {
+test("transactions of all levels keep their guarantees, whatever happens to the log and its leaders", async () => {
   const total = { committed: 0, rejected: 0, unknown: 0, elections: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const history = new History(seed);
       history.run(150);

@@ -397,7 +397,9 @@ describe("TabletServer: locks", () => {
       const { server, group } = leader;
       await teller.on(group.nodeId, async ({ ports }) => {
         let responses = 0;
-        const cancel = server.handle(lockOf(waiter, "a"), 1_000, () => void responses++);
+        const cancel = server.handle(lockOf(waiter, "a"), 1_000, () => {
+          responses++;
+        });
         expect(server.status()).toMatchObject({ locks: 1, waiting: 1 });
         cancel();
         expect(server.status()).toMatchObject({ locks: 1, waiting: 0 });

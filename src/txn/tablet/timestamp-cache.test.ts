@@ -1,5 +1,5 @@
 /** The timestamp cache against a list of all reads. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
@@ -46,7 +46,7 @@ describe("TimestampCache", () => {
     expect(stamps.low).toBeLessThan(219);
   });
 
-  test("timestamp-cache/never-forgets, timestamp-cache/monotonic: never below what was read, whatever was dropped", () => {
+  test("timestamp-cache/never-forgets, timestamp-cache/monotonic: never below what was read, whatever was dropped", async () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant("key" as const), key: fc.nat(20).map((n) => n * 3), at: fc.nat(200) }),
       fc.record({
@@ -58,7 +58,7 @@ describe("TimestampCache", () => {
       fc.record({ type: fc.constant("open" as const), from: fc.nat(20).map((n) => n * 3), at: fc.nat(200) }),
       fc.record({ type: fc.constant("low" as const), at: fc.nat(60) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
         const stamps = new TimestampCache(timestamp(5), { slotsMax: 256, spansMax: 3 });
         const reads: { range: KeyRange; at: number }[] = [{ range: { from: new Uint8Array(0), to: undefined }, at: 5 }];

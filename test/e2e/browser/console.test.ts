@@ -279,7 +279,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const resource = (state: "committed" | "rolled-back") => ({
         prepare: () => undefined,
         commit: () => state,
-        rollback: (xid: string) => void (prepared.delete(xid) && ended.push(xid)),
+        rollback: (xid: string) => {
+          if (prepared.delete(xid)) ended.push(xid);
+        },
         recover: () => (state === "committed" ? [...prepared] : []),
       });
       const resources = { bank: resource("committed"), broken: resource("rolled-back") };

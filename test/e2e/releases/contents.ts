@@ -85,7 +85,9 @@ export const contents: Readonly<Record<string, Content>> = {
   },
 
   "a cluster setting": {
-    write: async ({ cli }) => void (await cli("setting set backup.busy_percent 50")),
+    write: async ({ cli }) => {
+      await cli("setting set backup.busy_percent 50");
+    },
     verify: async ({ cli }) => assert.equal(await cli("setting get backup.busy_percent"), "50\n"),
   },
 

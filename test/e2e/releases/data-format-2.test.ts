@@ -97,8 +97,9 @@ async function serve(script: string, port: number): Promise<AsyncDisposable> {
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk: Buffer) => (output += chunk.toString()));
   const closed = new Promise((resolve) => child.once("close", resolve));
-  const kill = (): void =>
-    void (child.exitCode === null && child.pid !== undefined && process.kill(-child.pid, "SIGTERM"));
+  const kill = (): void => {
+    if (child.exitCode === null && child.pid !== undefined) process.kill(-child.pid, "SIGTERM");
+  };
   const forget = atExit(kill);
   await until(`a node on port ${port}`, START_MS, async () => {
     if (child.exitCode !== null) throw new Error(`Cannot start the node: ${output}`);

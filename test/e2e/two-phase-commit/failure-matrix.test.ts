@@ -150,7 +150,9 @@ async function failDatabase(name: BankName, fault: keyof typeof faults, { step, 
         socket.pause();
         injected = until("the statement", LIMIT_MS, async () => (await hasExecuted()) || undefined)
           .then(() => faults[fault](bank))
-          .then(() => void (fault === "paused" || socket.destroy()));
+          .then(() => {
+            if (fault !== "paused") socket.destroy();
+          });
       };
     }
     return await call();

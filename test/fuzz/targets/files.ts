@@ -27,7 +27,9 @@ function fileTarget(
       probe.sending(bytes);
       return outcomeOfParser(["JOB_FAILED"], () => read(bytes));
     },
-    check: async () => void (await read(samples[0] ?? new Uint8Array(0))),
+    check: async () => {
+      await read(samples[0] ?? new Uint8Array(0));
+    },
     close: () => Promise.resolve(),
   };
 }

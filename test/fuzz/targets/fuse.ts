@@ -143,15 +143,16 @@ export const fuse: Target = async (probe) => {
         return { isAccepted: false, name: `${operation} ${errnoOf(error)}` };
       }
     },
-    check: async () =>
-      void (await fileSystem.handle({
+    check: async () => {
+      await fileSystem.handle({
         opcode: opcodes.statfs,
         nodeId: ROOT_ID,
         uid: 0,
         gid: 0,
         pid: 1,
         body: Buffer.alloc(0),
-      })),
+      });
+    },
     close: async () => {
       await fileSystem.drain();
       await cluster.close();

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { GenericSchema } from "valibot";
 import type { Prng } from "../../../src/base/prng.ts";
 import { encodeKey } from "../../../src/database/database-key.ts";
@@ -202,7 +202,7 @@ export const calls: Target = async (probe) => {
   };
   return {
     run: async (random) => {
-      const [drawn] = fc.sample(call, { seed: random.u32(), numRuns: 1 });
+      const [drawn] = await fc.sample(call, { seed: random.u32(), numRuns: 1 });
       if (drawn === undefined) throw new Error("Cannot generate a call");
       const action = withFewKeys(random, drawn.action) as TransactionCall["action"]; // only bytes have changed
       const isStep = action.type === "run" || action.type === "commit";

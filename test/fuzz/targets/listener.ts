@@ -51,7 +51,9 @@ export const listener: Target = async (probe) => {
       const name = response.startsWith("HTTP/") ? response.slice(0, 12) : `first byte ${response.codePointAt(0)}`;
       return { isAccepted: response !== "" && !name.endsWith(" 400"), name };
     },
-    check: async () => void (await node.administer("/v3/kv/put", { key: btoa("alive") })),
+    check: async () => {
+      await node.administer("/v3/kv/put", { key: btoa("alive") });
+    },
     close: () => node.close(),
   };
 };

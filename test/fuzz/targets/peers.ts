@@ -210,7 +210,9 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
       return { isAccepted, name: `${kind} ${isAccepted ? "taken" : "closed"}` };
     },
     check: () => checkPeers([first, second]),
-    close: async () => void (await Promise.all([first, second].map((node) => node.close()))),
+    close: async () => {
+      await Promise.all([first, second].map((node) => node.close()));
+    },
   };
 }
 

@@ -6,14 +6,7 @@
  * TypeScript 7 marks this API as unstable; `package.json` pins the version.
  */
 import { join, relative } from "node:path";
-import {
-  API,
-  type Checker,
-  SignatureKind,
-  SymbolFlags,
-  type Symbol as TsSymbol,
-  type Type,
-} from "typescript/unstable/sync";
+import { API, type Checker, SignatureKind, SymbolFlags, type Symbol as TsSymbol, type Type } from "typescript/sync";
 import { entryPoints } from "../../../scripts/lib/manifest.ts";
 import { root } from "../../../scripts/lib/repository.ts";
 
@@ -25,7 +18,7 @@ export function functionsWithOptions(): readonly string[] {
   const api = new API({ cwd: root });
   try {
     const config = join(root, "tsconfig.entries.json");
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
     if (project === undefined) throw new Error(`Cannot load ${config}`);
     const walk = new Walk(project.checker);
     for (const { specifier, source } of entryPoints()) {
@@ -107,8 +100,7 @@ class Walk {
   }
 
   #typeOf(symbol: TsSymbol): Type | undefined {
-    const type = this.#checker.getTypeOfSymbol(symbol);
-    return type && this.#checker.getNonNullableType(type);
+    return this.#checker.getNonNullableType(this.#checker.getTypeOfSymbol(symbol));
   }
 }
 

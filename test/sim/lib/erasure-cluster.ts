@@ -174,7 +174,9 @@ export class ErasureCluster {
   }
 
   setPolicy(layout: ErasureLayout | null, bucket: string = BUCKET): Promise<void> {
-    return this.until("a policy is set", async ({ objects }) => void (await erasureOf(objects, bucket, layout)));
+    return this.until("a policy is set", async ({ objects }) => {
+      await erasureOf(objects, bucket, layout);
+    });
   }
 
   /** Stores a file of each size, and watches their large blobs. */
@@ -203,10 +205,9 @@ export class ErasureCluster {
     const sizes = [...this.#files.keys()];
     if (!isHeld) this.#files.clear();
     for (const size of sizes)
-      await this.until(
-        "a file is deleted",
-        async ({ objects }) => void (await objects.delete({ bucket: BUCKET, key: `größe/${size}` })),
-      );
+      await this.until("a file is deleted", async ({ objects }) => {
+        await objects.delete({ bucket: BUCKET, key: `größe/${size}` });
+      });
   }
 
   /** Reads all watched files, also as a backup does. Only an unreachable node may delay that. */

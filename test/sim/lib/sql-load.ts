@@ -194,7 +194,10 @@ async function append(session: SqlSession, key: string, value: number, way: numb
   const upsert = (list: string, name: string): string =>
     `insert into lists (key, name, list) values (${name}, 'n' || ${name}, ${list})
      on conflict (key) do update set list = lists.list || excluded.list`;
-  if (way === 0) return void (await rowsOf(session, upsert(`array[${value}]`, `'${key}'`)));
+  if (way === 0) {
+    await rowsOf(session, upsert(`array[${value}]`, `'${key}'`));
+    return;
+  }
   await session.prepare("", upsert("array[$2::int]", "$1::text"), []);
   await session.bind("", "", [key, value]);
   const result = await session.execute("", 0);

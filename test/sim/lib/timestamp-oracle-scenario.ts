@@ -279,7 +279,9 @@ async function takeAlong(
     const counts = Array.from({ length: client.random.between(1, 4) }, () => countOf(client));
     const result = await client.call(
       client.anyNode(),
-      async (node) => void (await Promise.all(counts.map((count) => take(node, count)))),
+      async (node) => {
+        await Promise.all(counts.map((count) => take(node, count)));
+      },
       { what: "timestamps" },
     );
     if (result.type === "response") client.progress();

@@ -251,7 +251,9 @@ export class TmWorld {
               ? Promise.reject(new AlthingError("TXN_RETRY", "the transaction has expired"))
               : plain.commit(writes);
           };
-          timer = this.clock.timer(1_000, () => void (isSent || !(process.isDead || process.isPaused) || expire()));
+          timer = this.clock.timer(1_000, () => {
+            if (!isSent && (process.isDead || process.isPaused)) expire();
+          });
           transaction.abort = () => undefined; // a delayed request must still arrive
           return await this.#send(process, this.quorum, `log ${labelOf(writes)}`, send).catch((error: unknown) => {
             if (!(error instanceof LostCall)) throw error;

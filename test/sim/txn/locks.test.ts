@@ -105,7 +105,12 @@ function runFamilies(seed: number, form: Form): number {
   keepBusy(world, { clients: 6, count: 200, forMs: 60_000 }, (client) => {
     const parent = prng.pick(parents);
     if (client > 3) return { program: goOrCome(parent), ended: () => undefined };
-    return { program: bear(parent, ++names), ended: ({ outcome }) => void (outcome.type === "committed" && born++) };
+    return {
+      program: bear(parent, ++names),
+      ended: ({ outcome }) => {
+        if (outcome.type === "committed") born++;
+      },
+    };
   });
   isOver = true;
   world.settle();

@@ -174,8 +174,8 @@ export class DiskGuard {
     const locks = this.#locks.splice(0);
     this.#files.clear();
     // Errors are expected here: the disk has failed.
-    this.#releasing = Promise.allSettled(files.map((file) => file.close())).then(
-      async () => void (await Promise.allSettled(locks.map((lock) => lock.close()))),
-    );
+    this.#releasing = Promise.allSettled(files.map((file) => file.close())).then(async () => {
+      await Promise.allSettled(locks.map((lock) => lock.close()));
+    });
   }
 }

@@ -23,7 +23,10 @@ export async function measureChange(
   run: () => MaybePromise<number>,
 ): Promise<void> {
   const measure = measureOf(info, execution);
-  if (measure === undefined) return void (await run());
+  if (measure === undefined) {
+    await run();
+    return;
+  }
   const { clock } = execution.environment;
   const from = clock();
   const rows = await run();

@@ -17,7 +17,11 @@ it.each([
     let pauses = 0;
     const sql = `SELECT count(*) FROM generate_series(1, 3000) g
       WHERE g::${outer} NOT IN (SELECT (2 * h)::${type} FROM generate_series(1, 3000) h)`;
-    const { rows } = await runQuery(tables, sql, undefined, { pause: async () => void pauses++ });
+    const { rows } = await runQuery(tables, sql, undefined, {
+      pause: async () => {
+        pauses++;
+      },
+    });
     expect(rows).toEqual([["1500"]]);
     return pauses;
   };

@@ -1,5 +1,5 @@
 /** Values of each type for property tests: ordinary ones, and those at the edges. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonObject } from "../jsonb-order.ts";
 import { Numeric } from "../numeric.ts";
 import { Interval, Jsonb, type JsonNode, SqlArray, type SqlValue, TimeWithZone } from "../sql-value.ts";

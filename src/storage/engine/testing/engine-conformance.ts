@@ -3,7 +3,7 @@
  * model, and individual scenarios. Each case gets an opener for its own empty data directory. Disk faults are not
  * tested here, because they depend on the implementation.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AssertionError, assert } from "../../../base/assert.ts";
 import { compareBytes, equalBytes, utf8 } from "../../../base/bytes.ts";
 import type { Engine, EngineOpener, EngineRange, EngineReader, EngineWrite } from "../engine.ts";
@@ -147,7 +147,7 @@ export const engineCases: readonly EngineCase[] = [
     name: "behaves like a sorted list: batches, ranges, snapshots, reopening",
     run: async (opener) => {
       await fc.assert(
-        fc.asyncProperty(fc.array(stepArbitrary, { minLength: 1, maxLength: 30, size: "max" }), async (steps) => {
+        fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 30, size: "max" }), async (steps) => {
           const directory = `engine-${++directories}`;
           let engine = await opener.open(directory);
           const list = new SortedList();
