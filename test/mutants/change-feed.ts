@@ -41,7 +41,7 @@ export const changeFeedMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/database/changes/log-sequencer.ts",
-        find: "for (let { page } = first; page.hasMore; ) {",
+        find: "for (let { page } = first; page.hasMore;) {",
         replace: "for (let { page } = first; page.rows.length < 0; ) {",
       },
     ],
