@@ -106,7 +106,7 @@ describe("JsonApi", () => {
     expect((await post("tablets/4/unpin")).json).toEqual({ tablet: 4 });
     expect(keyspace.admin.changes).toEqual([
       ["split", 4, storedKey("g")],
-      ["split", 4, Buffer.from([0x50])],
+      ["split", 4, Uint8Array.of(0x50)],
       ["split", 4, undefined],
       ["merge", 4],
       ["move", 4, [3, 1]],

@@ -60,7 +60,7 @@ test("a node forgets the counters and leases of a dropped database, and still co
   await own.run("drop database second");
   await memory.cluster.pass(60_000);
   const oid = Number(await own.run("select oid from pg_database where datname = 'althing'"));
-  expect(memory.server.report({ type: "databases" })).toMatchObject([{ database: oid }]);
+  expect(await memory.until(memory.server.report({ type: "databases" }))).toMatchObject([{ database: oid }]);
   expect([...leases.cachedDatabases()]).toEqual([oid]);
   expect(memory.server.sessionCounts().opened).toBe(2);
 });

@@ -13,6 +13,8 @@ test.each([
   [`WITH c AS (${claim}) SELECT * FROM c WHERE id % 2 = 0 LIMIT 1`, 2],
   [`SELECT * FROM (${claim}) s LEFT JOIN job other ON other.id = s.id + 1 LIMIT 2`, 2],
   [`WITH c AS (${claim}) SELECT * FROM c LIMIT 2`, 2],
+  [`WITH c AS (${claim}) (SELECT * FROM c LIMIT 1) UNION ALL (SELECT * FROM c LIMIT 3)`, 3],
+  [`WITH c AS (${claim}) (SELECT * FROM c LIMIT 3) UNION ALL (SELECT * FROM c LIMIT 1)`, 3],
   [`SELECT EXISTS (${claim})`, 1],
   ["SELECT (SELECT id FROM job WHERE id = g FOR UPDATE) FROM generate_series(1, 9) g LIMIT 2", 2],
   ["SELECT * FROM generate_series(1, 9) g, LATERAL (SELECT FROM job WHERE id = g FOR UPDATE) s LIMIT 2", 2],

@@ -9,7 +9,6 @@ import {
   type Batch,
   batchesOf,
   batchRows,
-  collectRows,
   emptyCursor,
   fromGenerator,
   fromRows,
@@ -159,8 +158,15 @@ export function withShared(
   };
 }
 
-/** The CTEs of one runtime in a point program. Each is computed whole, when it is first read. */
-type PointCtes = Map<Cte, () => readonly SqlRow[]>;
+/** The CTEs of one runtime in a point program. */
+type PointCtes = Map<Cte, PointCte>;
+
+interface PointCte {
+  readonly rows: SqlRow[];
+  /** The query, until its first reader runs it. That reader decides how many rows are computed, and so locked. */
+  unread: ((take: (row: SqlRow) => boolean) => void) | undefined;
+  isWhole: boolean;
+}
 
 const pointCtes = {};
 const pointCtesOf = (runtime: Runtime): PointCtes => runtime.stateOf<PointCtes>(pointCtes, () => new Map());
@@ -176,16 +182,16 @@ function pointWithShared(
     const ctes = pointCtesOf(runtime);
     for (const { cte, operator, isKept } of queries) {
       if (ctes.has(cte) && isKept?.() === true) continue;
-      let rows: readonly SqlRow[] | undefined;
       runtime.invalidate(cte);
-      ctes.set(cte, () => (rows ??= collectRows(operator.point ?? stopProgram, runtime)));
+      const source = operator.point ?? stopProgram;
+      ctes.set(cte, { rows: [], unread: (next) => source(runtime, next), isWhole: false });
     }
     for (const { cte, plan } of changes) {
       // Its plan has its own slots, so it needs its own runtime.
       const [execution, rows]: [Execution, SqlRow[]] = [{ ...runtime.execution }, []];
       runtimeOf(execution).stateOf(pointCtes, () => ctes);
       (plan.point ?? stopProgram)(execution, rows);
-      ctes.set(cte, () => rows);
+      ctes.set(cte, { rows, unread: undefined, isWhole: true });
     }
     point(runtime, take);
   };
@@ -208,9 +214,21 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], info: Opera
     }
   }
   const point: PointRows = (runtime, take) => {
-    const rows = (pointCtesOf(runtime).get(cte) ?? stopProgram)();
-    spendAtOnce(runtime, rows.length);
-    for (const row of rows) if (!take(row)) return;
+    const shared = pointCtesOf(runtime).get(cte) ?? stopProgram();
+    const { rows, unread } = shared;
+    if (unread === undefined) {
+      spendAtOnce(runtime, rows.length);
+      for (const row of rows) if (!take(row)) return;
+      if (!shared.isWhole) stopProgram(); // a point form cannot be resumed
+      return;
+    }
+    let wantsMore = true;
+    shared.unread = undefined;
+    unread((row) => {
+      rows.push(row);
+      return (wantsMore = take(row));
+    });
+    shared.isWhole = wantsMore;
   };
   return { variables, info, point, open: (runtime) => fromGenerator(run(runtime)) };
 }
