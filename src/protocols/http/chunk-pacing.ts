@@ -1,15 +1,15 @@
 /**
- * A client chooses the size of a body's chunks, and each one is a call into JavaScript: one read from a socket can have
- * 10,000. Node.js reads 32 times from each socket before it polls again.
+ * A client chooses the size of a body's chunks, and each one costs time: one read from a socket can have 10,000.
+ * Node.js reads 32 times from each socket before it polls again. It joins the chunks of a read, so they are counted by
+ * the bytes of their framing.
  *
  * http/paced-chunks. After many small chunks, a request's socket is not read until its turn. One such request continues
  *     in each event-loop iteration, so together they delay others no more than a single read does.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-/** A larger chunk costs less than copying its bytes. */
-const SMALL_CHUNK_BYTES = 512;
-const CHUNKS_PER_TURN = 1_000;
+/** That of 1,000 small chunks. */
+const FRAMING_BYTES_PER_TURN = 5_000;
 
 /** One queue for all servers of a thread, because they share its event loop. */
 const waiting: (() => void)[] = [];
@@ -24,16 +24,19 @@ function continueNext(): void {
 export function paceChunks(request: IncomingMessage, response: ServerResponse): void {
   const { socket } = request;
   const push = request.push.bind(request);
-  let chunks = 0;
+  let [framingBytes, bytesRead] = [0, socket.bytesRead];
   // node:http resumes the socket whenever the handler reads the body, and for the next request.
   const keepPaused = (): void => void socket.pause();
   const resume = (): void => {
-    chunks = 0;
+    framingBytes = 0;
     socket.off("resume", keepPaused);
     if (request.complete || request.readableLength < request.readableHighWaterMark) socket.resume();
   };
   request.push = (chunk: Uint8Array | null): boolean => {
-    if (chunk !== null && chunk.length < SMALL_CHUNK_BYTES && ++chunks === CHUNKS_PER_TURN) {
+    const isWaiting = framingBytes >= FRAMING_BYTES_PER_TURN;
+    framingBytes += Math.max(0, socket.bytesRead - bytesRead - (chunk?.length ?? 0));
+    bytesRead = socket.bytesRead;
+    if (!isWaiting && framingBytes >= FRAMING_BYTES_PER_TURN) {
       socket.on("resume", keepPaused).pause();
       if (waiting.push(resume) === 1) setImmediate(continueNext);
     }
