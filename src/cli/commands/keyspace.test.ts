@@ -278,7 +278,7 @@ describe("tablet", () => {
   test("is split at a boundary that is not a key, in the form that the list prints", async () => {
     expect((await run("tablet", "split", "4", "stored 0x0267")).code).toBe(0);
     expect((await run("tablet", "split", "4", "stored 0x026")).code).toBe(2);
-    expect(keyspace.admin.changes).toEqual([["split", 4, Buffer.of(2, 0x67)]]);
+    expect(keyspace.admin.changes).toEqual([["split", 4, Uint8Array.of(2, 0x67)]]);
   });
 
   test("is not merged with a neighbor that would lose replicas", async () => {

@@ -7,6 +7,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { equalBytes } from "../../base/bytes.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { literalKey } from "../catalog/bindings.ts";
 import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, storageIdsOf } from "../catalog/catalog-store.ts";
 import { FIRST_OID, partsOf } from "../catalog/descriptor-parts.ts";
@@ -15,6 +16,8 @@ import { lockNameOf, objectLockKey } from "../catalog/object-locks.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { decodeConstant } from "../values/row-codec.ts";
+import { builtinTypes } from "../values/type-registry.ts";
 
 const TABLES = `create table p (id int primary key); insert into p values (1), (2), (3);
   create table t (id int primary key, n int check (n < 1000), s text unique, p int references p on delete cascade);
@@ -72,9 +75,12 @@ async function storedIn({ cluster }: MemoryServer) {
     const tables = objects.filter((it) => it.kind === "table");
     const entries = tables.map((table) => [...storageIdsOf(table)].map((storage) => counts.get(storage) ?? 0));
     for (const object of objects) for (const storage of storageIdsOf(object)) counts.delete(storage);
+    const regclass = builtinTypes.byName("regclass") ?? expect.unreachable();
     // An attempt that is rolled back uses up its OIDs.
     const oids = objects.flatMap((object) => partsOf(object).defined);
-    const shapes = JSON.stringify(objects, (name, value: unknown) => {
+    const shapes = JSON.stringify(objects, (name, stored: unknown) => {
+      const isRelation = name.startsWith(literalKey(regclass.oid, "")) && typeof stored === "string";
+      const value = isRelation ? decodeConstant(stored, regclass, builtinTypes) : stored;
       if (typeof value !== "number") return value;
       return name === "storage" ? 0 : oids.includes(value) ? `OID ${oids.indexOf(value)}` : value;
     });
