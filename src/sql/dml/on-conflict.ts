@@ -504,7 +504,7 @@ function arbitersOf(
     table,
     unique.filter(isKey).filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
   );
-  if (found.length > 0) return found;
+  if (found.length > 0 || change.binding.context.isOnlyBound === true) return found;
   throw noArbiter();
 }
 

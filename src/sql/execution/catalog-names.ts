@@ -257,7 +257,7 @@ export class SessionNames implements CatalogNames {
       if (type === undefined || type.schema === "pg_catalog") return type?.sqlName;
       const element = type.kind === "array" ? type.element : undefined;
       const { name, schema } = element ?? type;
-      const first = this.#path.find((each) => catalog?.types.byName(name, each) !== undefined);
+      const first = ["pg_catalog", ...this.#path].find((each) => catalog?.types.byName(name, each) !== undefined);
       const names = first === schema ? [name] : [schema, name];
       return names.map(quoteIdentifier).join(".") + (element === undefined ? "" : "[]");
     }

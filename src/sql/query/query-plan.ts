@@ -81,6 +81,11 @@ export interface PlanContext {
   readonly checksQualifiers?: boolean;
   /** Skips the queries of views and the checks of domains, which can expand exponentially. Cannot be planned. */
   readonly skipsViews?: boolean;
+  /**
+   * The statement is in the body of a routine, and is only bound. It may rely on a key or on an INSTEAD OF trigger that
+   * does not exist yet, because pg_dump creates those after the routines.
+   */
+  readonly isOnlyBound?: boolean;
   /** Called when a policy or a security barrier hides rows from the current user. */
   readonly onHiddenRows?: () => void;
   /** Called with the `Subplan` of each subquery that belongs to no operator, as in RETURNING. */

@@ -58,8 +58,10 @@ export function bindTarget(
   const { schemaname, relname = "", location } = range;
   // Only `bindTable` accepts other relations than these two.
   const relation = findRelation(binding, schemaname, relname, location) as Table | View;
+  const needsTrigger = (view: View): boolean =>
+    binding.context.isOnlyBound === true && whyNotUpdatable(binding, view) !== undefined;
   const target =
-    relation.kind === "view" && !(usesTriggers && hasInsteadTrigger(relation, operation))
+    relation.kind === "view" && !(usesTriggers && (hasInsteadTrigger(relation, operation) || needsTrigger(relation)))
       ? throughView(binding, relation, range, operation, usesTriggers, use)
       : directTarget(binding, relation, range, use);
   for (const table of binding.trace === undefined ? [] : target.tables) binding.trace?.targets.push([range, table]);

@@ -34,3 +34,36 @@ test("a parameter keeps its routine's name, although a table of that name gets a
   const [definition = ""] = await session.run("select pg_get_functiondef('orders'::regproc)");
   expect(await session.run(definition)).toEqual(["CREATE FUNCTION"]);
 });
+
+test("in the order of pg_dump, a body precedes the keys and triggers that it relies on", async () => {
+  const session = await new MemoryServer().connect();
+  const created = await session.run(`set check_function_bodies = off;
+    create table t (id int not null, n int); create view v as select distinct id from t;
+    create function up(i int) returns int begin atomic
+      insert into t values (i, 1) on conflict (id) do update set n = t.n + 1 returning n; end;
+    create function put(i int) returns int begin atomic insert into v values (i) returning id; end;
+    create function narrow() returns setof t begin atomic select id from t; end;
+    create function instead() returns trigger language plpgsql as 'begin perform up(new.id); return new; end'`);
+  expect(created.slice(-4)).toEqual(Array(4).fill("CREATE FUNCTION"));
+  for (const [call, code] of [
+    ["up(1)", "42P10"],
+    ["put(1)", "55000"],
+    ["narrow()", "42P13"],
+  ])
+    expect(await session.run(`select ${call}`)).toEqual([expect.stringMatching(`^${code} `)]);
+  await session.run(`alter table t add primary key (id);
+    create trigger instead instead of insert on v for each row execute function instead()`);
+  expect(await session.run("select up(1); select put(1); select up(1)")).toEqual(["1", "1", "3"]);
+  await session.run("alter table t rename n to m; alter table t rename id to k");
+  expect(await session.run("select up(1); select put(2); select k, m from t order by k")).toEqual([
+    "4",
+    "2",
+    "1|4\n2|1",
+  ]);
+});
+
+test("a type that a built-in one hides is printed with its schema", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create domain text as int");
+  expect(await session.run("select pg_typeof('2'::public.text), pg_typeof('2'::text)")).toEqual(["public.text|text"]);
+});

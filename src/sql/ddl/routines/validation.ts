@@ -121,6 +121,7 @@ async function validateSql(ddl: DdlContext, routine: Routine, context: PlanConte
     columns = planBodyStatement(context, routine, statement);
     await pace(ddl, 1_000);
   }
+  if (ddl.settings.get("check_function_bodies") !== "on") return; // a row type may have gained a column since
   const call = { routine, parameterTypes, resultType: requireType(types, routine.resultType) };
   resultFormOf(withOutputs(ddl.binding(), call), columns);
 }
@@ -133,7 +134,8 @@ export function planBodyStatement(
 ): readonly ResultColumn[] | undefined {
   const { node, text, stored } = statement;
   const variables = declaredVariables(given.catalog.types, routine, text);
-  const context = { ...(stored === undefined ? given : forStored(given, stored, text, given.definition)), variables };
+  const own = stored === undefined ? given : forStored(given, stored, text, given.definition);
+  const context = { ...own, variables, isOnlyBound: true };
   if (isChange(node)) return planChange(statement, context).columns;
   if (!("SelectStmt" in node) || node.SelectStmt.intoClause !== undefined) return undefined;
   return planQuery(node.SelectStmt, text, { ...context, changes: changesInWith(text) }).columns;
