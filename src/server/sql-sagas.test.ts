@@ -250,6 +250,7 @@ describe("althing.start", () => {
       "put_file('a/b', '')",
     ])
       await expect(copy.query(`select althing.${call}`), call).rejects.toMatchObject({ code: "55000" });
+    await expect(copy.query("copy (select 1) to 's3://a/b'")).rejects.toMatchObject({ code: "55000" });
     await copy.query("alter database preview reset althing.side_effects");
     await (await node.connectSql("boss", "preview")).query("select althing.start('echo', '1', 'from-copy')");
     expect(await engine.run("from-copy").result()).toBe(1);

@@ -17,10 +17,10 @@ export const settingsOfCopy = (kept: Settings = []): Settings => [
 
 export const SIDE_EFFECTS_NOTE: string = `Its functions cannot change files and sagas until you run ALTER DATABASE … RESET ${SETTING}`;
 
-/** `name`: the function that is called. Fails with 55000. */
+/** `name`: the function or the statement. Fails with 55000. */
 export function checkSideEffects({ settings, database }: SessionContext, name: string): void {
   if (settings.get(SETTING) === "on") return;
-  throw new SqlError("55000", `cannot call ${name} in database "${database.name}", because ${SETTING} is off`, {
+  throw new SqlError("55000", `cannot use ${name} in database "${database.name}", because ${SETTING} is off`, {
     detail: "A copy of a database shares the files and the sagas of the original.",
     hint: `Disable the trigger, or run ALTER DATABASE … RESET ${SETTING} and connect again.`,
   });

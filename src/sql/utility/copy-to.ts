@@ -8,6 +8,7 @@ import { checkMemberNames, jsonLineOf } from "../catalog/table-lines.ts";
 import type { CopyOutResult, LongLine } from "../contract/sql-session.ts";
 import { copiedColumns } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
+import { checkSideEffects } from "../execution/side-effects.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { quotedName } from "../functions/quote.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -32,7 +33,10 @@ export async function copyTo(
   statement: ParsedStatement,
   { format, files }: { readonly format: CopyOptions; readonly files: Files | undefined },
 ): Promise<StatementRun> {
-  if (files !== undefined) checkTarget(files.url, format.records === "parquet");
+  if (files !== undefined) {
+    checkTarget(files.url, format.records === "parquet");
+    checkSideEffects(session, "COPY to a file");
+  }
   const run = await runQuery(session, node, statement);
   if (files !== undefined) return { type: "done", tag: `COPY ${await copyToFile(session, run, format, files)}` };
   try {
