@@ -12,7 +12,7 @@
  *     on the lock.
  */
 
-import { accessSync, constants, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { accessSync, chmodSync, constants, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { AlthingError } from "../base/errors.ts";
@@ -36,9 +36,10 @@ export function lockFile(path: string): DiskLock {
   }
   let held = true;
   try {
+    chmodSync(path, 0o600); // a user who can read it can take a shared lock, and so prevent the next start
     writeFileSync(ownerPath, `${thisProcess()}\n`, { mode: 0o600 });
   } catch {
-    // Without the name the lock works too. Only the error message for the next process is less helpful.
+    // The lock works without both. Only the error message for the next process is less helpful.
   }
   return {
     close: async () => {

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { getSystemErrorName } from "node:util";
@@ -195,6 +195,11 @@ describe("NodeDisk.lock()", () => {
     await lock.close();
     await lock.close();
     await (await disk.lock("LOCK")).close();
+  });
+
+  test("no other user can open the file, and so lock it", async () => {
+    await (await disk.lock("LOCK")).close();
+    expect(statSync(join(directory, "LOCK")).mode & 0o077).toBe(0);
   });
 
   test("the error names the process that has the lock; after SIGKILL the lock is free", async () => {

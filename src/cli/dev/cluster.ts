@@ -120,7 +120,7 @@ export class DevCluster {
 
   /** Resolves when all nodes listen and one leads. If a node fails to start, the others are stopped. */
   async start(): Promise<void> {
-    await mkdir(this.plan.directory, { recursive: true });
+    await mkdir(this.plan.directory, { recursive: true, mode: 0o700 });
     const starts = this.plan.nodes.map((node) => this.startNode(node.id));
     try {
       await Promise.all(starts);
@@ -160,7 +160,7 @@ export class DevCluster {
     const ready = new Deferred<void>();
     let process: NodeProcess;
     try {
-      await mkdir(directoryOf(this.plan, node), { recursive: true });
+      await mkdir(directoryOf(this.plan, node), { recursive: true, mode: 0o700 });
       process = await NodeProcess.spawn(this.#command(node), {
         logFile: this.logFile(id),
         onEvent: (event) => this.#onNodeEvent(node, event),
