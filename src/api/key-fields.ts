@@ -65,7 +65,14 @@ export const boundary: Schema<Uint8Array, KeyJson> = oneForm({
 export const value: Schema<Uint8Array, BytesJson | { readonly json: unknown }> = oneForm({
   text: (json) => (isString(json) ? bytesOfText(json) : undefined),
   base64,
-  json: (json) => utf8(JSON.stringify(json)),
+  json: (json) => {
+    let isFinite = true; // 1e999 is valid JSON, and would be written as null
+    const written = JSON.stringify(json, (_, part: unknown) => {
+      if (typeof part === "number" && !Number.isFinite(part)) isFinite = false;
+      return part;
+    });
+    return isFinite ? utf8(written) : undefined;
+  },
 });
 
 const bytesJson = [record({ text }), record({ base64: text })] as const;

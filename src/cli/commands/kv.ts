@@ -115,6 +115,12 @@ export async function put(
 ): Promise<void> {
   const { output } = context;
   const { key: keyBytes } = keyRange(key, undefined, {});
+  // Node.js has replaced the invalid bytes of an argument, so different keys would become one.
+  if (`${key}${value ?? ""}`.includes("\ufffd")) {
+    throw new CliFailure("usage", "Cannot put: an argument is not UTF-8, or contains U+FFFD; nothing was written", {
+      next: "pass such a value on standard input, and write such a key with etcdctl",
+    });
+  }
   if (options.create === true && options.ifRev !== undefined) {
     throw new CliFailure("usage", "Cannot put: specify only one of --create and --if-rev");
   }

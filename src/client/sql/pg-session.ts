@@ -182,6 +182,8 @@ export class PgSession {
   }
 
   async #submit(request: SqlRequest, copy?: PgCopy): Promise<readonly PgResponse[]> {
+    // In the protocol, it would end the text.
+    if (request.text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
     const client = this.#client;
     client.ref();
     this.#hasState = false; // the response reports it again

@@ -137,3 +137,8 @@ test.each(["ROLLBACK", "DISCARD ALL"])("a connection is closed if the pool's %s 
   await vi.advanceTimersByTimeAsync(2 * CANCEL_MS);
   await Promise.all([released, closed]);
 });
+
+test("a NUL in the text fails as on an embedded node, and nothing of the text is sent", async () => {
+  const node = await fakeNode("ONE");
+  await expect(sqlAt(node).query("delete from t\0 where id = 1")).rejects.toMatchObject({ code: "22021" });
+});
