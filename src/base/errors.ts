@@ -25,7 +25,10 @@ export const errors = {
   UNAUTHENTICATED: { retry: "never", text: "the request has no credentials, or they are wrong, expired or revoked" },
   ACCESS_DENIED: { retry: "never", text: "the caller lacks the required permission" },
   NOT_FOUND: { retry: "never", text: "the requested resource does not exist" },
-  CONFLICT: { retry: "safe", text: "a concurrent change is in progress; check the state, then retry" },
+  CONFLICT: {
+    retry: "safe",
+    text: "it conflicts with the current state, or with a change in progress; check the state first",
+  },
   QUOTA_EXCEEDED: { retry: "never", text: "the write would exceed the quota of a bucket or folder" },
   ALREADY_EXISTS: { retry: "never", text: "the key, bucket, file or user already exists" },
   CHECK_FAILED: {

@@ -208,7 +208,8 @@ const probes: Probes = {
     ring,
   ),
   ...Object.fromEntries(
-    placements.flatMap((name) => {
+    // The others have the method of Ring.
+    ["Ketama", "Ring", "SlotTable"].flatMap((name) => {
       const options = { nodes, ...(name === "SlotTable" && { replicas: 1 }) };
       const scope: Scope = async (probe) => probe((await call(ring, name, [options])) as object);
       return Object.entries(probesOf(`${name}.`, getN, scope));

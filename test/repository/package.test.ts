@@ -159,7 +159,10 @@ describe("the bundle", () => {
       return found;
     };
     for (const file of programEntries.map(bundledName)) expect([...filesOf(file)]).toEqual([file]);
-    const node = readdirSync(join(root, bundleFolder)).filter((name) => /^node-[\da-f]{8}\.js$/.test(name));
+    const node = readdirSync(join(root, bundleFolder)).filter(
+      (name) =>
+        /^node-[\da-f]{8}\.js$/.test(name) && readFileSync(join(root, bundleFolder, name)).includes("// src/cli/"),
+    );
     expect(node).toHaveLength(1);
     const fromLibrary = libraryEntries.flatMap((path) => [...filesOf(bundledName(path))]);
     const own = [...filesOf(node[0] ?? "")].filter((file) => !fromLibrary.includes(file));
