@@ -208,11 +208,10 @@ const probes: Probes = {
     ring,
   ),
   ...Object.fromEntries(
-    // The others have the method of Ring.
     ["Ketama", "Ring", "SlotTable"].flatMap((name) => {
       const options = { nodes, ...(name === "SlotTable" && { replicas: 1 }) };
       const scope: Scope = async (probe) => probe((await call(ring, name, [options])) as object);
-      return Object.entries(probesOf(`${name}.`, getN, scope));
+      return Object.entries(probesOf(name === "Ring" ? "SeededPlacement." : `${name}.`, getN, scope));
     }),
   ),
   ...probesOf("BoundedLoads.", getN, new ring.BoundedLoads(placement)),
