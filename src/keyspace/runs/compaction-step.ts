@@ -102,7 +102,10 @@ function* fold(
   const layers = all.map((layer) => layer.filter(isInput));
   const retention = { horizon, cleared, others: all.map((layer) => layer.filter((part) => !isInput(part))) };
   const merge = new VersionMerge([], layers, range, { isTransient: true });
-  const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes, isLocal: true });
+  // The buffers that a growing writer discards would cause full garbage collections.
+  const inputBytes = layers.flat().reduce((sum, { segment }) => sum + segment.length, 0);
+  const capacity = Math.ceil(1.125 * Math.min(inputBytes, limits.segmentBytes)) + 256;
+  const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes, isLocal: true, capacity });
   let { to } = range;
   for (let rows = 0, pauseAt = SLICE_ROWS; merge.next();) {
     const isFull = rows > 0 && (writer.bytes >= limits.segmentBytes || rows + writer.bytes / ROW_BYTES >= STEP_ROWS);
@@ -126,11 +129,12 @@ function* fold(
   }
   const covered = { from: range.from, to };
   const parts = committed.layersIn(covered).flat();
+  const bytes = writer.rows === 0 ? undefined : writer.finish();
   return {
     type: parts.every(isInput) ? "full-fold" : "fold",
     range: covered,
     inputs: new Set(parts.filter(isInput).map(({ segment }) => segment)),
-    bytes: writer.rows === 0 ? undefined : writer.finish(),
+    bytes: bytes !== undefined && 2 * bytes.length < capacity ? bytes.slice() : bytes, // an engine in memory keeps them
     level,
   };
 }
