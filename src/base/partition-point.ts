@@ -7,3 +7,16 @@ export function partitionPoint(low: number, high: number, isBefore: (position: n
   }
   return low;
 }
+
+/** The first position of a sorted list whose name is not below `name`. */
+export function lowerBound(entries: readonly { readonly name: string }[], name: string): number {
+  let low = 0;
+  let high = entries.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const entry = entries[middle];
+    if (entry !== undefined && entry.name < name) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

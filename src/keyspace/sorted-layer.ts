@@ -5,6 +5,7 @@
  * the bytes do (memcmp).
  */
 import { assert } from "../base/assert.ts";
+import { lowerBound } from "../base/partition-point.ts";
 
 const CHUNK_MAX = 128;
 const RECENT_MAX = 256;
@@ -210,17 +211,4 @@ class Backward<E extends Named> implements LayerCursor<E> {
     const next = this.#chunks[this.#chunk]?.entries[this.#at];
     this.current = next !== undefined && next.name >= this.#from ? next : undefined;
   }
-}
-
-/** The first index whose entry is not below `name`. */
-function lowerBound<E extends Named>(entries: readonly E[], name: string): number {
-  let low = 0;
-  let high = entries.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const entry = entries[middle];
-    if (entry !== undefined && entry.name < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -29,6 +29,7 @@
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter, compareBytes, equalBytes } from "../base/bytes.ts";
 import { type GroupId, groupId, type NodeId } from "../base/ids.ts";
+import { partitionPoint } from "../base/partition-point.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
 import { compareEnds, EVERY_KEY, type KeyRange } from "./key-range.ts";
 import { decodeDescriptor, encodeDescriptor, type TabletDescriptor } from "./tablet-descriptor.ts";
@@ -248,15 +249,7 @@ function read(record: TabletRecord): TabletDescriptor {
 
 /** Binary search: the first index from which on `isAbove` is true, or the list's length. */
 function firstIndex<T>(list: readonly T[], isAbove: (item: T) => boolean): number {
-  let from = 0;
-  let to = list.length;
-  while (from < to) {
-    const middle = (from + to) >>> 1;
-    if (isAbove(list[middle] as T))
-      to = middle; // in range by the loop's condition
-    else from = middle + 1;
-  }
-  return from;
+  return partitionPoint(0, list.length, (at) => !isAbove(list[at] as T)); // `at` is below the length
 }
 
 // Updates. They return undefined if the records do not allow the change, or if it was made already

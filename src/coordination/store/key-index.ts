@@ -9,6 +9,7 @@
  * key-index/ascending-revisions. The revisions of an entry ascend. The fields of the entry belong to the newest one.
  */
 import { assert } from "../../base/assert.ts";
+import { lowerBound } from "../../base/partition-point.ts";
 import type { HistoryRecord } from "./record.ts";
 
 const BLOCK_KEYS = 512;
@@ -209,16 +210,4 @@ export class KeyIndex {
     }
     return low === 0 ? 0 : low - 1;
   }
-}
-
-function lowerBound(block: readonly KeyEntry[], name: string): number {
-  let low = 0;
-  let high = block.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const entry = block[middle];
-    if (entry !== undefined && entry.name < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

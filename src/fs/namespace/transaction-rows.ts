@@ -37,13 +37,7 @@ export type ScannedRow = readonly [key: Tuple, value: Uint8Array];
 
 /** Returns all rows of a scan, in the fastest way that the reader supports. */
 export const allRows = (reader: RowReader, span: LimitedSpan): Promise<readonly ScannedRow[]> =>
-  reader.scanAll?.(span) ?? collected(reader.scan(span));
-
-async function collected(scan: AsyncIterable<ScannedRow>): Promise<readonly ScannedRow[]> {
-  const rows: ScannedRow[] = [];
-  for await (const row of scan) rows.push(row);
-  return rows;
-}
+  reader.scanAll?.(span) ?? Array.fromAsync(reader.scan(span));
 
 /** A key with its string form, for callers that look it up several times. */
 export interface NamedKey {
@@ -152,7 +146,7 @@ export class TransactionRows implements RowReader {
   }
 
   scanAll(span: LimitedSpan): Promise<readonly ScannedRow[]> {
-    return this.#tx === undefined ? allRows(this.#reader, span) : collected(this.#scanAfterWrites(span));
+    return this.#tx === undefined ? allRows(this.#reader, span) : Array.fromAsync(this.#scanAfterWrites(span));
   }
 
   async *#scanAfterWrites(span: RowSpan): AsyncGenerator<readonly [key: Tuple, value: Uint8Array], void, undefined> {

@@ -36,12 +36,6 @@ export function visit(value: unknown, work: (node: Node) => void): void {
   for (const inner of Object.values(value)) visit(inner, work);
 }
 
-/** Changes `node` in place. Its tree must not be shared. */
-export function replaceNode(node: Node, replacement: Node): void {
-  Reflect.deleteProperty(node, tagOf(node));
-  Object.assign(node, replacement);
-}
-
 /** The text of a String node. Qualified names are lists of such nodes. */
 export function nameOf(node: Node | undefined): string {
   return as(node, "String")?.sval ?? "";

@@ -4,6 +4,7 @@
  * before its first change. Keys are compared as strings with one character per byte, which is the order of memcmp.
  */
 import { assert } from "../../base/assert.ts";
+import { lowerBound, partitionPoint } from "../../base/partition-point.ts";
 
 const CHUNK_ENTRIES_MAX = 256;
 
@@ -120,28 +121,11 @@ export class SortedMap implements MapView {
 
 /** The last chunk whose first entry is not above `name`; 0 if there is none. */
 function chunkIndex(chunks: readonly Chunk[], name: string): number {
-  let low = 0;
-  let high = chunks.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const first = chunks[middle]?.entries[0];
-    if (first !== undefined && first.name <= name) low = middle + 1;
-    else high = middle;
-  }
-  return Math.max(0, low - 1);
-}
-
-/** The first position whose entry is not below `name`. */
-function lowerBound(entries: readonly MapEntry[], name: string): number {
-  let low = 0;
-  let high = entries.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const entry = entries[middle];
-    if (entry !== undefined && entry.name < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  const isNotAbove = (at: number): boolean => {
+    const first = chunks[at]?.entries[0];
+    return first !== undefined && first.name <= name;
+  };
+  return Math.max(0, partitionPoint(0, chunks.length, isNotAbove) - 1);
 }
 
 function findEntry(chunks: readonly Chunk[], name: string): MapEntry | undefined {
