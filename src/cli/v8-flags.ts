@@ -34,6 +34,4 @@ export function setSqlFlags(): void {
   setHeapFlags();
   // The parser is one large WebAssembly function. Optimizing it gains little, and the allocator retains 30 MiB.
   setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
-  // A transaction calls most functions once, and by default TurboFan compiles a function only after 3,000 calls.
-  if (process.versions.node.startsWith("26.")) setFlagsFromString("--invocation-count-for-turbofan=1000");
 }
