@@ -626,6 +626,11 @@ export interface LocalCalls {
   reserve(key: Uint8Array): LocalValue;
   /** As `TransactionService.drawTickets`. `finish` or `commit` proves them. undefined: the caller leaves. */
   draw(request: DrawRequest): Tickets | undefined;
+  /**
+   * Proves the tickets of a statement that was undone, for its next run. True: they are proved. Otherwise `resume` is
+   * called, with `general` if the caller has to forget them.
+   */
+  proveTickets(resume: Resume): boolean;
   /** Buffers a write; undefined deletes. `isNew`: as in `PlainWrite`. The caller has checked the sizes. */
   put(key: Uint8Array, value: Uint8Array | undefined, strength: Write["strength"], isNew?: boolean): void;
   /**

@@ -83,6 +83,8 @@ export class PointRunner implements PointFrame {
   #caller: { rowsLeft: number } | undefined;
   /** The value that the stopped run needs. */
   #draw: { readonly storage: number; readonly value: Promise<bigint> } | undefined;
+  /** The transaction from which the statement has taken values on trust. */
+  #drawnFrom: LocalCalls | undefined;
   #resume: ((resumption: Resumption) => void) | undefined;
   #interrupt: (() => void) | undefined;
 
@@ -104,7 +106,7 @@ export class PointRunner implements PointFrame {
       statement.skips--;
       return;
     }
-    this.#caller = undefined;
+    this.#caller = this.#drawnFrom = undefined;
     return this.#begin(call);
   }
 
@@ -136,7 +138,7 @@ export class PointRunner implements PointFrame {
     const local = call.staleAt === undefined ? call.block.transaction.beginLocal() : undefined;
     this.#hasWaited = false;
     if (local !== undefined) return this.#runLocal(call, local);
-    if (!call.statement.isDirect || !call.isSingle || call.block.level !== "read-committed") return undefined;
+    if (!call.statement.isDirect || !call.isSingle || call.block.level !== "read-committed") return this.#giveUp();
     const { transactions } = this.#session.services;
     return this.#runRemote(call, new RemoteRows(transactions, this.#setup.header, call.catalog.version, call.staleAt));
   }
@@ -172,7 +174,9 @@ export class PointRunner implements PointFrame {
     // The commit of a single statement proves what `finish` would.
     const commitsNext = isSingle && bytes > 0 && delivery !== undefined && block.level === "read-committed";
     if (commitsNext || local.finish(showsValues, this.#resumed)) return this.#ended(call, run, count);
-    return this.#suspended().then((isReady) => (isReady ? this.#ended(call, run, count) : this.#discard()));
+    return this.#suspended().then((isReady) =>
+      isReady ? this.#ended(call, run, count) : (this.#discard() ?? this.#giveUp()),
+    );
   }
 
   #runRemote(call: PointCall, reads: RemoteRows): PointResult {
@@ -272,6 +276,7 @@ export class PointRunner implements PointFrame {
     if (known !== undefined) return known;
     const caller = (this.#caller ??= { rowsLeft });
     caller.rowsLeft = rowsLeft;
+    this.#drawnFrom = local;
     const value = services.sequences.next(sequence, caller, local);
     if (!(value instanceof Promise)) return drawnValues.add(storage, value);
     value.catch(ignore); // the statement may be interrupted
@@ -313,17 +318,23 @@ export class PointRunner implements PointFrame {
     if (waiter !== undefined) {
       this.#hasWaited = true;
       waiter.wait(call.block.transaction.lockMs, this.#resumed);
-      return this.#suspended().then((isReady) => (isReady ? this.#runLocal(call, waiter) : undefined));
+      return this.#suspended().then((isReady) => (isReady ? this.#runLocal(call, waiter) : this.#giveUp()));
     }
     if (draw === undefined) {
       if (isMiss) recordMiss(call.statement);
-      return;
+      return this.#giveUp();
     }
     return this.#interruptibly(draw.value, (value) => {
       this.#session.drawnValues.add(draw.storage, value);
       this.#discard();
       return this.#begin(call);
     });
+  }
+
+  /** Leaves the statement to the general executor, which may only use values whose leader still led. */
+  #giveUp(): MaybePromise<undefined> {
+    if (this.#drawnFrom?.proveTickets(this.#resumed) !== false) return undefined;
+    return this.#suspended().then((isProved) => void (isProved || this.#session.drawnValues.clear()));
   }
 
   #discard(): undefined {

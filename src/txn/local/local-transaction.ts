@@ -275,6 +275,16 @@ export class LocalTransaction implements LocalCalls {
     return tickets;
   }
 
+  proveTickets(resume: Resume): boolean {
+    const unconfirmed = this.#unconfirmed;
+    if (!unconfirmed.hasTickets || unconfirmed.proveNow()) return true;
+    this.#confirm(true, resume, (isProved) => {
+      unconfirmed.hasTickets = false;
+      resume(isProved ? "ready" : "general");
+    });
+    return false;
+  }
+
   put(key: Uint8Array, value: Uint8Array | undefined, strength: Write["strength"], isNew?: boolean): void {
     const state = this.#state();
     if (state === undefined) this.#isIncomplete = true;
@@ -286,6 +296,11 @@ export class LocalTransaction implements LocalCalls {
     const tablet = this.#tablet;
     const state = this.#state();
     if (tablet === undefined || state === undefined || !isSmall(state)) return this.#leaveThen(resume);
+    // A read is a general step, which must not follow unproved tickets.
+    if (blockedOn?.type !== "lock" && this.#unconfirmed.hasTickets && !this.#unconfirmed.proveNow())
+      return this.#confirm(true, resume, (isProved) =>
+        isProved ? this.wait(waitMs, resume) : this.#leaveThen(resume),
+      );
     const isKept = !this.#isSnapshotNew || this.#unconfirmed.proveNow();
     if (isKept && this.#snapshot !== undefined) this.#gateway.noteTimestamp(this.#snapshot);
     // A commit that blocks this snapshot ends, while a hot row may block each later one.
@@ -357,16 +372,23 @@ export class LocalTransaction implements LocalCalls {
       this.#finished();
       return true;
     }
-    this.#resume = resume;
-    unconfirmed.confirm(!isProved, (confirmation) => {
-      if (this.#resume !== resume) return; // the transaction has ended
-      if (confirmation === "lost") return this.#owner.fail(LOST);
-      if (confirmation === "confirmed") this.#finished();
+    this.#confirm(!isProved, resume, (isConfirmed) => {
+      if (isConfirmed) this.#finished();
       else this.leave();
-      this.#resume = undefined;
-      resume(confirmation === "confirmed" ? "ready" : "general");
+      resume(isConfirmed ? "ready" : "general");
     });
     return false;
+  }
+
+  /** Calls `then`, unless the transaction ends first, which calls `resume`. */
+  #confirm(proves: boolean, resume: Resume, then: (isConfirmed: boolean) => void): void {
+    this.#resume = resume;
+    this.#unconfirmed.confirm(proves, (confirmation) => {
+      if (this.#resume !== resume) return;
+      if (confirmation === "lost") return this.#owner.fail(LOST);
+      this.#resume = undefined;
+      then(confirmation === "confirmed");
+    });
   }
 
   /** Whether the statement has relied on more than locks that the commit will check (isolation/locked-value). */
