@@ -36,7 +36,11 @@ export const catalogLeaseMutants: readonly Mutant[] = [
   mutant(
     "lease-granted-at-a-locked-gate",
     "catalog-lease/gate",
-    { file: "src/sql/catalog/lease-rows.ts", find: 'await statement.lockKey(this.gate, "key-share", 0);', replace: "" },
+    {
+      file: "src/sql/catalog/lease-rows.ts",
+      find: "if (!isLast) await statement",
+      replace: "if (false) await statement",
+    },
     "writers pass a table lock, and a lease outlives its catalog version",
   ),
   mutant(

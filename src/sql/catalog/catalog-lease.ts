@@ -6,7 +6,9 @@
  * Source  Rae et al. 2013 (F1), section 4.2; Gray & Cheriton 1989.
  *
  * catalog-lease/gate. A transaction that changes the catalog, or blocks the writers of a table, first locks the gate
- *     and keeps that lock until it ends. Meanwhile no lease is granted or extended.
+ *     and keeps that lock until it ends. Meanwhile no lease is granted or renewed.
+ * catalog-lease/last-extension. A lease that is being returned is extended once, in spite of the gate, if a commit in
+ *     progress needs that: the oracle skips ahead when it moves, and such a commit cannot transfer its locks.
  * catalog-lease/ends-first. That transaction continues only when no lease has a row. Another node deletes the row only
  *     after the oracle has passed `until`.
  * catalog-lease/covers-timestamp. A lease counts only for snapshots and commits at timestamps up to `until`, and only
@@ -80,6 +82,7 @@ export class CatalogLease implements HeldLease {
   #isUsed = true;
   /** A timestamp above `until` was seen, and a renewal is under way. */
   #isLapsed = false;
+  #lastExtension: Promise<unknown> | undefined;
   #release: Promise<void> | undefined;
 
   constructor(grant: LeaseGrant, options: CatalogLeaseOptions) {
@@ -115,7 +118,8 @@ export class CatalogLease implements HeldLease {
   covers(at: Timestamp): boolean {
     if (this.#state === "returned" || this.#state === "lost" || at < this.#from) return false;
     if (at <= this.#grant.until) return true;
-    if (!this.#isLapsed) {
+    if (this.#state === "closing") this.#lastExtension ??= this.#extend(true);
+    else if (!this.#isLapsed) {
       this.#isLapsed = true;
       void this.#session.renew();
     }
@@ -138,23 +142,27 @@ export class CatalogLease implements HeldLease {
   }
 
   async #renew(): Promise<void> {
-    const { id, node, rows, leaseMs } = this.#options;
     const isNeeded = this.#isUsed || this.#isLapsed; // catalog-lease/quiescent
     this.#isUsed = false;
-    for (let attempt = 1; isNeeded && attempt <= RENEWAL_ATTEMPTS && this.#state === "open"; attempt++) {
+    if (!isNeeded || !(await this.#extend(false))) void this.release();
+  }
+
+  async #extend(isLast: boolean): Promise<boolean> {
+    const { id, node, rows, leaseMs } = this.#options;
+    for (let attempt = 1; attempt <= RENEWAL_ATTEMPTS && this.#state === (isLast ? "closing" : "open"); attempt++) {
       try {
-        const grant = await rows.write({ id, node }, leaseMs * 1_000, (row) => row?.id === id);
+        const grant = await rows.write({ id, node }, leaseMs * 1_000, (row) => row?.id === id, isLast);
         if (grant === undefined) break;
         assert(equalBytes(grant.header, this.guard.value), "catalog-lease/ends-first: no DDL passes a lease", { id });
         this.#grant = grant;
         this.#isLapsed = false;
-        return;
+        return true;
       } catch (error) {
         ignoreSqlError(error);
         if (!hasState(error, "40001")) break;
       }
     }
-    void this.release();
+    return false;
   }
 
   /** The watch only shortens the wait of DDL. If it misses an announcement, the next renewal fails at the gate. */

@@ -4,8 +4,8 @@
  *
  * catalog-lease/bounded-wait. DDL waits at most one lease duration for a node that does not react. If the oracle has
  *     not passed `until` by then, because its clock is behind its timestamps, DDL consumes the missing timestamps.
- * catalog-lease/lost-gate. DDL that sees a lease granted or extended while it waits has lost the gate in a leader
- *     change, and fails with 40001, as its commit would. Otherwise it would wait for as long as any node is busy.
+ * catalog-lease/lost-gate. DDL that sees a lease granted while it waits, or extended twice, has lost the gate in a
+ *     leader change, and fails with 40001, as its commit would. Otherwise it would wait for as long as any node is busy.
  */
 import { assert } from "../../base/assert.ts";
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
@@ -101,13 +101,14 @@ export class CatalogLeases implements LeaseRevoker {
     const own = leases.lease;
     void own?.release();
     let isAnnounced = false;
-    let first: ReadonlyMap<string, number> | undefined;
+    /** The values of `until` that each lease has had. */
+    let seen: ReadonlyMap<string, Set<number>> | undefined;
     for (let polls = 1; ; polls++) {
       const { leases: found, at } = await rows.list();
       if (found.length === 0) return;
-      first ??= new Map(found.map(({ id, until }) => [id, until]));
+      seen ??= new Map(found.map(({ id }) => [id, new Set()]));
       // catalog-lease/lost-gate
-      for (const { id, until } of found) if (first.get(id) !== until) throw concurrentUpdate();
+      for (const { id, until } of found) if ((seen.get(id)?.add(until).size ?? Infinity) > 2) throw concurrentUpdate();
       if (!isAnnounced && found.some(({ id }) => id !== own?.id))
         isAnnounced = (await rows.announce().then(() => true, ignoreSqlError)) === true;
       for (const lease of found) await this.#expireIfOverdue(database, lease, at).catch(ignoreSqlError);

@@ -54,16 +54,17 @@ export class LeaseRows {
 
   /**
    * Creates or extends a lease, if `mayReplace` accepts the node's present row at the snapshot `at`. Fails with 55P03
-   * while another transaction holds the gate (catalog-lease/gate).
+   * while another transaction holds the gate (catalog-lease/gate), unless `isLast` (catalog-lease/last-extension).
    */
   async write(
     { id, node }: Omit<LeaseRow, "until">,
     durationUs: number,
     mayReplace: (row: LeaseRow | undefined, at: Timestamp) => boolean,
+    isLast = false,
   ): Promise<LeaseGrant | undefined> {
     return await this.#transaction(async (statement) => {
       const key = this.#keyOf(node);
-      await statement.lockKey(this.gate, "key-share", 0);
+      if (!isLast) await statement.lockKey(this.gate, "key-share", 0);
       await statement.lockKey(key, "update");
       // The snapshot comes after the locks, so it has every change of the catalog that did not wait for this lease.
       const [stored, header] = await statement.get([key, this.header]);
