@@ -51,7 +51,7 @@ export function withFileColumns(
   return (async () => {
     const node = JSON.parse(JSON.stringify(statement.node)) as Node; // a copy, because trees are shared
     for (const open of openCallsIn(session, node)) await define(session, open, node);
-    return { ...statement, node };
+    return { ...statement, node, shared: undefined };
   })();
 }
 

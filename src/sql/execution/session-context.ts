@@ -123,7 +123,7 @@ export interface SessionContext {
   readonly channels: Set<string>;
   readonly cursors: Map<string, Cursor>;
   readonly portals: Map<string, Portal>;
-  readonly prepared: Map<string, Prepared>;
+  readonly prepared: Map<string, Prepared> & { readonly characters: number };
   readonly sequenceValues: CurrentValues;
   readonly drawnValues: DrawnValues;
   /** feed/consumed-once: the number of calls that have advanced, created or dropped a replication slot. */

@@ -4,6 +4,8 @@
  *
  * statement-plan/same-context. Sessions share parse trees (`statement-cache.ts`), so a plan is used only with the
  *     catalog version, statistics, authority, search path and parameter types that it was made for.
+ * statement-plan/own-and-shared. A named statement has a plan of its own, which other sessions do not replace. If that
+ *     does not fit, it takes the last one of its text, so the sessions of a pool plan a statement once.
  */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { DatabaseStatistics } from "../catalog/relation.ts";
@@ -49,7 +51,19 @@ export class StatementPlans {
     parameterTypes: readonly number[],
     described?: StatementDescription,
   ): PlannedStatement | undefined {
-    const known = plans.get(statement);
+    const own = this.#fitting(plans.get(statement), catalog, parameterTypes, described);
+    if (own !== undefined || statement.shared === undefined) return own?.planned;
+    const shared = this.#fitting(plans.get(statement.shared), catalog, parameterTypes, described);
+    if (shared !== undefined) plans.set(statement, shared);
+    return shared?.planned;
+  }
+
+  #fitting(
+    known: StatementPlan | undefined,
+    catalog: CatalogVersion,
+    parameterTypes: readonly number[],
+    described: StatementDescription | undefined,
+  ): StatementPlan | undefined {
     const { roles } = this.#session;
     if (known === undefined || known.catalog !== catalog || known.authority !== roles.authority.key) return undefined;
     if (known.statistics !== this.statistics) return undefined;
@@ -57,13 +71,15 @@ export class StatementPlans {
     const { planned, isInferred } = known;
     const isValid =
       described === undefined ? isInferred : hasSameTypes(shapeOf(planned).parameterTypes, described.parameterTypes);
-    return isValid ? planned : undefined;
+    return isValid ? known : undefined;
   }
 
   set(statement: ParsedStatement, plan: Omit<StatementPlan, "authority" | "path" | "statistics">): void {
     const { roles } = this.#session;
     if (plan.catalog.overlay !== 0) return; // it would displace the plan that all other sessions use
-    plans.set(statement, { ...plan, authority: roles.authority.key, path: roles.path, statistics: this.statistics });
+    const known = { ...plan, authority: roles.authority.key, path: roles.path, statistics: this.statistics };
+    plans.set(statement, known);
+    if (statement.shared !== undefined) plans.set(statement.shared, known);
   }
 }
 

@@ -311,6 +311,15 @@ export class StatementSetup {
     return block.state.temporary.over(this.#withPrivileges(block, found));
   }
 
+  /**
+   * As `current`, for a description. At READ COMMITTED a lease suffices without a timestamp: if it had expired
+   * unnoticed, the execution would find that, as after DDL that follows the description.
+   */
+  async forDescription(block: TransactionBlock): Promise<CatalogVersion> {
+    const isLeased = block.level === "read-committed" && block.state.draft === undefined && this.#hasNewest();
+    return (isLeased ? this.knownCatalog(block) : undefined) ?? (await this.current(block));
+  }
+
   /** catalog/validated-draft. The transaction's own statements would also read its uncommitted objects. */
   async #currentDraft(block: TransactionBlock, draft: CatalogDraft): Promise<CatalogVersion> {
     const { services, database } = this.#session;

@@ -36,10 +36,11 @@ export async function prepareStatement(
   { name, text, parameterTypes }: ParseMessage,
 ): Promise<StatementDescription> {
   if (name === "") session.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
-  const statements = await parseText(session, text, name === "");
+  const statements = await parseText(session, text, true);
   const { count } = statements;
   if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
-  const statement = count === 0 ? undefined : statements.at(0);
+  const shared = count === 0 ? undefined : statements.at(0);
+  const statement = shared === undefined || name === "" ? shared : { ...shared, shared }; // statement-plan/own-and-shared
   session.checkNotFailed(statement);
   const description = await describe(session, statement, parameterTypes);
   storePrepared(session, { name, text, statement, parameterTypes, description });

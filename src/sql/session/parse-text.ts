@@ -15,8 +15,8 @@ import {
 const LITERAL_LENGTH = 16 * 1024;
 
 /**
- * Parses large strings off the main thread, so that the node keeps sending heartbeats. `isShared` is false for a named
- * statement, whose plan must not be replaced by those of other sessions (`statement-plans.ts`).
+ * Parses large strings off the main thread, so that the node keeps sending heartbeats. With `isShared`, the tree of a
+ * single statement is that of all sessions.
  */
 export async function parseText(session: SessionContext, text: string, isShared: boolean): Promise<ParsedText> {
   const { parser, statements } = session.services;

@@ -91,7 +91,7 @@ export class Session implements SqlSession, SessionContext {
   readonly drawnValues: DrawnValues = new DrawnValues();
   readonly valueSettings: CurrentSettings = new CurrentSettings(() => this.settings.values);
   slotConsumptions = 0;
-  readonly prepared: Map<string, Prepared>;
+  readonly prepared: PreparedStatements;
   readonly portals: Map<string, Portal> = new Map();
   readonly #closed: () => void;
   readonly #memory: SessionMemory;

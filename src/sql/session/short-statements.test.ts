@@ -93,6 +93,27 @@ describe("a short statement in a transaction", () => {
 });
 
 describe("a cached statement", () => {
+  it("has a plan in each session that names it, once one has run it (statement-plan/own-and-shared)", async () => {
+    const { memory, server, client } = await open(`${ACCOUNTS}; CREATE SCHEMA b; CREATE TABLE b.accounts (id int)`);
+    const [second, third] = [await memory.connect(server), await memory.connect(server)];
+    await third.run("SET search_path = b");
+    for (const { session } of [client, second, third]) {
+      await memory.until(session.prepare("s", "SELECT id FROM accounts WHERE id = $1", []));
+      await session.sync();
+    }
+    const run = async ({ session }: typeof client) => {
+      await session.bind("", "s", [7]);
+      const result = await memory.until(session.execute("", 0, true));
+      return result.type === "rows" && ((await result.next()) ?? []);
+    };
+    const call = async ({ session }: typeof client) => {
+      const result = await session.call({ name: "s", parse: undefined, formats: [], read: () => [7] });
+      return result?.type === "rows" ? await result.next() : "no plan";
+    };
+    expect([await call(second), await run(client), await call(second)]).toEqual(["no plan", [[7]], [[7]]]);
+    expect([await call(third), await run(third), await call(second)]).toEqual(["no plan", [], [[7]]]);
+  });
+
   it("resolves names with the search path of each session (statement-plan/same-context)", async () => {
     const { memory, server, client } = await open(`
       CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE a.t (v text); CREATE TABLE b.t (v text);

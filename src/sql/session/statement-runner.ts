@@ -126,7 +126,7 @@ export class StatementRunner implements StatementServices {
     // Yield to the event loop between decoding a large parse tree, planning it and running it.
     const isLarge = !plans.mayCache(statement.text);
     // The client caches the described types, so they must reflect changes that other nodes have committed.
-    const catalog = await this.setup.current(block);
+    const catalog = await this.setup.forDescription(block);
     const cached = this.#plans.get(statement, catalog, given);
     if (cached !== undefined) return descriptionOf(cached);
     if (isLarge) await pause?.();

@@ -32,6 +32,8 @@ export interface ParsedStatement {
   readonly inner?: string;
   /** For a statement of a routine: `PlanContext.variables`. Its plan is not cached by its text. */
   readonly variables?: object | undefined;
+  /** For a named prepared statement: the statement of the same text and tree that all sessions share. */
+  readonly shared?: ParsedStatement | undefined;
 }
 
 /** A nested statement, such as a cursor's query. It runs as parsed, so error positions refer to the user's text. */

@@ -58,6 +58,8 @@ const chargeOf = (prepared: Prepared | undefined): number =>
 /** The prepared statements of a session by name, charged to its memory. `set` fails with 53200. */
 export class PreparedStatements extends Map<string, Prepared> {
   readonly #memory: SessionMemory;
+  /** The total length of their texts. */
+  characters = 0;
 
   constructor(memory: SessionMemory) {
     super();
@@ -66,6 +68,7 @@ export class PreparedStatements extends Map<string, Prepared> {
 
   override set(name: string, prepared: Prepared): this {
     this.#memory.add(chargeOf(prepared) - chargeOf(this.get(name)));
+    this.characters += prepared.text.length - (this.get(name)?.text.length ?? 0);
     return super.set(name, prepared);
   }
 
@@ -73,6 +76,7 @@ export class PreparedStatements extends Map<string, Prepared> {
     const prepared = this.get(name);
     if (prepared === undefined) return false;
     this.#memory.add(-chargeOf(prepared));
+    this.characters -= prepared.text.length;
     return super.delete(name);
   }
 }
@@ -85,8 +89,7 @@ export function storePrepared({ prepared, services }: SessionContext, statement:
   if (statement.name !== "") {
     if (prepared.has(statement.name))
       throw new SqlError("42P05", `prepared statement "${statement.name}" already exists`);
-    let characters = statement.text.length;
-    for (const { text } of prepared.values()) characters += text.length;
+    const characters = prepared.characters + statement.text.length;
     if (prepared.size >= PREPARED_MAX || characters > PREPARED_CHARACTERS_MAX) {
       throw new SqlError("53400", "too many prepared statements", {
         detail: `A session can have at most ${PREPARED_MAX}, with ${PREPARED_CHARACTERS_MAX} characters in total.`,
