@@ -18,6 +18,10 @@ import type { GroupId, NodeId } from "../base/ids.ts";
 import { type Configuration, sizedConfiguration } from "../consensus/contract/configuration.ts";
 import { keyRange, type KeyRange } from "./key-range.ts";
 
+/** Identifies the keyspace of a branch. */
+export type BranchId = number;
+export const MAIN_BRANCH: BranchId = 0;
+
 export interface TabletDescriptor {
   readonly tablet: GroupId;
   readonly range: KeyRange;

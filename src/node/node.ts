@@ -33,6 +33,7 @@ import { TabletMap } from "../keyspace/tablet-map.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
+import type { Branches } from "./branches/branch.ts";
 import { COPY_ADVICE } from "./directory-origin.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { ShuffleService } from "./jobs/shuffle-service.ts";
@@ -89,6 +90,8 @@ export class AlthingNode {
   readonly store: Store;
   /** The database of tablets and transactions. Undefined on an acceptor, which has no state. */
   readonly keyspace: Keyspace | undefined;
+  /** Writable copies of the keyspace. Undefined on an acceptor. */
+  readonly branches: Branches | undefined;
   /** Undefined on an acceptor, which does not know them. */
   readonly users: Users | undefined;
   /** Decides what a principal may do. */
@@ -124,6 +127,7 @@ export class AlthingNode {
     group: MetaGroup;
     coordination: Coordination;
     keyspace: Keyspace | undefined;
+    branches: Branches | undefined;
     access: NodeAccess;
     files: NodeFiles | undefined;
     replication: Replication | undefined;
@@ -143,6 +147,7 @@ export class AlthingNode {
     this.group = parts.group;
     this.coordination = parts.coordination;
     this.keyspace = parts.keyspace;
+    this.branches = parts.branches;
     this.#access = parts.access;
     this.users = parts.access.users;
     this.access = parts.access.access;
@@ -239,6 +244,7 @@ export class AlthingNode {
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
     let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
+    const branches: Branches | undefined = undefined;
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
     let scrub: TabletScrub | undefined;
@@ -261,7 +267,7 @@ export class AlthingNode {
       });
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
-      const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
+      const shared = { runtime, directory, members, calls, database, branches, tuning: tuning.files ?? {} };
       files = scope.own(
         await NodeFiles.open({
           ...shared,
@@ -304,7 +310,7 @@ export class AlthingNode {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, replication, scrub, readiness, version, scope: scope.move() });
+    return new AlthingNode({ ...parts, branches, replication, scrub, readiness, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */

@@ -115,6 +115,7 @@ export class Keyspace {
   readonly checkRemovable: (member: NodeId) => Promise<void>;
   readonly whileFenced: AdminService["whileFenced"];
   readonly database: Database;
+  readonly ended: AbortSignal = new AbortController().signal;
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
   readonly readCounts: ReadCounts;

@@ -63,7 +63,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["."],
     ["placement", "version", "jobs"],
     ["tablets", "voters"],
-    ["scrub"],
+    ["scrub", "branches"],
     ["files"],
     ["replication"],
     ["node.ts"],
