@@ -46,7 +46,7 @@ export interface DiskLock {
 export interface Disk {
   /** The limit on concurrent operations. Further ones queue, even a sync behind reads. Absent: no limit. */
   readonly operationsMax?: number;
-  /** No node will open these files again, so nothing has to be written for a recovery. */
+  /** The files end with the process, so the log need not be written to them (`storage/wal/volatile-log.ts`). */
   readonly isVolatile?: boolean;
   /** Opens a file for reading and writing. Returns undefined if it is missing, unless `create` is set. */
   open(path: string, options: { readonly create: boolean }): Promise<DiskFile | undefined>;
