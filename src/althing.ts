@@ -104,6 +104,7 @@ export type StartOptions = NodeOptions &
         /** The data directory, which is created if it is missing. Only one node may use it at a time. */
         readonly dir: string;
         readonly memory?: false;
+        readonly from?: undefined;
       }
     | {
         /**
@@ -111,6 +112,8 @@ export type StartOptions = NodeOptions &
          */
         readonly memory: true;
         readonly dir?: undefined;
+        /** The result of `node.image()`. The node begins with a copy of that data. Default: it is empty. */
+        readonly from?: Uint8Array | undefined;
       }
   );
 
@@ -228,7 +231,7 @@ export async function open(url: string, options: OpenOptions = {}): Promise<Clie
 function checkOpenOptions(options: OpenOptions): void {
   checkKnownOptions("open", options, ["node", "client", "signal", "timeoutMs"]);
   const node = Object(options.node) as Readonly<Record<string, unknown>>; // `start` checks the values
-  const field = ["dir", "memory", "cluster", "signal", "timeoutMs"].find((name) => node[name] !== undefined);
+  const field = ["dir", "memory", "from", "cluster", "signal", "timeoutMs"].find((name) => node[name] !== undefined);
   if (field === undefined && node["listen"] !== false) return;
   const message = `Cannot open: node.${field ?? "listen: false"} is an option of start() only`;
   throw new AlthingError("CONFIG_INVALID", message, { details: { field: field ?? "listen" } });
@@ -270,6 +273,8 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   }
   if (options.dir !== undefined || options.thread === true) requireUnbundled();
   const { cluster } = options;
+  const from =
+    options.from && (await import("./embedded/image/image-format.ts")).decodeImage(options.from, version, options);
   const quorums = typeof options.quorums === "string" ? parseQuorums(options.quorums) : options.quorums;
   const { insecure = false } = options;
   const paths = absolutePaths(options);
@@ -282,7 +287,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     id,
     name,
     peerListen,
-    consensus: options.consensus ?? nodeDefaults.consensus,
+    consensus: options.consensus ?? from?.consensus ?? nodeDefaults.consensus,
     ...(quorums === undefined ? {} : { quorums }),
     clientUrls: typeof options.listen === "string" ? [clientUrlOf(options.listen, { insecure })] : [],
     initialMembers: cluster === undefined ? [alone] : cluster.members,
@@ -294,6 +299,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   const server = {
     node,
     ...paths,
+    from,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
     insecure,

@@ -64,8 +64,11 @@ export const errors = {
   DATA_LOCKED: { retry: "safe", text: "another process holds the data directory" },
   DATA_NEWER: { retry: "never", text: "the data directory, backup or cluster requires a newer version" },
   DATA_OLDER: { retry: "never", text: "the data directory or backup has an older format that is not supported" },
-  DATA_FOREIGN: { retry: "never", text: "the data directory belongs to another node or cluster" },
-  DATA_CORRUPT: { retry: "never", text: "a file fails its checksum" },
+  DATA_FOREIGN: {
+    retry: "never",
+    text: "the data directory belongs to another node or cluster, or the image to another build",
+  },
+  DATA_CORRUPT: { retry: "never", text: "a file or an image fails its checksum" },
   ADDRESS_IN_USE: { retry: "safe", text: "another process listens on the address" },
   ADDRESS_UNSAFE: {
     retry: "never",

@@ -194,6 +194,11 @@ const clusterFields = hasFields({
 const startFields = hasFields({
   ...serverFields,
   memory: optional(isBoolean),
+  from: optional((value, at) => {
+    // Not `instanceof`: a test runner may have created the array in another context.
+    if (Object.prototype.toString.call(value) !== "[object Uint8Array]")
+      throw mustBe(at, "the bytes of node.image()", value);
+  }),
   listen: optional((value, at) => (value === false ? undefined : isAddress(value, at))),
   cluster: optional((value, at) => {
     clusterFields(value, at);
@@ -210,9 +215,11 @@ const startFields = hasFields({
 const startOptions: Check = (value, at) => {
   startFields(value, at);
   const given = value as Readonly<Record<string, unknown>>; // checked above
-  const { dir, blobDirs, memory, cluster, listen, jobSlots = 0 } = given;
+  const { dir, blobDirs, memory, from, cluster, listen, jobSlots = 0 } = given;
   if (jobSlots !== 0 && (memory === true || listen === false))
     throw new OptionError("jobSlots", "a node that runs jobs needs dir and a public port");
+  if (from !== undefined && (memory !== true || dir !== undefined))
+    throw new OptionError("from", "an image opens only in memory: use from with memory: true, and without dir");
   if (memory !== true) return isPath(dir, "dir");
   if (dir !== undefined) {
     throw new OptionError("dir", "dir and memory exclude each other: a node in memory has no data directory");

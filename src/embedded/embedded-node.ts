@@ -47,6 +47,11 @@ export interface EmbeddedNode extends AsyncDisposable {
   /** This node's role, log positions, members and sizes. It does not wait for other nodes. */
   status(): Promise<AlthingNodeStatus>;
   /**
+   * All committed data of a node in memory, for `start({ memory: true, from })` of the same build, in any process. The
+   * node continues. Fails with REQUEST_INVALID if it has a directory, and with QUOTA_EXCEEDED above 2 GiB.
+   */
+  image(options?: never): Promise<Uint8Array>;
+  /**
    * Transfers leadership, finishes open requests and writes a checkpoint. Like `pool.end()` of `pg`, it cannot be
    * cancelled. A second call waits for the first.
    */
@@ -104,6 +109,12 @@ export class OpenNode implements EmbeddedNode {
   async status(): Promise<AlthingNodeStatus> {
     if (this.#closed !== undefined) throw new AlthingError("CLOSED", "Cannot get the status: the node is closed");
     return await this.#node.status();
+  }
+
+  async image(options?: never): Promise<Uint8Array> {
+    checkNoOptions("take an image", options);
+    if (this.#closed !== undefined) throw new AlthingError("CLOSED", "Cannot take an image: the node is closed");
+    return await this.#node.image();
   }
 
   close(): Promise<void> {

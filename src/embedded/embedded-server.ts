@@ -2,10 +2,18 @@
 import { confinementProbe, openJobHost } from "../server/job-hosting.ts";
 import { openServer, type Server, type ServerOptions } from "../server/server.ts";
 import { type AttachServer, openAttachServer } from "./attach-server.ts";
+import { diskFrom, type NodeImage } from "./image/image-format.ts";
 import type { Ticket } from "../client/owner-file.ts";
+
+export interface EmbeddedOptions extends ServerOptions {
+  /** For a node without a directory. */
+  readonly from?: NodeImage | undefined;
+}
 
 export interface EmbeddedServer {
   readonly server: Server;
+  /** As `EmbeddedNode.image`. */
+  readonly image: () => Promise<Uint8Array>;
   /** Undefined: the node has no directory, or opens no port. */
   readonly ticket: Ticket | undefined;
   /** The worker hands over its jobs before the server closes. */
@@ -13,9 +21,10 @@ export interface EmbeddedServer {
 }
 
 /** Fails as `openServer` does. */
-export async function openEmbeddedServer(given: ServerOptions): Promise<EmbeddedServer> {
+export async function openEmbeddedServer(given: EmbeddedOptions): Promise<EmbeddedServer> {
   const options = (given.jobSlots ?? 0) === 0 ? given : { ...given, jobConfinement: confinementProbe() };
-  const server = await openServer(options);
+  const memoryDisk = given.dir === undefined ? diskFrom(given.from) : undefined;
+  const server = await openServer({ ...options, memoryDisk });
   const jobs = await openJobHost(server, options).catch(async (error: unknown) => {
     await server.close();
     throw error;
@@ -33,5 +42,7 @@ export async function openEmbeddedServer(given: ServerOptions): Promise<Embedded
     await close();
     throw error;
   }
-  return { server, ticket: attachments?.ticket, close };
+  const image = async (): Promise<Uint8Array> =>
+    await (await import("./image/take-image.ts")).takeImage(server.node, memoryDisk, given.version);
+  return { server, image, ticket: attachments?.ticket, close };
 }

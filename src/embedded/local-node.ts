@@ -7,8 +7,7 @@ import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { savepointScope } from "../host/savepoint-scope.ts";
-import type { ServerOptions } from "../server/server.ts";
-import { openEmbeddedServer } from "./embedded-server.ts";
+import { type EmbeddedOptions, openEmbeddedServer } from "./embedded-server.ts";
 import { embeddedHandles } from "./inode-calls.ts";
 import { callAdmin } from "./keyspace-services.ts";
 import { localSqlSessions } from "./local-sql.ts";
@@ -17,8 +16,8 @@ import type { NodeServices } from "./services.ts";
 import { StartGate } from "./start-gate.ts";
 
 /** Fails as `openServer` does. */
-export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {
-  const { server, ticket, close } = await openEmbeddedServer(options);
+export async function openLocalNode(options: EmbeddedOptions): Promise<NodeServices> {
+  const { server, image, ticket, close } = await openEmbeddedServer(options);
   const { files, node } = server;
   const { coordination, keyspace } = node;
   assert(
@@ -43,6 +42,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     pg,
     keyspace: (call) => callAdmin(admin, call),
     subscribe: (request) => server.subscribe(request),
+    image,
     status: async () => server.node.status(),
     close: () => Promise.all([sql.end(), pg.closeAll()]).then(close),
   });

@@ -13,6 +13,7 @@ const ownNames = [
   /** Fails with the reason when the node cannot continue. It never succeeds. */
   "failed",
   "status",
+  "image",
   /** One call of a transaction, in the format of `database/remote/call-wire.ts`. */
   "transaction",
   /** A method of `KeyspaceAdmin`, as a `KeyspaceCall`. */

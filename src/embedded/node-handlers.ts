@@ -35,7 +35,7 @@ export interface OpenedNode {
 }
 
 export interface NodeHandlers {
-  readonly handlers: CallHandlers<Exclude<NodeCallName, "open" | "events" | "failed" | "close">>;
+  readonly handlers: CallHandlers<Exclude<NodeCallName, "open" | "events" | "failed" | "image" | "close">>;
   /** Before the node closes. Running statements finish. */
   end(): Promise<void>;
   /** The caller is gone, and the node continues. */

@@ -96,6 +96,7 @@ class NodeThread {
       pg: pgClient(this.port),
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),
       subscribe: async (request) => decodeData(await this.port.call("subscribe", encodeData(request))),
+      image: async () => (await this.port.call("image", EMPTY_BYTES)).slice(), // a part of a batch
       status: async () => decodeData<AlthingNodeStatus>(await this.port.call("status", EMPTY_BYTES)),
       close: () => this.#close(),
     });

@@ -7,16 +7,15 @@ import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { useWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { noopObserver, type Observer } from "../ports/observer.ts";
-import type { ServerOptions } from "../server/server.ts";
 import { type CallHandler, type CallHandlers, CallServer } from "./call-port.ts";
-import { type EmbeddedServer, openEmbeddedServer } from "./embedded-server.ts";
+import { type EmbeddedOptions, type EmbeddedServer, openEmbeddedServer } from "./embedded-server.ts";
 import { encodeData } from "./error-wire.ts";
 import { EventQueue } from "./event-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import { type OpenedNode, openedNodeOf, serveCalls } from "./node-handlers.ts";
 
 export interface ThreadOptions {
-  readonly server: Omit<ServerOptions, "observer">;
+  readonly server: Omit<EmbeddedOptions, "observer">;
   readonly isObserved: boolean;
   readonly writes: WriteGate;
 }
@@ -43,7 +42,7 @@ export function serveNode(): void {
 }
 
 function handlersOf(
-  { server, close }: EmbeddedServer,
+  { server, image, close }: EmbeddedServer,
   events: EventQueue,
   observer: Observer,
 ): CallHandlers<Exclude<NodeCallName, "open" | "events">> {
@@ -51,6 +50,7 @@ function handlersOf(
   return {
     ...served.handlers,
     failed: (_, call) => void server.failed.then(call.fail),
+    image: (_, call) => void image().then(call.respond, call.fail),
     close: (_, call) => {
       served
         .end()

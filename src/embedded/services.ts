@@ -38,6 +38,7 @@ export interface NodeServices {
   readonly pg: PgTransport;
   readonly keyspace: SendKeyspaceCall;
   readonly subscribe: Subscribe;
+  image(): Promise<Uint8Array>;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;
 }

@@ -9,6 +9,13 @@ import type { Disk, DiskFile, DiskLock } from "../ports/disk.ts";
 /** A file has only the pages that were written: logs reserve far more than they use. */
 const PAGE_BYTES: number = 64 * 1024;
 
+/** The bytes of a file. Those between its extents are zeros. */
+export interface FileContents {
+  readonly path: string;
+  readonly length: number;
+  readonly extents: readonly (readonly [offset: number, bytes: Uint8Array])[];
+}
+
 class MemoryFile implements DiskFile {
   readonly path: string;
   /** By position in the file; a missing one is zeros. */
@@ -25,7 +32,27 @@ class MemoryFile implements DiskFile {
     return this.#pages.size * this.#pageBytes;
   }
 
+  /** Views of the pages, which later writes change. */
+  get contents(): Omit<FileContents, "path"> {
+    const extents = [...this.#pages].map(([number, page]): readonly [number, Uint8Array] => {
+      const offset = number * this.#pageBytes;
+      return [offset, page.subarray(0, this.#length - offset)];
+    });
+    return { length: this.#length, extents };
+  }
+
+  /** Copies the contents into this file, which is empty. */
+  fill({ length, extents }: FileContents): this {
+    for (const [offset, bytes] of extents) this.#writeNow([bytes], offset);
+    this.#length = length;
+    return this;
+  }
+
   async write(buffers: readonly Uint8Array[], offset: number): Promise<void> {
+    this.#writeNow(buffers, offset);
+  }
+
+  #writeNow(buffers: readonly Uint8Array[], offset: number): void {
     let at = offset;
     for (const buffer of buffers) {
       for (let done = 0; done < buffer.length;) {
@@ -76,17 +103,26 @@ class MemoryFile implements DiskFile {
   }
 }
 
+export interface MemoryDiskOptions extends Pick<Disk, "isVolatile"> {
+  readonly pageBytes?: number;
+  /** The disk begins with a copy of these. */
+  readonly files?: readonly FileContents[];
+}
+
 export class MemoryDisk implements Disk {
   readonly isVolatile: boolean;
   readonly #pageBytes: number;
   readonly #files = new Map<string, MemoryFile>();
 
-  constructor({
-    pageBytes = PAGE_BYTES,
-    isVolatile = false,
-  }: Pick<Disk, "isVolatile"> & { readonly pageBytes?: number } = {}) {
+  constructor({ pageBytes = PAGE_BYTES, isVolatile = false, files = [] }: MemoryDiskOptions = {}) {
     this.isVolatile = isVolatile;
     this.#pageBytes = pageBytes;
+    for (const file of files) this.#files.set(file.path, new MemoryFile(file.path, pageBytes).fill(file));
+  }
+
+  /** All files. The bytes are not copied, so they are valid only until the next write. */
+  contents(): readonly FileContents[] {
+    return [...this.#files].map(([path, file]) => ({ path, ...file.contents }));
   }
 
   async open(path: string, { create }: { readonly create: boolean }): Promise<DiskFile | undefined> {

@@ -31,8 +31,11 @@ function portsWithoutDisk({ observer, ...connection }: Omit<NodePortsOptions, "d
 }
 
 /** Ports for a node whose files are in memory. */
-export function openMemoryPorts(options: Omit<NodePortsOptions, "directory">): Ports {
-  return { ...portsWithoutDisk(options), disk: new MemoryDisk({ isVolatile: true }) };
+export function openMemoryPorts(
+  options: Omit<NodePortsOptions, "directory">,
+  disk: MemoryDisk = new MemoryDisk({ isVolatile: true }),
+): Ports {
+  return { ...portsWithoutDisk(options), disk };
 }
 
 export interface NodePortsOptions extends ConnectionOptions {

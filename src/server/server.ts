@@ -24,6 +24,7 @@ import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
+import type { MemoryDisk } from "../host/memory-disk.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
@@ -112,6 +113,8 @@ export interface ServerOptions extends CertificateFiles {
    * The data directory, created if it is missing. Undefined: all data is in memory, and is lost when the server closes.
    */
   readonly dir: string | undefined;
+  /** The files of a node without `dir`. Default: none yet. */
+  readonly memoryDisk?: MemoryDisk | undefined;
   /** Further directories for blobs. They need `dir`. */
   readonly blobDirs?: readonly string[] | undefined;
   /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
@@ -256,7 +259,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   const observer = fanOut(rateLimited(fanOut(options.observer, log)), metrics, events);
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
-  const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, engineSizes(limits));
+  const { ports: opened, engines } = await openStorage(options, { observer, certificates }, engineSizes(limits));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
@@ -528,12 +531,12 @@ function blobDirsOf({ dir, blobDirs = [], node }: ServerOptions): readonly strin
 }
 
 async function openStorage(
-  dir: string | undefined,
+  { dir, memoryDisk }: ServerOptions,
   shared: { readonly observer: Observer; readonly certificates: NodeCertificates },
   sizes: ReturnType<typeof engineSizes>,
 ): Promise<{ readonly ports: Ports; readonly engines: EngineOpener }> {
   if (dir === undefined) {
-    const ports = openMemoryPorts(shared);
+    const ports = openMemoryPorts(shared, memoryDisk);
     return { ports, engines: memoryEngineOpener(ports) };
   }
   requireNoOtherUse(dir);

@@ -25,7 +25,7 @@ type Write = (writes: readonly EngineWrite[]) => Promise<void>;
 /** Yields to the event loop, so that a long loop does not block the node. */
 type Pause = () => Promise<void>;
 
-const STATE_KEY = stateKey(0x73); // "s"
+export const STATE_KEY: Uint8Array = stateKey(0x73); // "s"
 /** The group's own data about the checkpoint, such as its log index. */
 const META_KEY = stateKey(0x6d); // "m"
 const COMPACTED_KEY = stateKey(0x63); // "c"

@@ -86,7 +86,7 @@ interface Source {
 
 const BLOCK_MS = 500;
 const GROWN_MAX = 1_024;
-const RUN_MS = 5;
+export const RUN_MS = 5;
 const RUN_MAX = 1_024;
 /** The limit of a run for a statement that does not know how many values it needs. */
 const GUESSED_RUN_MAX = 256;
