@@ -10,6 +10,7 @@ import { choiceSetting, durationSetting, optionalDurationSetting, type Setting }
 /** The value of each setting. Durations are in milliseconds. */
 export interface SettingValues {
   readonly "backup.busy_percent": number;
+  readonly "gc.file_history": number;
   readonly "gc.history": number;
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
@@ -30,6 +31,12 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     default: 25,
     values: [10, 25, 50, 100],
     description: "the share of time in which a node that serves clients works on a backup",
+  }),
+  "gc.file_history": durationSetting({
+    default: "0",
+    min: "0",
+    max: "30d",
+    description: "how long the contents of overwritten and deleted files are retained for branches of a past time",
   }),
   "gc.history": durationSetting({
     default: "10m",

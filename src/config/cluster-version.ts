@@ -14,6 +14,8 @@ import { AlthingError } from "../base/errors.ts";
 export const featureVersions = {
   /** The records, commands and calls that 0.2.0 adds. docs/guide/upgrades.md lists what depends on them. */
   "safe-defaults": 3,
+  /** The tablets, directory entries and calls of branches. */
+  branches: 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

@@ -19,6 +19,8 @@ const SHARED_BLOBS: KeyRange = tupleRange(["fs", "e"]);
 const LAYOUT_PREFIX: Uint8Array = encodeTuple(["fs", "l", ""]).slice(0, -1);
 const LAYOUTS: KeyRange = prefixRange(LAYOUT_PREFIX);
 const FILE_GARBAGE: KeyRange = tupleRange(["fs", "g"]);
+/** A node raises it before it deletes blobs. */
+const FILE_HORIZON: KeyRange = tupleRange(["fs", "horizon"]);
 /** A mount needs its session and a replay slot to delete a file. The number of these rows is limited. */
 const CLIENT_SESSIONS: KeyRange = tupleRange(["fs", "client"]);
 /** A restore removes its data only after it has stored its decision to stop. See also system-rows/nodes-only. */
@@ -30,6 +32,7 @@ const ALLOWED: readonly KeyRange[] = [
   LINEAGES,
   SHARED_BLOBS,
   FILE_GARBAGE,
+  FILE_HORIZON,
   CLIENT_SESSIONS,
   BACKUP_JOBS,
 ];

@@ -31,6 +31,10 @@ export interface BlobIdsOptions {
   readonly random: Pick<Random, "below">;
   /** The node that writes. */
   readonly node: number;
+  /** Called before a session is created. */
+  readonly beforeSession?: () => Promise<void>;
+  /** blob-session/fence. Default: only in `db`. */
+  readonly fence?: (session: number) => Promise<void>;
 }
 
 interface Session {
@@ -111,12 +115,12 @@ export class BlobIds {
    * blob-id/in-doubt-run, and announces a requested audit. Fails as transactions do; the next call does what is left.
    */
   async renew(): Promise<void> {
-    const { db, clock } = this.#options;
+    const { db, clock, fence = (session: number) => fenceSession(db, session) } = this.#options;
     await this.#current(clock.monotonicMs());
     for (const { id, open, inDoubt } of this.#recent) {
       const fenced = [...inDoubt]; // a later transaction may have read the new row
       if (fenced.length === 0) continue;
-      await fenceSession(db, id);
+      await fence(id);
       for (const start of fenced) for (const runs of [open, inDoubt]) runs.delete(start);
       this.#needsAudit = true;
     }
@@ -134,8 +138,9 @@ export class BlobIds {
   }
 
   #begin(nowMs: number): Promise<Session> {
-    const { db, random, node } = this.#options;
-    const begun = beginSession(db, random, { node, except: this.#recent.at(-1)?.id }).then((id) => {
+    const { db, random, node, beforeSession } = this.#options;
+    const create = (): Promise<number> => beginSession(db, random, { node, except: this.#recent.at(-1)?.id });
+    const begun = (beforeSession?.().then(create) ?? create()).then((id) => {
       const session: Session = { id, nextSingle: 0, nextRun: FIRST_RUN, open: new Set(), inDoubt: new Set() };
       this.#recent = [...this.#recent.slice(-1), session];
       return session;

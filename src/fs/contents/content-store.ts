@@ -47,6 +47,8 @@ export type ReleasedContent = Content & { readonly bucket?: string | undefined }
 
 /** What buckets tell erasure coding. Otherwise it is invisible above the `ContentStore`. */
 export interface ErasureControl {
+  /** A branch has the policies of `main`, and cannot change them. */
+  readonly isInherited?: boolean;
   /** Undefined: the cluster can place the layout. */
   whyRejected(layout: ErasureLayout): string | undefined;
   policyChanged(): void;

@@ -1,7 +1,8 @@
 /**
  * Deletes the blobs of contents that no metadata reference any more.
  * Owns    waiting for readers, and notifying all nodes.
- * Leaves  what it cannot finish to an audit (`fs/upkeep/`): after a restart, for dead nodes, and beyond `RELEASES_MAX`.
+ * Leaves  what it cannot finish to an audit (`fs/upkeep/`): after a restart, for dead nodes, beyond `RELEASES_MAX`,
+ *         and while a branch exists.
  *
  * blob-release/after-commit. A blob is deleted only after the transaction that removed its last reference has
  *     committed. The caller ensures this.
@@ -22,6 +23,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import { isBranchHold } from "../upkeep/holds.ts";
 import { BLOBS_PER_REQUEST, type BlobNodes, type BlobPlacement, type BlobRun } from "./blob-nodes.ts";
 import { blobRun, bytesIn } from "./content-blobs.ts";
 import type { Extent } from "./content-store.ts";
@@ -37,12 +39,21 @@ interface Release {
   heldBy?: readonly string[];
 }
 
+export interface SharedWithBranches {
+  /** Current after `holdsBeforeDeletion`. */
+  readonly hasBranches: boolean;
+  /** Reads the holds, for blobs that had no reference before this monotonic time. */
+  holdsBeforeDeletion(unreferencedMs: number): Promise<readonly string[]>;
+}
+
 export interface ReleasesOptions extends TaskPorts {
   readonly nodes: BlobNodes;
   readonly placement: Pick<BlobPlacement, "allNodes">;
   readonly blobBytes: number;
   /** blob-release/not-while-held. */
   readonly holds: () => Promise<readonly string[]>;
+  /** Replaces `holds`. Default: the store has only one keyspace. */
+  readonly branches?: SharedWithBranches | undefined;
 }
 
 export const RELEASES_MAX = 100_000;
@@ -133,8 +144,14 @@ export class Releases {
     const due = this.#waiting.filter(({ atMs }) => atMs <= nowMs).slice(0, BLOBS_PER_REQUEST);
     const taken = new Set(due);
     this.#waiting = this.#waiting.filter((release) => !taken.has(release));
-    const held = await this.#held(due.filter(({ wasReferenced }) => wasReferenced));
-    const free = due.filter((release) => !held.has(release));
+    const referenced = due.filter(({ wasReferenced }) => wasReferenced);
+    const { branches, nodes } = this.#options;
+    const checked = branches?.hasBranches === true ? referenced : [...(await this.#held(referenced))];
+    // branch-blob/audit-only
+    const audited = new Set(branches?.hasBranches === true ? referenced : []);
+    if (audited.size > 0) this.#missed.add(nodes.self);
+    const held = new Set(checked).difference(audited);
+    const free = due.filter((release) => !held.has(release) && !audited.has(release));
     const busy = await this.#withReaders(free, nowMs);
     for (const release of [...held, ...busy]) {
       release.atMs = nowMs + RETRY_MS; // blob-release/readers-finish, blob-release/not-while-held
@@ -142,18 +159,21 @@ export class Releases {
     }
     const unused = free.filter((release) => !busy.has(release));
     await this.#delete(unused.flatMap(({ runs }) => runs));
-    for (const release of unused) {
+    for (const release of [...unused, ...audited]) {
       this.#pending.delete(release);
       if (release.wasReferenced) this.#referencedCount--;
     }
-    if (free.some(({ wasReferenced }) => wasReferenced)) this.#overflow.clear(); // blob-release/overflow
+    if (held.size < referenced.length) this.#overflow.clear(); // blob-release/overflow
     return due.length === BLOBS_PER_REQUEST ? "busy" : "idle";
   }
 
   async #held(releases: readonly Release[]): Promise<ReadonlySet<Release>> {
     try {
-      const holds = releases.length === 0 ? [] : await this.#options.holds();
+      if (releases.length === 0) return new Set();
+      const latestMs = releases.reduce((latest, { sinceMs }) => Math.max(latest, sinceMs), Number.NEGATIVE_INFINITY);
+      const holds = await (this.#options.branches?.holdsBeforeDeletion(latestMs) ?? this.#options.holds());
       for (const release of releases) release.heldBy ??= holds;
+      if (holds.some(isBranchHold)) return new Set(releases); // blob-hold/new-branch
       return new Set(releases.filter(({ heldBy = [] }) => heldBy.some((id) => holds.includes(id))));
     } catch (error) {
       this.#task.reportError(error);

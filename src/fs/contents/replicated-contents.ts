@@ -33,7 +33,7 @@ import { CopyWriter } from "./copy-writer.ts";
 import { STEP_EXTENTS } from "./extent-steps.ts";
 import { HintedHandoff } from "./hinted-handoff.ts";
 import { OpenReads } from "./open-reads.ts";
-import { Releases } from "./releases.ts";
+import { Releases, type SharedWithBranches } from "./releases.ts";
 
 export interface ReplicatedContentsOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "kernels" | "tasks">;
@@ -44,6 +44,7 @@ export interface ReplicatedContentsOptions {
   readonly report: () => Promise<FilesReport>;
   /** blob-release/not-while-held. */
   readonly holds: () => Promise<readonly string[]>;
+  readonly branches?: SharedWithBranches;
   /** Puts a blob on this node's disk. */
   readonly putLocal: (blob: NewBlob) => Promise<void>;
   readonly recycle?: (part: Uint8Array) => void;
@@ -92,7 +93,8 @@ export class ReplicatedContents implements EncodingStore {
       shards: options.shards,
     });
     this.#reader = reader;
-    this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, holds: options.holds });
+    const { holds, branches } = options;
+    this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, holds, branches });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);
     this.fetcher = new CopyFetcher({ clock, observer, tasks, self: nodes.self, placement, readPart, put });
   }

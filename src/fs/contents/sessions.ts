@@ -13,6 +13,9 @@
  *     on the disks.
  * blob-session/fence. Changing the row of a session fences its transactions: one that has read the old row has either
  *     committed before the change, or never will.
+ * blob-session/joined. Sessions are rows of `main`. A transaction of a branch reads a copy of the row instead, which
+ *     the writer creates before it checks that the session is live. An audit deletes the copies of ended sessions
+ *     before it scans the branch. So either the writer finds the session ended, or the audit finds the copy.
  *
  * Example for blob-session/read-by-commit: node 2 has written blobs for a file, and hangs. It is started again, creates
  * session 9, and so removes session 8. The audit finds unreferenced blobs of session 8 and deletes them. The hung
@@ -22,6 +25,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import { byteValues, jsonFields, jsonOf } from "../../database/value-codec.ts";
 import type { Random } from "../../ports/random.ts";
 
@@ -51,12 +55,31 @@ export async function requireSession(
   if (required.length === 0) return;
   const found = await tx.withValues(rows).getMany(required.map((session) => [...SESSIONS, session]));
   const ended = required.find((_, index) => found[index] === undefined);
-  if (ended === undefined) return;
-  throw new AlthingError(
+  if (ended !== undefined) throw sessionEnded(ended);
+}
+
+const sessionEnded = (session: number): AlthingError =>
+  new AlthingError(
     "SESSION_EXPIRED",
-    `Cannot store the file: the node that has written its contents was restarted meanwhile (session ${ended}); no file was changed, send it again`,
-    { details: { session: ended } },
+    `Cannot store the file: the node that has written its contents was restarted meanwhile (session ${session}); no file was changed, send it again`,
+    { details: { session } },
   );
+
+/** blob-session/joined. Fails with SESSION_EXPIRED, and as transactions do. */
+export async function joinSession(branch: Database, main: Database, session: number): Promise<void> {
+  const key = [...SESSIONS, session];
+  // It reads first, so that a delayed attempt cannot restore a row that an audit has deleted.
+  const copy = async (tx: DatabaseTransaction<Partial<SessionRow>>): Promise<void> => {
+    if ((await tx.get(key)) === undefined) tx.put(key, {});
+  };
+  await retryIdempotent(() => branch.withValues(jsonOf<Partial<SessionRow>>()).transaction(copy));
+  if (!(await isLive(main, session))) throw sessionEnded(session);
+}
+
+/** blob-session/joined. Fails as transactions do. */
+export async function endJoinedSessions(branch: Database, main: Database): Promise<void> {
+  for await (const [key] of branch.withValues(byteValues).scan({ prefix: [...SESSIONS] }))
+    if ((await main.withValues(byteValues).get(key)) === undefined) await branch.delete(key);
 }
 
 /** Creates a session, and ends the node's others (blob-session/ends-earlier) except this process's `except`. */

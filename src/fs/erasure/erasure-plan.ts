@@ -4,6 +4,8 @@
  *
  * erasure/strongest-policy. A blob that several buckets share gets the form that survives the most losses. Among equal
  *     ones it gets the smallest. Copies are the form of a bucket without a policy.
+ * erasure/main-decides. The buckets of a branch have the policies of `main`. They decide only about blobs that `main`
+ *     does not reference.
  *
  * Example, with three copies: a file of a 2+1 bucket is copied to a bucket without a policy, and returns to three
  * copies, which survive two losses. A file of a 4+2 bucket survives two as well, and stays erasure-coded.
@@ -41,14 +43,18 @@ export class ErasurePlan {
   /** It takes 32 bytes a blob. `slot` is the tag of the layout's first shard, and the location is unused. */
   readonly #blobs = new BlobIndex();
 
-  static async of(buckets: readonly PlannedBucket[], options: PlanOptions): Promise<ErasurePlan> {
+  /** The buckets override `plan`, which is changed. */
+  static async of(
+    buckets: readonly PlannedBucket[],
+    options: PlanOptions,
+    plan: ErasurePlan = new ErasurePlan(),
+  ): Promise<ErasurePlan> {
     const { copiesSurvive, isRelevant, blobBytes, codedBytesMin, pace } = options;
-    const plan = new ErasurePlan();
     const blobs = plan.#blobs;
     const survives = ({ layout }: PlannedBucket): number => layout?.parityShards ?? copiesSurvive;
     const width = ({ layout }: PlannedBucket): number => layout?.dataShards ?? 1;
     const rank = (bucket: PlannedBucket): number => survives(bucket) * DATA_SHARDS_MAX + width(bucket);
-    let hasShared = false;
+    let hasShared = blobs.size > 0; // erasure/main-decides
     // erasure/strongest-policy: later buckets override earlier ones
     for (const { layout, rows } of buckets.toSorted((a, b) => rank(a) - rank(b))) {
       if (layout === undefined && !hasShared) continue;

@@ -44,6 +44,8 @@ export interface ShardUpkeepOptions extends ShardBuilderOptions {
   /** Reads the current policies. */
   readonly policies: () => Promise<readonly BucketPolicy[]>;
   readonly withBuckets: <R>(work: (buckets: readonly PlannedBucket[]) => Promise<R>) => Promise<R>;
+  /** erasure/main-decides. Default: there are no branches. */
+  readonly branchBuckets?: (policies: readonly BucketPolicy[]) => Promise<readonly PlannedBucket[]>;
   /** A counter. A late hint can bring back the copy of a coded blob, and only an audit finds it. */
   readonly fetchedCopies: () => number;
   readonly blobBytes: number;
@@ -140,7 +142,8 @@ export class ShardUpkeep {
     const stored = await storedLayouts(nodes, placement);
     const layouts = distinct([...stored, ...this.#policies.map(({ layout }) => layout)]);
     const [owners, policies] = [this.#ownersOf(layouts), this.#policiesText];
-    const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace));
+    const ofBranches = await this.#plan((await this.#options.branchBuckets?.(this.#policies)) ?? [], stored, pace);
+    const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace, ofBranches));
     const work = noWork();
     let hasMore = false;
     return {
@@ -218,6 +221,7 @@ export class ShardUpkeep {
     all: readonly PlannedBucket[],
     stored: readonly ErasureLayout[],
     pace: (blobs: number) => Promise<void>,
+    base?: ErasurePlan,
   ): Promise<ErasurePlan> {
     const { placement, pieces, nodes, blobBytes, codedBytesMin } = this.#options;
     // erasure/copies-if-unplaceable
@@ -232,7 +236,7 @@ export class ShardUpkeep {
       pieces.has(id, COPY) ||
       pieces.hasShard(id);
     const copiesSurvive = placement.owners(0).length - 1;
-    return ErasurePlan.of(buckets, { copiesSurvive, isRelevant, blobBytes, codedBytesMin, pace });
+    return ErasurePlan.of(buckets, { copiesSurvive, isRelevant, blobBytes, codedBytesMin, pace }, base);
   }
 
   #ownTag(blob: BlobId, layout: ErasureLayout): number | undefined {

@@ -11,7 +11,11 @@ export async function erasureOf(
 ): Promise<{ readonly layout: ErasureLayout | null }> {
   if (layout === undefined) return { layout: (await store.bucket(bucket)).settings.erasure ?? null };
   const erasure = layout === null ? null : { dataShards: layout.dataShards, parityShards: layout.parityShards };
-  await store.changeBucket(bucket, ({ erasure: _, ...settings }) => {
+  await store.changeBucket(bucket, ({ erasure: before = null, ...settings }) => {
+    if (store.contents.erasure?.isInherited === true && JSON.stringify(before) !== JSON.stringify(erasure)) {
+      const why = "a branch shares the blobs of main, and its policies; nothing was changed; set the policy in main";
+      throw new AlthingError("CONFLICT", `Cannot change the erasure coding of the bucket ${bucket}: ${why}`);
+    }
     if (erasure === null) return settings;
     check(store, bucket, erasure);
     return { ...settings, erasure };

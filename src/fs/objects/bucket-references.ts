@@ -7,7 +7,7 @@ import { type RowReader, storedRows } from "../namespace/transaction-rows.ts";
 import { decodeFolder, isFolderRow } from "../namespace/tree-rows.ts";
 import { decodeRetained } from "../namespace/tree-snapshots.ts";
 import { decodeBucket, keptOf, trashOf } from "./bucket-table.ts";
-import { allBuckets, below, layoutKey, NAMES, RETAINED, VERSION } from "./object-keys.ts";
+import { allBuckets, below, bucketKey, layoutKey, NAMES, RETAINED, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import type { RowBlobs } from "./row-references.ts";
 import { extentsOfLayout } from "./stored-content.ts";
@@ -35,6 +35,23 @@ export function withBuckets<R>(
     }
     return await work(buckets);
   });
+}
+
+/**
+ * The buckets of a branch that have one of these policies by name. Their rows are not read at one snapshot, so a rename
+ * may turn a file into copies until the next audit. Fails as reads do.
+ */
+export async function codedBuckets(
+  branch: Database,
+  policies: readonly BucketPolicy[],
+): Promise<readonly PlannedBucket[]> {
+  const reader = branch.withValues(storedRows);
+  const buckets: PlannedBucket[] = [];
+  for (const { bucket, layout } of policies) {
+    const stored = await reader.get(bucketKey(bucket));
+    if (stored !== undefined) buckets.push({ layout, rows: () => blobsOfBucket(reader, decodeBucket(stored).id) });
+  }
+  return buckets;
 }
 
 async function* blobsOfBucket(reader: RowReader, bucket: string): AsyncGenerator<RowBlobs, void, undefined> {

@@ -86,6 +86,8 @@ export interface ObjectStoreOptions {
   readonly tasks?: TaskRegistry | undefined;
   /** For SSE-S3. Default: the node has none. */
   readonly masterKeys?: MasterKeys | undefined;
+  /** A branch uses that of `main`. Default: the keyring of `database`. */
+  readonly keyring?: Keyring;
   /** This node's name in the usage counters (`bucket-counts.ts`). A duplicate name only causes contention. */
   readonly node: string;
   /** Fails if one of these writer sessions has ended, and prevents them from ending before the commit. */
@@ -178,7 +180,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       features: options.features,
     });
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
-    const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
+    const keyring = options.keyring ?? new Keyring({ database, clock, random, kernels, masterKeys });
     const contents = new EncryptedContents({ ...options, keyring, blobBytes });
     this.contents = contents;
     this.encryption = new ObjectEncryption({ keyring, contents, kernels, random });

@@ -24,6 +24,7 @@
  *     ["fs", "u", upload, part]              one of its parts
  *     ["fs", "g", id]                        garbage rows of an ended upload, bucket, snapshot or layout
  *     ["fs", "h", session, …]                a backup, during which no blob is deleted (`upkeep/holds.ts`)
+ *     ["fs", "horizon"]                      all blobs of later snapshots exist (`upkeep/file-history.ts`)
  *     ["fs", "w", session]                   a writer session (`contents/sessions.ts`)
  *     ["fs", "x"]                            the number of sessions created and audits requested
  *     ["fs", "y"]                            the id of the session that applies lifecycle rules (`lifecycle.ts`)
@@ -81,6 +82,8 @@ export const quotasOf = (bucket: string, from = ""): RowSpan => ({
 });
 
 export const KEYRING: Tuple = [SPACE, "keys"];
+
+export const FILE_HORIZON: Tuple = [SPACE, "horizon"];
 
 /** Lists of blobs. */
 export const LAYOUTS: Tuple = [SPACE, "l"];

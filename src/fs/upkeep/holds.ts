@@ -8,6 +8,8 @@
  *     removed before the snapshot, or the node finds the hold.
  * blob-hold/earlier-holds-only. A blob waits only for the holds that existed when it had no reference any more. The
  *     holds of a backup schedule overlap without end, and would otherwise retain every blob forever.
+ * blob-hold/new-branch. The hold of a branch that is being created retains every blob, also those without a reference
+ *     before it began: the branch may be of a past snapshot (`file-history.ts`).
  * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS` and a grace period. So does any hold while
  *     a disk is full, which rejects its heartbeats. If that disk rejects deletions too, the hold stays until it can be
  *     ended.
@@ -30,8 +32,12 @@ export interface BlobExport {
 }
 
 export const HOLD_TTL_MS: number = 5 * 60_000;
-const HEARTBEAT_MS = 20_000;
+export const HEARTBEAT_MS = 20_000;
 export const BLOB_HOLDS = ["fs", "h"] as const;
+
+/** blob-hold/new-branch: the ids of such holds begin with this. */
+export const BRANCH_HOLD = "branch-";
+export const isBranchHold = (id: string): boolean => id.startsWith(BRANCH_HOLD);
 
 /** A hold has no data, so any value is valid. */
 export const blobHoldRows = (db: Pick<Database, "withValues">): SessionRows<object> =>

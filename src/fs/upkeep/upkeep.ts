@@ -7,8 +7,8 @@
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
  *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
  *     restarts forgets which replicas others still need), a writer has started a new session or has requested an audit,
- *     the last audit found more garbage than it could record, a fetch was abandoned or keeps failing, or a day has
- *     passed. Audits take at most a twentieth of the time.
+ *     the last audit found more garbage than it could record, a fetch was abandoned or keeps failing, a branch was
+ *     deleted, or a day has passed. Audits take at most a twentieth of the time.
  * blob-upkeep/surplus. A surplus replica is deleted only when every owner has the blob, and confirms that under the
  *     same slot table. This node first marks the blob as one that it will not keep. So of all nodes that delete a
  *     replica, the one with the newest table relies on replicas that stay. While a slot has fewer owners than a blob
@@ -62,12 +62,23 @@ import {
 } from "../contents/blob-nodes.ts";
 import type { Extent } from "../contents/content-store.ts";
 import type { CopyFetcher } from "../contents/copy-fetcher.ts";
+import type { SharedWithBranches } from "../contents/releases.ts";
 import { blobOfPiece, slotOfPiece } from "../erasure/shard-ids.ts";
 import type { ShardUpkeep } from "../erasure/shard-upkeep.ts";
 import { type AuditResult, audit, LIST_MAX } from "./audit.ts";
 import type { HeldRepair } from "./held-repair.ts";
+import { isBranchHold } from "./holds.ts";
 import type { SlotCopies, UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
 import { verified } from "./verified-pieces.ts";
+
+export interface AuditedBranches extends Pick<SharedWithBranches, "holdsBeforeDeletion"> {
+  /** The number of branches that were deleted or reset. */
+  readonly deletions: number;
+  /** branch-blob/revival: the number of such branches. Both are current after `holdsBeforeDeletion`. */
+  readonly revivals: number;
+  /** False: there was a revival after the last scan had listed the branches. */
+  readonly isScanCurrent: boolean;
+}
 
 export interface UpkeepOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "random" | "tasks">;
@@ -79,7 +90,7 @@ export interface UpkeepOptions {
   readonly store: () => Promise<StoredBlobs | undefined>;
   readonly absentDisks?: () => number;
   readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog" | "overdueCount" | "abandonedCount">;
-  /** All blobs that metadata reference, at one snapshot. */
+  /** All blobs that metadata reference, at one snapshot of each keyspace. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with its node. */
   readonly liveSessions: () => Promise<ReadonlyMap<number, number>>;
@@ -94,6 +105,8 @@ export interface UpkeepOptions {
   /** blob-upkeep/not-while-held. Call it after the audit. */
   readonly holds: () => Promise<readonly string[]>;
   readonly blobBytes: number;
+  /** Default: the store has only one keyspace. */
+  readonly branches?: AuditedBranches;
   readonly shards?: ShardUpkeep;
   readonly heldRepair?: HeldRepair;
   readonly tuning?: UpkeepTuning;
@@ -141,7 +154,7 @@ export class Upkeep {
   /** Orphans were skipped because of a backup (blob-upkeep/not-while-held) or a client that reads them. */
   #hasLeftOrphans = false;
   /** blob-hold/earlier-holds-only: orphans, and the holds that existed after they were found. */
-  #held = { orphans: new Set<string>(), holds: new Set<string>() };
+  #held = { orphans: new Set<string>(), holds: new Set<string>(), revivals: 0 };
   /** The last audit could not record or decide everything that has to be deleted. */
   #hasMore = false;
   /** blob-upkeep/surplus: replicas that other nodes should have instead. The owners are polled until they have them. */
@@ -308,7 +321,7 @@ export class Upkeep {
     const reported = await this.#progressOf(this.#undecided);
     // blob-upkeep/undecided-session
     if ([...reported.values()].some((progress) => progress !== undefined)) this.#hasMore = true;
-    const situation = `${version} ${sessions} ${losses()}${policies}`;
+    const situation = `${version} ${sessions + (this.#options.branches?.deletions ?? 0)} ${losses()}${policies}`;
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
       const changes = this.#diskChanges.count;
@@ -498,11 +511,17 @@ export class Upkeep {
 
   /** blob-hold/earlier-holds-only. An orphan stays one (blob-audit/orphan), so later holds do not need it. */
   async #notHeld(orphans: readonly BlobId[]): Promise<readonly BlobId[]> {
-    const holds = await this.#options.holds();
+    const { branches, ports } = this.#options;
+    const holds = await (branches?.holdsBeforeDeletion(ports.clock.monotonicMs()) ?? this.#options.holds());
+    if (holds.some(isBranchHold) || branches?.isScanCurrent === false) return []; // blob-hold/new-branch
     const before = this.#held;
     if (holds.some((id) => before.holds.has(id))) return [];
-    this.#held = { orphans: new Set(holds.length === 0 ? [] : orphans.map(blobIdText)), holds: new Set(holds) };
-    return holds.length === 0 ? orphans : orphans.filter((id) => before.orphans.has(blobIdText(id)));
+    const revivals = branches?.revivals ?? 0;
+    const waiting = new Set(holds.length === 0 ? [] : orphans.map(blobIdText));
+    this.#held = { orphans: waiting, holds: new Set(holds), revivals };
+    if (holds.length === 0) return orphans;
+    // branch-blob/revival
+    return revivals === before.revivals ? orphans.filter((id) => before.orphans.has(blobIdText(id))) : [];
   }
 
   /** blob-upkeep/surplus. */

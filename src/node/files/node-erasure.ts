@@ -13,6 +13,7 @@ import { ShardUpkeep } from "../../fs/erasure/shard-upkeep.ts";
 import { bucketPolicies, withBuckets } from "../../fs/objects/bucket-references.ts";
 import type { VerifyingNodes } from "../../fs/upkeep/verified-pieces.ts";
 import type { Ports } from "../../ports/ports.ts";
+import type { BranchBlobs } from "./branch-blobs.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 
 export interface ErasureTuning {
@@ -25,6 +26,7 @@ export interface ErasureTuning {
 export interface NodeErasureOptions extends ErasureTuning {
   readonly ports: Pick<Ports, "clock" | "observer" | "random">;
   readonly database: Database;
+  readonly branches: Pick<BranchBlobs, "codedBuckets">;
   readonly local: LocalBlobs;
   readonly nodes: ShardNodes & VerifyingNodes & Pick<BlobNodes, "put">;
   readonly placement: ShardPlacement;
@@ -57,6 +59,7 @@ export function nodeErasure(options: NodeErasureOptions): NodeErasure {
     pieces: new LocalPieces(clock, () => local.store()),
     policies: () => policies.refresh(),
     withBuckets: (work) => withBuckets(forLongReads(database, ports), work),
+    branchBuckets: (ofMain) => options.branches.codedBuckets(ofMain),
     fetchedCopies: () => contents().fetcher.fetchedCount,
     readBlob: (id) => contents().readBlob(id),
     recycle: (part) => local.readBuffers.release(part),

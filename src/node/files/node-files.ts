@@ -9,10 +9,9 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
 import type { Database } from "../../database/database.ts";
-import { forLongReads } from "../../database/long-reads.ts";
-import { jsonValues } from "../../database/value-codec.ts";
 import { BlobIds } from "../../fs/contents/blob-ids.ts";
-import type { ContentStore } from "../../fs/contents/content-store.ts";
+import { branchContents } from "../../fs/contents/branch-contents.ts";
+import type { EncodingStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
@@ -25,9 +24,9 @@ import {
   type OpenObjectStore,
   openObjectStore,
 } from "../../fs/objects/database-object-store.ts";
-import { references } from "../../fs/objects/references.ts";
 import { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { SessionTuning } from "../../fs/sessions/session-table.ts";
+import { FileHistory } from "../../fs/upkeep/file-history.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
 import { HeldRepair } from "../../fs/upkeep/held-repair.ts";
 import { type BlobExport, Holds } from "../../fs/upkeep/holds.ts";
@@ -35,13 +34,16 @@ import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
 import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
+import type { Ports } from "../../ports/ports.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
+import type { Branches, BranchKeyspace } from "../branches/branch.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
+import { BranchBlobs, type BranchBlobsOptions, fileRows } from "./branch-blobs.ts";
 import type { BlobDirectories } from "./disks/blob-disk.ts";
 import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
@@ -60,6 +62,16 @@ export interface FilesTuning extends ObjectStoreTuning {
   readonly sessions?: SessionTuning;
 }
 
+const NO_BRANCHES: BranchBlobsOptions["branches"] = {
+  list: () => [],
+  byId: () => undefined,
+  refresh: () => Promise.resolve(),
+  onChange: () => () => undefined,
+  keyspaceOf: () => {
+    throw new Error("there are no branches");
+  },
+};
+
 /** A disk of 10 TB takes two weeks. */
 const SCRUB_BYTES_PER_SECOND: number = 8 * 1024 * 1024;
 
@@ -73,20 +85,29 @@ export interface NodeFilesOptions {
   readonly calls: PeerCalls;
   readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
+  readonly branches: Branches | undefined;
   readonly tuning: FilesTuning;
   /** The size and the free space of the cluster. */
   readonly capacity: () => Promise<Capacity>;
 }
 
-export class NodeFiles implements BlobExport {
-  readonly contents: ContentStore & BlobExport;
+/** The files of `main` or of a branch. */
+export interface KeyspaceFiles {
   /** Buckets and objects. */
   readonly objects: OpenObjectStore;
   /** The same files, for POSIX access. */
   readonly inodes: NodeInodes;
+  close(): Promise<void>;
+}
+
+export class NodeFiles implements BlobExport, KeyspaceFiles {
+  readonly contents: EncodingStore & BlobExport;
+  readonly objects: OpenObjectStore;
+  readonly inodes: NodeInodes;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
+  readonly #options: NodeFilesOptions;
   readonly #upkeep: Upkeep;
   readonly #erasure: NodeErasure;
   readonly #reporter: FilesReporter;
@@ -114,7 +135,8 @@ export class NodeFiles implements BlobExport {
 
   private constructor(options: NodeFilesOptions, local: LocalBlobs) {
     const { runtime, directory, members, calls, tuning } = options;
-    const database = options.database.withValues(jsonValues, "reserved");
+    this.#options = options;
+    const database = fileRows(options);
     const { ports, nodeId: self, peers } = runtime;
     const scope = new Scope();
     this.#scope = scope;
@@ -143,12 +165,17 @@ export class NodeFiles implements BlobExport {
         deleteShards: (runs) => erasure.upkeep.pieces.deleteShards(runs),
       }),
     });
-    const parts = { ports, database, local, nodes, placement, blobBytes };
+    const holds = new Holds(database, ports);
+    const holdIds = (): Promise<readonly string[]> => holds.ids();
+    const isReachable = (node: NodeId): boolean => node === self || isConnected(node);
+    const history = this.#openHistory(() => placement.allNodes.find(isReachable) === self);
+    const branches = scope.own(
+      new BranchBlobs({ branches: options.branches ?? NO_BRANCHES, database, ports, history, holds: holdIds }),
+    );
+    const parts = { ports, database, branches, local, nodes, placement, blobBytes };
     const erasure = nodeErasure({ ...tuning.erasure, ...parts, contents: (): ReplicatedContents => contents });
     this.#erasure = erasure;
     const countSessions = (): Promise<number> => sessionCount(database);
-    const holds = new Holds(database, ports);
-    const holdIds = (): Promise<readonly string[]> => holds.ids();
     const reporter = new FilesReporter({
       nodes,
       placement,
@@ -157,7 +184,11 @@ export class NodeFiles implements BlobExport {
       erasure: erasure.policies,
     });
     this.#reporter = reporter;
-    const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
+    const blobIds = new BlobIds({
+      ...{ db: database, clock: ports.clock, random: ports.random, node: self },
+      beforeSession: () => history.begin(),
+      fence: (session) => branches.fence(session),
+    });
     const contents = new ReplicatedContents({
       ports,
       nodes,
@@ -167,6 +198,7 @@ export class NodeFiles implements BlobExport {
       recycle: (part) => local.readBuffers.release(part),
       report: () => reporter.report(),
       holds: holdIds,
+      branches,
       ids: blobIds,
       erasure: erasure.policies,
       shards: erasure.reader,
@@ -174,25 +206,9 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(contents);
     this.contents = contents;
-    const objects = openObjectStore({
-      ...ports,
-      database,
-      contents,
-      features: options.features,
-      masterKeys: options.masterKeys,
-      node: String(self),
-      requireSessions: requireSession,
-      timeBounds: options.timeBounds,
-      isDiskFull: options.isDiskFull,
-      isHeld: () => storedSetting(directory, "restore.hold") === "on",
-      tuning: options.tuning,
-    });
-    objects.beginLifecycle();
-    this.objects = scope.own(objects);
-    const { capacity } = options;
-    const inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
-    this.inodes = new NodeInodes({ store: inodes, database, ports, tuning: tuning.sessions });
-    scope.own(this.inodes.sessions);
+    const { objects, inodes } = scope.own(this.#openFiles({ database, contents }, ports));
+    this.objects = objects;
+    this.inodes = inodes;
     const store = (): Promise<StoredBlobs | undefined> => local.store();
     const heldRepair = new HeldRepair({
       nodes,
@@ -211,16 +227,18 @@ export class NodeFiles implements BlobExport {
       fetcher: contents.fetcher,
       shards: erasure.upkeep,
       heldRepair,
-      references: () => references(forLongReads(database, ports), ports.clock),
+      branches,
+      references: () => branches.references(),
       liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,
-      renewSession: () => {
+      renewSession: async () => {
         if (contents.releases.takeMissed(isConnected)) blobIds.requestAudit();
-        return blobIds.renew();
+        await blobIds.renew();
+        await history.begin(); // the session may be from before the upgrade
       },
       removeGarbage: () => {
         objects.removeGarbage();
-        this.inodes.sessions.watch(); // a client that has died with the cluster may have left kept inodes
+        inodes.sessions.watch(); // a client that has died with the cluster may have left kept inodes
       },
       releasedBytes: () => contents.releases.bytes,
       holds: holdIds,
@@ -233,6 +251,50 @@ export class NodeFiles implements BlobExport {
     const cursor = new ScrubCursor(runtime.taskPorts, "blob-scrub-cursor");
     scope.own(scrubBlobs({ ports, store, bytesPerSecond: SCRUB_BYTES_PER_SECOND, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
+  }
+
+  #openHistory(isResponsible: () => boolean): FileHistory {
+    const { runtime, directory, branches, features } = this.#options;
+    const historyMs = (): number => storedSetting(directory, "gc.file_history");
+    const history = new FileHistory({
+      ...{ database: fileRows(this.#options), ports: runtime.ports, historyMs, isResponsible },
+      isActive: () => features.isActive("branches"),
+    });
+    let knownMs = historyMs();
+    const onChange = (): void => {
+      if (knownMs !== historyMs()) history.wake();
+      knownMs = historyMs();
+    };
+    this.#scope.defer(directory.onChange(onChange));
+    branches?.useFiles({ hold: (_parent, past) => history.holdForBranch(past) });
+    return this.#scope.own(history);
+  }
+
+  #openFiles(own: Pick<ObjectStoreOptions, "database" | "contents" | "keyring">, ports: Ports): KeyspaceFiles {
+    const { runtime, directory, features, masterKeys, timeBounds, isDiskFull, capacity, tuning } = this.#options;
+    const scope = new Scope();
+    const objects = openObjectStore({
+      ...{ ...ports, ...own, features, masterKeys, timeBounds, isDiskFull, tuning },
+      node: String(runtime.nodeId),
+      requireSessions: requireSession,
+      isHeld: () => storedSetting(directory, "restore.hold") === "on",
+    });
+    scope.own(objects).beginLifecycle();
+    const store = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
+    const inodes = new NodeInodes({ store, database: own.database, ports, tuning: tuning.sessions });
+    scope.own(inodes.sessions);
+    return { objects, inodes, close: () => scope.close() };
+  }
+
+  /** Opens the files of a branch. The caller closes them. Their tasks are not listed. */
+  ofBranch(keyspace: Pick<BranchKeyspace, "database">): KeyspaceFiles {
+    const database = fileRows(keyspace);
+    const contents = branchContents(this.contents, fileRows(this.#options), database);
+    const { tasks: _, ...ports } = this.#options.runtime.ports;
+    const files = this.#openFiles({ database, contents, keyring: this.objects.encryption.keyring }, ports);
+    files.objects.removeGarbage();
+    files.inodes.sessions.watch(); // frees the locks and the open files of the parent's mounts
+    return files;
   }
 
   /** The state of the replicas on this node. */
