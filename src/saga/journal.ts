@@ -305,6 +305,8 @@ export interface Journal {
   now?(): Promise<number>;
   /** The time of a restore whose hold is not released yet (`journals/restore-mark.ts`), or 0. */
   restoredMs?(): Promise<number>;
+  /** Whether new schedules begin paused (saga-branch/paused-schedules). Absent: they do not. */
+  pausesSchedules?(): Promise<boolean>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
   /** One page of the updates that a run has published, in order. Empty if there is no such run. */

@@ -131,6 +131,13 @@ export class ChangeLogs {
     for (const key of [stateKey(log), cursorKey(log)]) rowsOf(tx).delete(key);
   }
 
+  /** For a branch, which has the logs of its parent without their entries: makes the log valid and empty. */
+  async restart(tx: AnyTransaction, log: string): Promise<void> {
+    const stored = await rowsOf(tx).get(stateKey(log));
+    if (stored !== undefined)
+      rowsOf(tx).put(stateKey(log), encodeJson({ ...decodeState(stored), bytes: 0, isInvalid: false }));
+  }
+
   /** changes/atomic-append. A reader holds a whole entry in memory, so the caller bounds its size. */
   append(tx: AnyTransaction, log: string, entry: Uint8Array): void {
     for (const [key, value] of entryRows(log, this.newId(), entry)) rowsOf(tx).put(key, value);

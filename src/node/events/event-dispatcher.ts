@@ -6,6 +6,7 @@
  *     other. Its backlog is bounded by the limit of its log.
  * event-dispatch/check-after-read. The owner is checked after each page is read. So it gets no change that has
  *     committed after a revocation.
+ * event-dispatch/no-webhook-in-branch. A branch has the webhooks of its parent, and discards their events.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
@@ -24,6 +25,8 @@ export interface EventDispatcherOptions
     Pick<WebhookCallsOptions, "outbound" | "bodyOf"> {
   readonly ports: EventRunsOptions["ports"] & TaskPorts & Pick<WebhookCallsOptions, "clock">;
   readonly subscriptions: Subscriptions;
+  /** Default false. */
+  readonly isBranch?: boolean;
   /** Fails if the user has lost a permission, or may not read the entries of `written` (event-access/current-owner). */
   readonly checkOwner: (subscription: SagaSubscription, written: readonly WrittenTable[]) => Promise<void>;
   readonly directory: Pick<Directory, "get" | "onChange">;
@@ -84,6 +87,7 @@ export class EventDispatcher {
     };
     this.#stops = [directory.onChange(onChange), meta.onChange(onChange)];
     onChange();
+    if (options.isBranch === true) this.#task.wake(); // it has inherited subscriptions
   }
 
   /** The names of the subscriptions whose last delivery or check of the owner by this node has failed. */
@@ -172,6 +176,8 @@ export class EventDispatcher {
     if (now?.log === delivery.subscription.log) delivery.subscription = now;
     const { subscription } = delivery;
     if (subscription.type === "webhook") {
+      // event-dispatch/no-webhook-in-branch
+      if (this.#options.isBranch === true) return await this.#options.logs.advance(subscription.log, page.end);
       const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
       await callWebhook(calls, subscription, page, {
         signal,

@@ -76,6 +76,33 @@ export function dropSlot(sql: Server, client: TableClient, database: string, slo
   });
 }
 
+/** Drops the slots of all databases, while `isWanted` holds. Fails with AlthingError. */
+export async function dropSlots(
+  sql: Pick<SqlServer, "open" | "databases">,
+  isWanted: () => Promise<boolean>,
+): Promise<void> {
+  const dropAll = async (session: SqlSession): Promise<void> => {
+    const names: string[] = [];
+    const query = "SELECT slot_name::text FROM pg_catalog.pg_replication_slots WHERE database = current_database()";
+    for await (const result of session.query(query)) {
+      while (result.type === "rows" && result.end === undefined)
+        for (const [name] of (await result.next()) ?? []) names.push(name as string); // the column is text
+    }
+    for (const name of names) {
+      if (!(await isWanted())) return;
+      await session.replication.dropSlot(name, true).catch((error: unknown) => {
+        if (!hasState(error, "42704")) throw error; // another node has dropped it
+      });
+    }
+  };
+  try {
+    for (const database of await sql.databases())
+      await inSession(sql, NODE, database, dropAll, { isAccessCheck: true });
+  } catch (error) {
+    throw translated("drop the replication slots of the parent", error);
+  }
+}
+
 function translated(action: string, error: unknown, ifMissing = ""): unknown {
   if (!(error instanceof SqlError)) return error;
   const code = codeOf(error.sqlState);

@@ -63,8 +63,10 @@ const STEPS_MAX = 100;
 /** More children of one run than this do not wait for one lock in practice. */
 const EVICTED_MAX = 100_000;
 
-const waitQueueOf = (name: string): string => `lock/${name}`;
-const ownerOf = (run: string): string => run.split("/", 1)[0] ?? run;
+export const waitQueueOf = (name: string): string => `lock/${name}`;
+export const ownerOf = (run: string): string => run.split("/", 1)[0] ?? run;
+/** The steps of the owner that request the lock. */
+export const requestRow = (owner: string, name: string): string => `owner/${owner}/${name}`;
 
 export class Locks implements LockService {
   readonly #ports: EnginePorts;
@@ -95,7 +97,7 @@ export class Locks implements LockService {
       const steps = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
       const isHeld = steps.length >= STEPS_MAX && (await headOf(rows, waitQueueOf(name), 1))[0] === owner;
       await enqueue(rows, waitQueueOf(name), owner);
-      rows.put(`owner/${owner}/${name}`, JSON.stringify([...(isHeld ? ["#held"] : steps), step]));
+      rows.put(requestRow(owner, name), JSON.stringify([...(isHeld ? ["#held"] : steps), step]));
     });
     if (signal.aborted) await this.#leaveIfEnded(owner, [name]); // saga-lock/ended-run
     const waiting: Waiting = { name, owner, untilMs, acquired: new Deferred() };
@@ -190,14 +192,14 @@ export class Locks implements LockService {
   /** saga-lock/shared-wait */
   async #cancelWait(rows: SharedRows, owner: string, name: string, step: string): Promise<void> {
     const others = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
-    if (others.length > 0) rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
+    if (others.length > 0) rows.put(requestRow(owner, name), JSON.stringify(others));
     else await leave(rows, owner, name, this.#ports.clock.wallMs());
   }
 
   /** saga-lock/reused-id. False: the run has not ended. */
   async #leaveIfEnded(owner: string, names: readonly string[]): Promise<boolean> {
     const requestsIn = (rows: SharedRows): Promise<readonly (string | undefined)[]> =>
-      Promise.all(names.map((name) => rows.get(`owner/${owner}/${name}`)));
+      Promise.all(names.map((name) => rows.get(requestRow(owner, name))));
     const before = await this.#share(requestsIn);
     const [view] = await this.#ports.journal.views([owner], true);
     if (view !== undefined && !hasEnded(view.status)) return false;
@@ -252,7 +254,7 @@ export class Locks implements LockService {
       if (!this.#waiting.delete(one)) continue;
       this.#waiting.add(one); // the next call checks other waiters
       const isRemoved = async (rows: SharedRows): Promise<boolean> =>
-        (await rows.get(`owner/${one.owner}/${one.name}`)) === undefined; // saga-lock/late-abort
+        (await rows.get(requestRow(one.owner, one.name))) === undefined; // saga-lock/late-abort
       const victim = await this.#share(async (rows) =>
         (await isRemoved(rows)) ? one.owner : await wakeVictim(rows, one.owner),
       );
@@ -288,7 +290,7 @@ export class Locks implements LockService {
 async function leave(rows: SharedRows, owner: string, name: string, nowMs: number): Promise<void> {
   const [holder, next, behind] = await headOf(rows, waitQueueOf(name), 3);
   await dequeue(rows, waitQueueOf(name), owner);
-  rows.delete(`owner/${owner}/${name}`);
+  rows.delete(requestRow(owner, name));
   await wake(rows, owner, name);
   if (holder !== owner || next === undefined) return;
   await wake(rows, next, name); // saga-lock/wake-next
@@ -319,7 +321,7 @@ async function stepsOf(
   name: string,
   emit: (event: SagaEvent) => void,
 ): Promise<readonly string[]> {
-  const stored = parseStored<readonly string[]>((await rows.get(`owner/${owner}/${name}`)) ?? "[]", arrayOf(isString));
+  const stored = parseStored<readonly string[]>((await rows.get(requestRow(owner, name))) ?? "[]", arrayOf(isString));
   if (stored !== undefined) return stored;
   emit({ type: "journal-corrupt", message: `the steps of the run ${owner} that request the lock ${name}` });
   return ["#unknown"]; // saga-lock/shared-wait: the run keeps the lock until it ends

@@ -54,6 +54,7 @@ import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
 import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
+import { branchMark } from "./branch-mark.ts";
 import { putEvictions } from "./evictions.ts";
 import type { Home } from "./home.ts";
 import { type HomeFailure, HomeOutages, HomeUnavailable } from "./home-outages.ts";
@@ -134,7 +135,7 @@ const LAST_CHARS_MAX = 1_000;
 /** How long an admission waits for a key. A start that is committing releases it sooner. */
 const LOCK_WAIT_MS = 100;
 const LIVE = "live";
-const ENDED = "ended";
+export const ENDED = "ended";
 const CRASHED = "crashed";
 
 interface Writer {
@@ -598,6 +599,14 @@ export class DatabaseJournal implements Journal {
   async restoredMs(): Promise<number> {
     const restoredMs = Number(await this.#db.get(key(RESTORE_MARK)));
     return Number.isFinite(restoredMs) ? restoredMs : 0;
+  }
+
+  async pausesSchedules(): Promise<boolean> {
+    // A node of an earlier release denies the read, and has no branches.
+    const mark = await branchMark(this.#db).catch((error: unknown) => {
+      if (!hasCode(error, "ACCESS_DENIED")) throw error;
+    });
+    return mark?.pausesSchedules === true;
   }
 
   async now(): Promise<number> {

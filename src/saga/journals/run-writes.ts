@@ -14,6 +14,7 @@ import { delayRow, enter } from "../engine/queue-slots.ts";
 import type { Admission, InboxMessage, Resumption, RunHeader } from "../journal.ts";
 import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
+import { readmit } from "./inherited-rows.ts";
 import { INBOX_MAX, inboxFullError, inboxLimitFor, isFull } from "./inbox-limit.ts";
 import {
   accessOf,
@@ -227,7 +228,9 @@ async function endIn(tx: JournalTransaction, run: StoredRun, reason: string, now
 export async function resumeIn(tx: JournalTransaction, run: string, decide: Resumption, seed?: string): Promise<void> {
   const { header, state } = await existingRun(tx, run, seed);
   checkResumable(run, state);
-  const next = resumedState(state, await decide(sharedRows(tx), state.status, header));
+  const rows = sharedRows(tx);
+  const inherited = await readmit(rows, header, decide.reason);
+  const next = resumedState(state, inherited ?? (await decide(rows, state.status, header)));
   if (isSuspended(next.status)) putState(tx, run, next);
   else setFree(tx, header, next);
   tx.notify(ALL_WORKERS);

@@ -133,6 +133,7 @@ export class Scheduler {
   async #store(schedule: Schedule, changeMs: number): Promise<readonly [StoredSchedule, boolean]> {
     const definition = definitionOf(schedule);
     const { id, cron, timeZone, catchupWindowMs } = definition;
+    const paused = (await this.#ports.journal.pausesSchedules?.()) === true; // saga-branch/paused-schedules
     return await this.#ports.journal.share(async (rows) => {
       const before = await readSchedule(rows, id);
       const isKnown = before !== undefined && (before.paused || (before.cron === cron && before.timeZone === timeZone));
@@ -143,7 +144,7 @@ export class Scheduler {
       const sinceMs = before === undefined ? oldestMs : nowMs;
       const nextMs = isKnown || isBehind ? before.nextMs : calendarOf(this.#ports).next(cron, timeZone, sinceMs);
       const after = {
-        paused: false,
+        paused,
         missed: 0,
         ...before,
         ...definition,
@@ -151,7 +152,7 @@ export class Scheduler {
         input: undefined,
         declaredInput: declaredInputOf(schedule),
         declared: true,
-        nextMs,
+        nextMs: paused && before === undefined ? undefined : nextMs,
       };
       writeSchedule(rows, id, before, after);
       return [after, !isBehind];

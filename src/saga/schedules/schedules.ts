@@ -53,7 +53,10 @@ export interface ListSchedulesOptions extends WaitOptions {
 }
 
 export interface SchedulePorts {
-  readonly journal: Pick<Journal, "share" | "admit" | "deployed" | "create" | "views" | "send" | "resume">;
+  readonly journal: Pick<
+    Journal,
+    "share" | "admit" | "deployed" | "create" | "views" | "send" | "resume" | "pausesSchedules"
+  >;
   readonly clock: Clock;
   readonly random: Random;
   readonly calendar?: Calendar | undefined;
@@ -116,14 +119,16 @@ export class Schedules {
   async create(schedule: NewSchedule, options: WaitOptions = {}): Promise<ScheduleView> {
     const doing = `create the schedule ${schedule?.id}`;
     checkKnownOptions(doing, schedule, ["id", "paused", ...definitionFields]);
-    const { id, cron, timeZone = "UTC", queue, overlap = "allow", paused = false } = schedule;
+    const { id, cron, timeZone = "UTC", queue, overlap = "allow", paused: isPaused = false } = schedule;
     const { catchupWindowMs = CATCHUP_WINDOW_MS } = schedule;
-    if (typeof paused !== "boolean") throw invalid(doing, "paused must be true or false");
+    if (typeof isPaused !== "boolean") throw invalid(doing, "paused must be true or false");
     const own = { ...schedule, input: copyOfArgument(schedule.input) };
     return await this.#call(doing, id, options, async () => {
       const run = { ...(await this.#sagaOf(doing, own.saga)), input: await inputOf(doing, own) };
       const definition = { id, cron, timeZone, queue, overlap, catchupWindowMs, ...run };
       const nextMs = checkDefinition(doing, definition, this.#ports, this.#ports.clock.wallMs());
+      // saga-branch/paused-schedules
+      const paused = isPaused || (await this.#ports.journal.pausesSchedules?.()) === true;
       const created = { ...definition, paused, declared: false, missed: 0, nextMs: paused ? undefined : nextMs };
       return await this.#change(id, (before) => {
         // Creating the same schedule again is harmless, and a commit with an unknown outcome is retried.
