@@ -13,13 +13,14 @@ const step = fc.oneof(
   fc.record({ type: fc.constant("read" as const), at: position, size: position }),
 );
 
-test("a file has the bytes that were written, and zeros between them, whatever its pages are", async () => {
+test("a file has the bytes that were written, and zeros between them, whatever its pages are, and so has its copy", async () => {
   await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 9 }),
       fc.array(step, { size: "max", maxLength: 60 }),
       async (pageBytes, steps) => {
-        const file = await new MemoryDisk({ pageBytes }).open("a", { create: true });
+        const disk = new MemoryDisk({ pageBytes });
+        const file = await disk.open("a", { create: true });
         if (file === undefined) throw new Error("not created");
         let model: number[] = [];
         for (const one of steps) {
@@ -38,6 +39,10 @@ test("a file has the bytes that were written, and zeros between them, whatever i
           }
           expect(await file.length()).toBe(model.length);
         }
+        const copy = await new MemoryDisk({ pageBytes: 4, files: disk.contents() }).open("a", { create: false });
+        await file.write([new Uint8Array(100).fill(7)], 0);
+        const copied = new Uint8Array(100);
+        expect([...copied.subarray(0, await copy?.read(copied, 0))]).toEqual(model);
       },
     ),
     { numRuns: 300 },

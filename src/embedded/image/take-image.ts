@@ -5,6 +5,8 @@
  * Leaves  the bytes to `image-format.ts`, and the rows of SQL to `settle-sql.ts`.
  *
  * image/one-moment. The copy is made in one synchronous step, so a transaction is in the image as a whole or not at all.
+ * image/nothing-in-doubt. Transactions that were under way are decided in the copy, except those of PREPARE TRANSACTION.
+ *     Otherwise each node from the image would wait for their gateway.
  * image/current-timestamps. The oracle's bound is lowered to the last timestamp that it has issued. Otherwise a node
  *     from a new image would commit seconds in the future, and a read of a past time would miss those commits.
  */
@@ -13,13 +15,16 @@ import { AlthingError } from "../../base/errors.ts";
 import { Scope } from "../../base/scope.ts";
 import { STATE_KEY } from "../../coordination/store/checkpoint.ts";
 import { decodeState, encodeState } from "../../coordination/store/store-state.ts";
+import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import type { MemoryDisk } from "../../host/memory-disk.ts";
 import { openMemoryPorts } from "../../host/node-ports.ts";
 import { AlthingNode } from "../../node/node.ts";
 import { currentPaths } from "../../node/retained-state.ts";
+import type { Keyspace } from "../../node/tablets/keyspace.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { withoutListening } from "../../server/without-ports.ts";
+import { inOwnTransaction } from "../../sql/storage/sql-transaction.ts";
 import { MemoryEngine, memoryEngineOpener } from "../../storage/engine/memory-engine.ts";
 import { checkedSizeOf, diskFrom, encodeImage, imageOf } from "./image-format.ts";
 import { settleSql } from "./settle-sql.ts";
@@ -51,12 +56,23 @@ async function recover(ports: Ports, original: AlthingNode, packageVersion: stri
   await using scope = new Scope();
   const copy = scope.own(await AlthingNode.open(ports, memoryEngineOpener(ports), config, { packageVersion }));
   assert(original.keyspace !== undefined && copy.keyspace !== undefined, "a node that is embedded holds the state");
+  await endTransactions(copy.keyspace);
   await settleSql(copy.keyspace.service, original.keyspace.service, ports.clock);
   const { oracle, timestamps } = copy.coordination;
   const last = oracle.takeUnproved(1);
   oracle.close();
   timestamps.close();
   return last;
+}
+
+/** image/nothing-in-doubt. `resolve` rejects a prepared transaction, and one that has ended meanwhile. */
+async function endTransactions({ admin, service, descriptors }: Keyspace): Promise<void> {
+  // A tablet reports its transactions only when it has a leader, for which a read waits.
+  await inOwnTransaction(service, 0, (reads) =>
+    reads.get(descriptors.map(({ range }) => Uint8Array.of(...range.from, 0))),
+  );
+  const open = await admin.transactions({ limit: Number.MAX_SAFE_INTEGER });
+  await Promise.all(open.map(({ transaction }) => admin.resolve(transaction).catch(ignoreOperatingError)));
 }
 
 /** image/current-timestamps. No node has the disk open. */

@@ -1,17 +1,20 @@
 import { expect, test } from "vitest";
 import { groupId, logIndex, term } from "../../base/ids.ts";
-import type { LogRecord } from "../../consensus/contract/record.ts";
+import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { VolatileLog } from "./volatile-log.ts";
 import type { WalPorts } from "./wal.ts";
 
-async function open(freeBytes: number): Promise<VolatileLog> {
+/** The disk has no other method, so any access to a file fails. */
+const diskWith = (freeBytes: number): object => ({ freeBytes: () => Promise.resolve(freeBytes) });
+
+function openOn(disk: object): ReturnType<typeof VolatileLog.open> {
   const clock = { monotonicMs: () => 0, timer: () => ({ cancel: () => undefined }) };
-  // The disk has no other method, so any access to a file fails.
-  const ports = { clock, observer: noopObserver, disk: { freeBytes: () => Promise.resolve(freeBytes) } };
   const options = { directory: "wal", salt: 1, diskReserveBytes: 100 };
-  return (await VolatileLog.open(ports as unknown as WalPorts, options)).wal;
+  return VolatileLog.open({ clock, observer: noopObserver, disk } as unknown as WalPorts, options);
 }
+
+const open = async (freeBytes: number): Promise<VolatileLog> => (await openOn(diskWith(freeBytes))).wal;
 
 test("VolatileLog confirms records in a later microtask, until it is closed", async () => {
   const log = await open(1_000);
@@ -30,4 +33,23 @@ test("VolatileLog keeps the reserve of memory", async () => {
   const [log, full] = [await open(1_000), await open(99)];
   expect([log.hasSpace, full.hasSpace]).toEqual([true, false]);
   expect([log.takeSpace(800), log.takeSpace(100), log.hasSpaceFor(100, 0)]).toEqual([true, false, true]);
+});
+
+test("VolatileLog recovers from its disk what is not trimmed or replaced", async () => {
+  const disk = diskWith(1_000);
+  const { wal } = await openOn(disk);
+  const { command, vote, acceptedCommand } = RecordKind;
+  const record = (kind: RecordKind, index: number, at = 1): LogRecord =>
+    ({ kind, index: logIndex(index), term: term(at) }) as LogRecord;
+  wal.append(groupId(1), [record(vote, 0), record(command, 1), record(vote, 0, 2), record(command, 2)]);
+  wal.append(groupId(1), [record(command, 3)]);
+  wal.trim(groupId(1), logIndex(1), logIndex(2));
+  wal.append(groupId(2), [record(acceptedCommand, 1), record(acceptedCommand, 2), record(acceptedCommand, 1, 2)]);
+  wal.append(groupId(3), [record(vote, 0)]);
+  wal.deleteGroup(groupId(3));
+  expect([...(await openOn(disk)).recovery.groups]).toEqual([
+    [1, [record(vote, 0, 2), record(command, 2)]],
+    [2, [record(acceptedCommand, 2), record(acceptedCommand, 1, 2)]],
+  ]);
+  expect((await openOn(diskWith(1_000))).recovery.groups.size).toBe(0);
 });
