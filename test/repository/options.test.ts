@@ -17,6 +17,7 @@ import * as saga from "../../src/saga.ts";
 import * as participant from "../../src/saga-participant.ts";
 import * as sagaTesting from "../../src/saga-testing.ts";
 import * as sim from "../../src/sim.ts";
+import * as testing from "../../src/testing.ts";
 import * as twoPhase from "../../src/two-phase-commit.ts";
 import * as txParticipant from "../../src/two-phase-commit-participant.ts";
 import { functionsWithOptions } from "./lib/public-functions.ts";
@@ -218,6 +219,7 @@ const probes: Probes = {
   ...probesOf("Placement.", getN, ring.restorePlacement(placement.snapshot())),
 
   ...probesOf("althing/saga ", { openEngine: [node, { sagas: [], ...unknown }], saga: ["a", unknown, nothing] }, saga),
+  ...probesOf("althing/testing ", { globalSeed: [nothing, unknown], nodeFixtures: [unknown] }, testing),
   ...probesOf("althing/saga/testing ", { rehearse: [waiting, null, unknown] }, sagaTesting),
   ...probesOf(
     "althing/saga/participant ",

@@ -114,8 +114,9 @@ const settings: Readonly<Record<string, Setting>> = {
   "transactions.md": inTransaction,
 };
 
-/** These pages have the files of applications, which installed-shop.test.ts and frameworks.test.ts run. */
-const guides = readdirSync(join(root, "docs/guide")).filter((page) => !["shop.md", "frameworks.md"].includes(page));
+/** These pages have the files of applications, which other tests of this directory run. */
+const applications = ["shop.md", "frameworks.md", "testing.md"];
+const guides = readdirSync(join(root, "docs/guide")).filter((page) => !applications.includes(page));
 
 const examples = guides.flatMap((page) => {
   const blocks = codeBlocks(`docs/guide/${page}`).map((code) =>
