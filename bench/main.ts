@@ -61,6 +61,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchStart } = await import("./start.ts");
     await benchStart(args);
   },
+  images: async (args) => {
+    const { benchImages } = await import("./images.ts");
+    await benchImages(args);
+  },
   mapreduce: async (args) => {
     const { benchMapreduce } = await import("./mapreduce.ts");
     await benchMapreduce(args);
