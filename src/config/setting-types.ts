@@ -22,7 +22,7 @@ const UNITS = [
 ] as const;
 
 /** The unit is required except for 0, because `5` could mean seconds or minutes. */
-function parseDuration(text: string): number | undefined {
+export function parseDuration(text: string): number | undefined {
   if (text === "0") return 0;
   const [, number, unit] = /^(\d{1,12}(?:\.\d{1,6})?)([a-z]+)$/.exec(text) ?? [];
   const unitMs = UNITS.find(([name]) => name === unit)?.[1];

@@ -31,8 +31,15 @@ import { ByteReader, BytesError, ByteWriter, compareBytes, equalBytes } from "..
 import { type GroupId, groupId, type NodeId } from "../base/ids.ts";
 import { partitionPoint } from "../base/partition-point.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
+import { branchOf, entryOf, firstTabletOf } from "./branch-ids.ts";
 import { compareEnds, EVERY_KEY, type KeyRange } from "./key-range.ts";
-import { decodeDescriptor, encodeDescriptor, type TabletDescriptor } from "./tablet-descriptor.ts";
+import {
+  type BranchId,
+  decodeDescriptor,
+  encodeDescriptor,
+  MAIN_BRANCH,
+  type TabletDescriptor,
+} from "./tablet-descriptor.ts";
 
 /** Like `DirectoryEntry` of `coordination/`. A version never stands for two contents. */
 export interface TabletRecord {
@@ -64,13 +71,16 @@ export interface DescribedLocation {
 export const TABLET_PREFIX = "tablet/";
 /** The entry exists as soon as there is a tablet. */
 export const NEXT_NAME = "next-tablet";
-/** Smaller ids are reserved for groups that Althing itself opens. */
-export const FIRST_TABLET: GroupId = groupId(1_000);
+export const FIRST_TABLET: GroupId = firstTabletOf(MAIN_BRANCH);
 const ID_DIGITS = 16;
-const FIRST_EPOCH = 1;
+export const FIRST_EPOCH = 1;
 
 /** The names sort as the ids do. */
-export const tabletName = (tablet: GroupId): string => TABLET_PREFIX + tablet.toString(16).padStart(ID_DIGITS, "0");
+export const tabletName = (tablet: GroupId): string =>
+  entryOf(branchOf(tablet), TABLET_PREFIX) + tablet.toString(16).padStart(ID_DIGITS, "0");
+/** Each branch has its own counter of tablet ids. */
+export const counterName = (branch: BranchId): string =>
+  branch === MAIN_BRANCH ? NEXT_NAME : `${NEXT_NAME}/${branch}`;
 
 // The map
 
@@ -95,7 +105,7 @@ const UNASSIGNED: DescribedLocation = locationOf({
 /** A map is immutable. `refreshed` builds the next one, and decodes only the records that have changed. */
 export class TabletMap {
   /** The map before any record was read. */
-  static readonly empty: TabletMap = new TabletMap(0, [], [], { changed: [], splitting: [] });
+  static readonly empty: TabletMap = new TabletMap(0, [], [], { changed: [], splitting: [], prefix: TABLET_PREFIX });
 
   /** The version of the directory that the map was built from. */
   readonly version: number;
@@ -103,6 +113,8 @@ export class TabletMap {
   readonly changed: readonly GroupId[];
   /** The tablets that have declared a split. */
   readonly #splitting: readonly DescribedLocation[];
+  /** Of the names of its records. */
+  readonly #prefix: string;
   #descriptors: readonly TabletDescriptor[] | undefined;
   /** In the order of ids, which is also that of the records' names. */
   readonly #rows: readonly Row[];
@@ -113,28 +125,29 @@ export class TabletMap {
     version: number,
     rows: readonly Row[],
     locations: readonly DescribedLocation[],
-    { changed, splitting }: { readonly changed: readonly GroupId[]; readonly splitting: readonly DescribedLocation[] },
+    {
+      changed,
+      splitting,
+      prefix,
+    }: { changed: readonly GroupId[]; splitting: readonly DescribedLocation[]; prefix: string },
   ) {
     this.version = version;
     this.changed = changed;
     this.#splitting = splitting;
+    this.#prefix = prefix;
     this.#rows = rows;
     this.#locations = locations;
   }
 
   /** Throws `BytesError` for a record that this version of Althing cannot read. */
-  static from(records: TabletRecords): TabletMap {
-    return TabletMap.empty.refreshed(records);
+  static from(records: TabletRecords, branch: BranchId = MAIN_BRANCH): TabletMap {
+    const prefix = entryOf(branch, TABLET_PREFIX);
+    return new TabletMap(0, [], [], { changed: [], splitting: [], prefix }).refreshed(records);
   }
 
   /** False: no tablet was created yet. Lookups then return a tablet that is on no node. */
   get isBootstrapped(): boolean {
     return this.#locations.length > 0;
-  }
-
-  /** True if some tablet has no replica but the one on this node. */
-  hasOnlyReplica(node: NodeId): boolean {
-    return this.descriptors.some(({ replicas }) => replicas.length === 1 && replicas[0] === node);
   }
 
   /** In key order. */
@@ -187,7 +200,7 @@ export class TabletMap {
         removed.add(row.location);
       }
     };
-    for (const record of records.list(TABLET_PREFIX)) {
+    for (const record of records.list(this.#prefix)) {
       const { name, version } = record;
       if (this.#rows[next]?.name !== name) skipRemoved(name);
       const before = this.#rows[next];
@@ -205,7 +218,8 @@ export class TabletMap {
     const splitting = [...this.#splitting, ...added].filter(
       (location) => !removed.has(location) && location.descriptor.change?.type === "split",
     );
-    return new TabletMap(records.version, rows, tiled(this.#locations, removed, added), { changed, splitting });
+    const prefix = this.#prefix;
+    return new TabletMap(records.version, rows, tiled(this.#locations, removed, added), { changed, splitting, prefix });
   }
 }
 
@@ -255,9 +269,9 @@ function firstIndex<T>(list: readonly T[], isAbove: (item: T) => boolean): numbe
 // Updates. They return undefined if the records do not allow the change, or if it was made already
 
 /** The id of the next tablet. */
-export function nextTablet(records: TabletRecords): GroupId {
-  const record = records.get(NEXT_NAME);
-  return record === undefined ? FIRST_TABLET : groupId(new ByteReader(record.bytes).varint());
+export function nextTablet(records: TabletRecords, branch: BranchId = MAIN_BRANCH): GroupId {
+  const record = records.get(counterName(branch));
+  return record === undefined ? firstTabletOf(branch) : groupId(new ByteReader(record.bytes).varint());
 }
 
 /** tablet-map/same-declaration. Nothing may be awaited between this check and building the update. */
@@ -303,18 +317,23 @@ export function declareSplits(
 ): { readonly update: TabletUpdate; readonly children: readonly (GroupId | undefined)[] } {
   const draft = new Draft(records);
   const parents = new Set<GroupId>();
-  const first = nextTablet(records);
+  const lastIds = new Map<BranchId, GroupId>();
   const children = requests.map(({ tablet, at, isSticky }) => {
     const parent = draft.read(tablet);
     if (parent === undefined || parent.change !== undefined || parents.has(tablet)) return undefined;
     const { from, to } = parent.range;
     if (compareBytes(from, at) >= 0 || compareEnds(at, to) >= 0) return undefined;
-    const child = groupId(first + parents.size);
+    const branch = branchOf(tablet);
+    // The counter of a deleted branch would bring it back.
+    if (records.get(counterName(branch)) === undefined) return undefined;
+    const child = groupId((lastIds.get(branch) ?? nextTablet(records, branch) - 1) + 1);
+    if (branchOf(child) !== branch) return undefined;
+    lastIds.set(branch, child);
     parents.add(tablet);
     draft.write({ ...parent, change: { type: "split", at, child, isSticky } });
     return child;
   });
-  if (parents.size > 0) draft.allocate(groupId(first + parents.size - 1));
+  for (const last of lastIds.values()) draft.allocate(last);
   return { update: draft.finish(), children };
 }
 
@@ -426,7 +445,7 @@ class Draft {
 
   /** tablet-map/unique-id */
   allocate(tablet: GroupId): this {
-    return this.#change(NEXT_NAME, new ByteWriter(8).varint(tablet + 1).finish());
+    return this.#change(counterName(branchOf(tablet)), new ByteWriter(8).varint(tablet + 1).finish());
   }
 
   finish(): TabletUpdate {

@@ -55,6 +55,7 @@ import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
 import { storedValue } from "./stored-version.ts";
+import { type TabletFork, writeFork } from "./tablet-fork.ts";
 import { headRemoval, headSegments, headWrites, type TabletHead } from "./tablet-head.ts";
 import { type PendingSplit, type TabletSplit, writeChild } from "./tablet-split.ts";
 import type {
@@ -205,7 +206,12 @@ export class TabletStore implements MergeableTablet {
 
   /** An estimate of the size of keys and values, garbage and provisional runs included. */
   get sizeBytes(): number {
-    return this.#changes.reduce((sum, { versions }) => sum + versions.dataBytes, bytesOf(this.#manifests.live));
+    return this.memtableBytes + bytesOf(this.#manifests.live);
+  }
+
+  /** The part of `sizeBytes` that is in no segment yet. */
+  get memtableBytes(): number {
+    return this.#changes.reduce((sum, { versions }) => sum + versions.dataBytes, 0);
   }
 
   /** No version is later. */
@@ -621,6 +627,14 @@ export class TabletStore implements MergeableTablet {
       this.#frozen = { ...withinRange(this.#frozen, own), range };
     }
     this.#manifests.replace(clippedManifest(this.#manifests.live, own));
+  }
+
+  /** As `writeFork`. A checkpoint must have saved the versions up to `child.at`. */
+  fork(child: TabletFork): Promise<void> {
+    this.#requireReady();
+    const isReadable = child.at >= this.#horizon && containsRange(this.#range, child.range);
+    assert(isReadable, "tablet-fork/same-state: the parent has the snapshot", { tablet: child.tablet });
+    return writeFork(this.#engine, this.#manifests.live, child);
   }
 
   contentBytes(bytesMax: number): number {

@@ -209,7 +209,7 @@ function lookUp(
     const block = segment.block(number);
     const first = block.lowerBound(key);
     if (first === block.count || block.compareKey(first, key) !== 0) continue;
-    if (part.commit === undefined && block.stamp(first) + part.firstSequence <= at) {
+    if (part.commit === undefined && block.stamp(first) + part.firstSequence <= Math.min(at, part.highestStamp)) {
       found.addStored(part, block, first, NO_DISCARDS);
       continue;
     }

@@ -48,6 +48,7 @@ export const CallService = {
   backups: 40,
   versions: 60,
   scrub: 50,
+  forks: 70,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

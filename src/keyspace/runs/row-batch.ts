@@ -11,7 +11,7 @@ import { affects } from "./discards.ts";
 import type { LayerCursor } from "./layer-cursor.ts";
 import { clearedUpTo, type Manifest } from "./manifest.ts";
 import { KeyRows, RowMerge } from "./row-merge.ts";
-import { newestOf } from "./segment-list.ts";
+import { hasCeiling, newestOf } from "./segment-list.ts";
 import { copy } from "./segment-writer.ts";
 
 /**
@@ -217,6 +217,7 @@ class BlockBatches {
       block.commonFlags >= 0 &&
       (block.commonFlags & KIND_MASK) === RowKind.put &&
       newestOf(part) <= this.#at &&
+      !hasCeiling(part) &&
       (commit === undefined || !affects(commit.discards, lowestStamp, highestStamp));
     const batch = isEveryRowVisible ? this.#all : this.#some;
     batch.reserve(end - first, isEveryRowVisible);

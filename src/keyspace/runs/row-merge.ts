@@ -61,7 +61,7 @@ export class KeyRows {
       for (let i = first; i < end; i++) this.addStored(part, block, i, NO_DISCARDS);
       return;
     }
-    const stamp = at - part.firstSequence;
+    const stamp = Math.min(at, part.highestStamp) - part.firstSequence; // tablet-fork/ceiling
     const row = block.firstUpTo(first, end, stamp);
     if (row < end) return this.addStored(part, block, row, NO_DISCARDS);
     if (end < block.count) return;

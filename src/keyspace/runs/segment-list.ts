@@ -15,7 +15,7 @@ export interface SegmentPart {
   readonly bytes: number;
   /** Added to each stamp. */
   readonly firstSequence: number;
-  /** The bounds of the segment's stamps, with `firstSequence`. */
+  /** The bounds of the segment's stamps, with `firstSequence`. A fork lowers the second (tablet-fork/ceiling). */
   readonly lowestStamp: number;
   readonly highestStamp: number;
   /** In an open run: how often its rows have been merged. Once committed: higher for later writes (manifest/levels). */
@@ -28,6 +28,10 @@ export interface SegmentPart {
 export const newestOf = (part: SegmentPart): number => part.commit?.at ?? part.highestStamp;
 /** No committed version of the part is earlier. */
 export const oldestOf = (part: SegmentPart): number => part.commit?.at ?? part.lowestStamp;
+
+/** tablet-fork/ceiling: the segment has rows that are too new for this part. */
+export const hasCeiling = ({ segment, firstSequence, highestStamp }: SegmentPart): boolean =>
+  highestStamp < firstSequence + segment.summary.highestStamp;
 
 export type PartOptions = Pick<SegmentPart, "firstSequence" | "level" | "commit">;
 

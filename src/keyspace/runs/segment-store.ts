@@ -1,6 +1,6 @@
 /**
  * The segments of all tablets of a node: their ids, their rows in the engine, and the deletion of those that no tablet
- * uses. After a split two tablets use the same segment, so no tablet deletes one itself.
+ * uses. After a split or a fork several tablets use the same segment, so none deletes one itself.
  *
  * segment-store/unused-only. A segment is deleted only if no durable head lists it, it is not pinned for a head that is
  *     still to be written, and every reader that began while it was in use has ended.
@@ -14,6 +14,7 @@ import { type AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
+import { branchOf } from "../branch-ids.ts";
 import { nodeKeyNumber, segmentKey, segmentListKey, segmentListSpan } from "../stored-keys.ts";
 import type { TabletHead } from "../tablet-head.ts";
 import { BlockCache } from "./block-cache.ts";
@@ -98,6 +99,26 @@ export class SegmentStore implements SegmentSource {
   /** The segments that the durable heads of other tablets list. */
   usedByOthers(tablet: GroupId): ReadonlySet<number> {
     return new Set([...this.#used].flatMap(([other, ids]) => (other === tablet ? [] : ids)));
+  }
+
+  /** The segments that the durable heads of other branches list. */
+  usedByOtherBranches(tablet: GroupId): ReadonlySet<number> {
+    return new Set([...this.#used].flatMap(([other, ids]) => (branchOf(other) === branchOf(tablet) ? [] : ids)));
+  }
+
+  /** By tablet: the size of the segments that no other branch lists. Each segment counts for one tablet. */
+  exclusiveBytes(): ReadonlyMap<GroupId, number> {
+    const owners = new Map<number, GroupId | undefined>();
+    for (const [tablet, ids] of [...this.#used].sort(([a], [b]) => a - b)) {
+      for (const id of ids) {
+        if (!owners.has(id)) owners.set(id, tablet);
+        else if (branchOf(owners.get(id) ?? tablet) !== branchOf(tablet)) owners.set(id, undefined);
+      }
+    }
+    const bytes = new Map<GroupId, number>();
+    for (const [id, tablet] of owners)
+      if (tablet !== undefined) bytes.set(tablet, (bytes.get(tablet) ?? 0) + (this.#stored.get(id) ?? 0));
+    return bytes;
   }
 
   /** Whether the engine has the segment, and no sweep has found it unused. Once false, it stays false. */

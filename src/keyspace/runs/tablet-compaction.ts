@@ -8,11 +8,15 @@
  *     newer head by one that it derived from the older, after the log was trimmed.
  * compaction/same-generation. A step is abandoned if the tablet was split, cleared or replaced since the checkpoint
  *     that it read. Its output would otherwise bring back keys that the tablet no longer has.
+ * compaction/keeps-shared. A branch compacts only the levels above those that it shares with another branch, because a
+ *     copy would free nothing. So does main while space is low. Only a very deep stack of levels is merged anyway.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { branchOf } from "../branch-ids.ts";
 import { compareEnds, intersectRanges, type KeyRange } from "../key-range.ts";
 import type { SharedEngine } from "../shared-engine.ts";
+import { MAIN_BRANCH } from "../tablet-descriptor.ts";
 import { headSegments, headWrites, type TabletHead } from "../tablet-head.ts";
 import type { CompactionLimits } from "./compaction-limits.ts";
 import { type CompactionJob, type PlanContext, passJobs, urgentJob } from "./compaction-plan.ts";
@@ -25,6 +29,8 @@ import type { WriteTurns } from "./write-turns.ts";
 
 /** A second pass removes what the first has left of its inputs. */
 const PASSES_PER_CHANGE = 2;
+/** compaction/keeps-shared. The inherited levels and a branch's own each reach about two widths. */
+const DEEP_WIDTHS = 5;
 
 /** The last durable head. */
 export interface SavedState {
@@ -118,11 +124,18 @@ export class TabletCompaction {
     this.#passed = now;
     this.#passes++;
     this.#hasEdited = false;
+    const { tablet } = first.head;
+    // compaction/keeps-shared
+    const keepsShared = now.isSpaceLow || branchOf(tablet) !== MAIN_BRANCH;
+    const kept = keepsShared ? engine.segments.usedByOtherBranches(tablet) : new Set<number>();
+    let last: { readonly all: SegmentList; readonly own: SegmentList } | undefined;
     return passJobs((): PlanContext => {
       const { head, manifest } = this.saved ?? first;
+      const all = manifest.committed;
+      if (last?.all !== all) last = { all, own: levelsAbove(all, kept, limits) };
       const sharedSegments = (): ReadonlySet<number> => engine.segments.usedByOthers(head.tablet);
       const { range, horizon } = head;
-      return { committed: manifest.committed, range, horizon, limits, isSpaceLow: engine.isSpaceLow(), sharedSegments };
+      return { committed: last.own, range, horizon, limits, isSpaceLow: engine.isSpaceLow(), sharedSegments };
     });
   }
 
@@ -203,6 +216,13 @@ export class TabletCompaction {
     manifests.unpin();
     return manifest;
   }
+}
+
+/** compaction/keeps-shared */
+function levelsAbove(all: SegmentList, kept: ReadonlySet<number>, { levelWidth }: CompactionLimits): SegmentList {
+  if (kept.size === 0 || all.layers.length >= DEEP_WIDTHS * levelWidth) return all;
+  const floor = all.parts.reduce((top, { segment, level }) => (kept.has(segment.id) ? Math.max(top, level) : top), -1);
+  return new SegmentList(all.parts.filter(({ level }) => level > floor));
 }
 
 /** Whether the output is smaller than the segments that it replaces. Such a step may use more of the reserve. */

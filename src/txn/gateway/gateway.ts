@@ -342,8 +342,9 @@ export class Gateway implements TransactionService {
   }
 
   /** gateway/close, for a process that cannot continue: every client gets its outcome immediately. */
-  abandon(): void {
+  abandon(reason?: AlthingError): void {
     this.#closing ??= Promise.resolve();
+    if (reason !== undefined) for (const transaction of [...this.#transactions.values()]) transaction.end(reason);
     this.#endOpen();
     this.#abortAll();
     this.#whenIdle?.();

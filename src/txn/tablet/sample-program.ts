@@ -18,7 +18,14 @@ import { compareEnds, type KeyRange, rangesOverlap } from "../../keyspace/key-ra
 import { type Block, KIND_MASK, RowKind } from "../../keyspace/runs/block.ts";
 import { affects } from "../../keyspace/runs/discards.ts";
 import type { Manifest } from "../../keyspace/runs/manifest.ts";
-import { clipped, newestOf, oldestOf, overlaps, type SegmentPart } from "../../keyspace/runs/segment-list.ts";
+import {
+  clipped,
+  hasCeiling,
+  newestOf,
+  oldestOf,
+  overlaps,
+  type SegmentPart,
+} from "../../keyspace/runs/segment-list.ts";
 import { TabletView } from "../../keyspace/tablet-view.ts";
 import type { Row } from "../transaction-service.ts";
 import type { ProgramRun } from "./row-programs.ts";
@@ -181,7 +188,7 @@ function windowEnd({ committed }: Manifest, range: KeyRange, fraction: number): 
 /** Whether each row of `part` is a put that nothing hides. */
 function hasOnlyVisibleRows(part: SegmentPart, all: readonly SegmentPart[], at: Timestamp): boolean {
   const { segment, commit, lowestStamp, highestStamp } = part;
-  if (segment.summary.obsoleteRows > 0 || newestOf(part) > at) return false;
+  if (segment.summary.obsoleteRows > 0 || newestOf(part) > at || hasCeiling(part)) return false;
   if (commit !== undefined && affects(commit.discards, lowestStamp, highestStamp)) return false;
   return !all.some((other) => other !== part && newestOf(other) >= oldestOf(part) && overlaps(other, part));
 }

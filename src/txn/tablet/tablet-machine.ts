@@ -5,7 +5,7 @@
  * Leaves  storage to `keyspace/`, and requests to `tablet-leader.ts`, which is notified of every applied command
  *         through `listener`.
  */
-import type { GroupId, Term } from "../../base/ids.ts";
+import type { GroupId } from "../../base/ids.ts";
 import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ApplyPoint, Codec, DurableState, MachineSnapshot, StateMachine } from "../../group/state-machine.ts";
@@ -107,6 +107,8 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   onScrub: ((check: number) => void) | undefined;
   /** The content of a sealed tablet, cached on first use. It does not change while the tablet is sealed. */
   #content: Uint8Array | undefined;
+  /** See `pastChangedAt`. Undefined: nothing was applied since the state was loaded or replaced. */
+  #pastChangedAt: number | undefined;
 
   constructor({ store, children, ...checks }: TabletMachineOptions) {
     this.#store = store;
@@ -127,17 +129,32 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
     return this.#participant.phase === "retired";
   }
 
-  apply(bytes: Uint8Array, { term }: ApplyPoint): TabletResult {
+  /**
+   * No log entry after this index has changed a settled snapshot of the tablet, as a cleared range or a merge does.
+   * `applied`: the group's last applied index.
+   */
+  pastChangedAt(applied: number): number {
+    return this.#pastChangedAt ?? applied;
+  }
+
+  #decode(bytes: Uint8Array, index: number): TabletCommand {
     const command = decodeCommand(bytes);
+    if (command.type === "clear-range" || command.type === "commit-merge") this.#pastChangedAt = index;
+    else this.#pastChangedAt ??= index - 1;
+    return command;
+  }
+
+  apply(bytes: Uint8Array, { term, index }: ApplyPoint): TabletResult {
+    const command = this.#decode(bytes, index);
     return this.#applied(command, this.#participant.apply(command, term));
   }
 
-  applyInSlices(bytes: Uint8Array, { term }: ApplyPoint, meter: SliceMeter): Steps<TabletResult> | undefined {
-    return isCheckedCommit(bytes) ? undefined : this.#applySteps(bytes, term, meter);
+  applyInSlices(bytes: Uint8Array, point: ApplyPoint, meter: SliceMeter): Steps<TabletResult> | undefined {
+    return isCheckedCommit(bytes) ? undefined : this.#applySteps(bytes, point, meter);
   }
 
-  *#applySteps(bytes: Uint8Array, term: Term, meter: SliceMeter): Steps<TabletResult> {
-    const [store, command] = [this.#store, decodeCommand(bytes)];
+  *#applySteps(bytes: Uint8Array, { term, index }: ApplyPoint, meter: SliceMeter): Steps<TabletResult> {
+    const [store, command] = [this.#store, this.#decode(bytes, index)];
     if (store.asOneWrite === undefined || rowsOf(command, store) * ROW_UNITS <= meter.units) {
       return this.#applied(command, this.#participant.apply(command, term));
     }
@@ -205,6 +222,7 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     await this.#store.restore(chunks);
     this.#content = undefined;
+    this.#pastChangedAt = undefined;
     this.#participant.restored();
   }
 }
