@@ -29,11 +29,12 @@ import { noMajorityText } from "../group/members/majority.ts";
 import { isUnbound } from "../group/members/membership.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
 import { startOfMeta } from "../group/replica.ts";
-import { TabletMap } from "../keyspace/tablet-map.ts";
+import { TabletMaps } from "../keyspace/tablet-maps.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import type { Branches } from "./branches/branch.ts";
+import { type BranchLimits, BranchRegistry } from "./branches/branch-registry.ts";
 import { COPY_ADVICE } from "./directory-origin.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { ShuffleService } from "./jobs/shuffle-service.ts";
@@ -173,6 +174,7 @@ export class AlthingNode {
     config: NodeConfig,
     tuning: KeyspaceTuning & {
       readonly files?: FilesTuning;
+      readonly branches?: Partial<BranchLimits>;
       readonly packageVersion?: string;
       readonly masterKeys?: MasterKeys | undefined;
     } = {},
@@ -244,7 +246,7 @@ export class AlthingNode {
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
     let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
-    const branches: Branches | undefined = undefined;
+    let branches: Branches | undefined;
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
     let scrub: TabletScrub | undefined;
@@ -265,6 +267,9 @@ export class AlthingNode {
         full: () => alarmed(RowAlarm.full),
         isExhausted: () => opened.space.isExhausted,
       });
+      const bounds = () => timeBounds(group, ports.clock);
+      const registry = { ...cluster, ports, features, timestamps, timeBounds: bounds, limits: tuning.branches };
+      branches = scope.own(new BranchRegistry(registry));
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, branches, tuning: tuning.files ?? {} };
@@ -273,7 +278,7 @@ export class AlthingNode {
           ...shared,
           features: { isActive: (feature): boolean => version.isActive(feature) },
           masterKeys: tuning.masterKeys,
-          timeBounds: () => timeBounds(group, ports.clock),
+          timeBounds: bounds,
           capacity: clusterCapacity(ports.clock, () => replication?.report()),
           isDiskFull: () => opened.service.isFull?.() === true,
         }),
@@ -472,7 +477,7 @@ async function hasAllLeaders(meta: MetaGroup, directory: Directory, replication:
 /** retained-state/until-confirmed */
 function hasAllTablets({ nodeId }: NodeRuntime, keyspace: Keyspace): boolean {
   const received = new Set([...keyspace.replicas].flatMap(({ tablet, group }) => (group.applied > 0 ? [tablet] : [])));
-  return keyspace.descriptors.every(({ tablet, replicas }) => received.has(tablet) || !replicas.includes(nodeId));
+  return keyspace.maps.descriptors.every(({ tablet, replicas }) => received.has(tablet) || !replicas.includes(nodeId));
 }
 
 /** According to the meta group's last checkpoint, because the log is lost. False if that is lost, too. */
@@ -483,7 +488,7 @@ async function hasOnlyReplica(ports: Ports, engines: EngineOpener, config: NodeC
     const engine = scope.own(await engines.open(ENGINE_DIRECTORY));
     const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock });
     await store.durable.load();
-    return TabletMap.from(store.directory).hasOnlyReplica(nodeIdOf(config.id));
+    return TabletMaps.from(store.directory).hasOnlyReplica(nodeIdOf(config.id));
   } catch (error) {
     if (!hasCode(error, "DATA_CORRUPT")) throw error;
     return false;

@@ -13,13 +13,9 @@ export { type BranchId, MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts"
 
 export const MAIN_NAME = "main";
 
-/** What may change during the life of a branch. A reset restores the values of its creation. */
+/** What may change during the life of a branch. A creation and a reset copy it from the parent. */
 export interface BranchState {
-  /** Whether the saga runs that were unfinished at `at` continue here, with the parent's idempotency keys. */
-  readonly resumesRuns: boolean;
-  /** Whether the schedules that existed at `at` start runs here. */
-  readonly resumesSchedules: boolean;
-  /** The roles that were created in the branch, by name. The values are JSON, and belong to `access/`. */
+  /** The roles that were created in a branch, by name. The values are JSON, and belong to `access/`. */
   readonly roles: Readonly<Record<string, unknown>>;
 }
 
@@ -37,13 +33,17 @@ export interface Branch extends BranchState {
   /** Milliseconds since 1970. A reset changes neither. */
   readonly createdMs: number;
   readonly expiresMs: number | undefined;
-  /** False: the contents of the inherited files are not retained. */
+  /** False: it has inherited no buckets and files. */
   readonly hasFiles: boolean;
+  /** Whether the saga runs that were unfinished at `at` continue here, with the parent's idempotency keys. */
+  readonly resumesRuns: boolean;
+  /** Whether the schedules that existed at `at` start runs here. */
+  readonly resumesSchedules: boolean;
   /** The user that has created it. */
   readonly owner: string | undefined;
 }
 
-export interface BranchOptions extends Partial<Pick<BranchState, "resumesRuns" | "resumesSchedules">> {
+export interface BranchOptions extends Partial<Pick<Branch, "resumesRuns" | "resumesSchedules">> {
   /** The name of the parent. Default `main`. */
   readonly from?: string | undefined;
   /** A past time: a duration such as `-5m`, an ISO 8601 time, or a timestamp of the oracle. Default: now. */
@@ -106,7 +106,7 @@ export interface Branches {
   exclusiveBytes(): Promise<ReadonlyMap<BranchId, number>>;
   /**
    * Opened on first use; the same object until it has ended. `MAIN_BRANCH` gives `node.keyspace`. Throws NOT_FOUND for
-   * an id that is not listed. Its requests wait for tablets that are still being forked.
+   * an id that is not listed.
    */
   keyspaceOf(id: BranchId): BranchKeyspace;
   /** Called once, by the file system of this node. */

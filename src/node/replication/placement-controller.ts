@@ -31,7 +31,7 @@ export interface PlacementControllerOptions {
   readonly ports: TaskPorts;
   readonly directory: Directory;
   readonly settings: ClusterSettings;
-  readonly map: () => TabletMap;
+  readonly map: () => Pick<TabletMap, "count" | "descriptorOf">;
   readonly members: () => readonly Member[];
   /** Whether this node leads the meta group, and the keyspace exists. */
   readonly isActive: () => boolean;

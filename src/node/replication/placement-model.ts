@@ -8,6 +8,8 @@
  * placement/bounded-moves. A node receives replicas only while less than `incomingBytesMax` is on its way to it.
  */
 import type { NodeId } from "../../base/ids.ts";
+import { branchOf } from "../../keyspace/branch-ids.ts";
+import { MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
 import type { Survey, SurveyedNode, SurveyedTablet } from "./survey.ts";
 
 export interface PlacementLimits {
@@ -64,6 +66,8 @@ export const isNearlyFull = (disk: Disk): boolean => disk.freeBytes < lowBytes(d
 /** Whether the node should keep replicas. One that is only down keeps them. */
 export const isUsable = (node: SurveyedNode | undefined): boolean =>
   node !== undefined && !node.drained && node.state !== "dead";
+
+export const isForked = ({ descriptor }: SurveyedTablet): boolean => branchOf(descriptor.tablet) !== MAIN_BRANCH;
 
 export class PlacementModel {
   readonly nodes: ReadonlyMap<NodeId, ModelNode>;
@@ -155,14 +159,15 @@ export class PlacementModel {
     return count;
   }
 
-  #count({ replicas, cost, work }: ModelTablet, sign: 1 | -1): void {
+  #count({ surveyed, replicas, cost, work }: ModelTablet, sign: 1 | -1): void {
+    const share = isForked(surveyed) ? 0 : sign; // placement/forks-stay
     for (const [index, id] of replicas.entries()) {
       const node = this.nodes.get(id);
       if (node === undefined) continue;
-      node.cost += sign * cost;
+      node.cost += share * cost;
       if (index > 0) continue;
       node.work += sign * work;
-      node.leaders += sign;
+      node.leaders += share;
     }
   }
 

@@ -14,6 +14,8 @@
  *     replaced like one on a dead node.
  * placement/zones-kept. Only a repair may put a replica into a zone that has more of the tablet's other replicas, and
  *     only if no better zone has a node with space.
+ * placement/forks-stay. A tablet of a branch shares its segments, so a move would copy it and free little. It moves
+ *     only for a repair, a zone or a full disk, and does not count in the balance of bytes and leaders.
  * placement/converges. Every change improves one goal and worsens no more important one. The measure of evenness is
  *     the sum of level² / weight over the nodes. So with steady sizes and loads the changes end, and none is undone.
  *
@@ -24,6 +26,7 @@ import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import {
+  isForked,
   isNearlyFull,
   isUsable,
   type ModelNode,
@@ -253,6 +256,7 @@ class Planner {
     for (const tablet of from.tablets) {
       const { replicas, work } = tablet;
       if (replicas[0] !== from.id || work > 0 !== (reason === "load")) continue;
+      if (work === 0 && isForked(tablet.surveyed)) continue;
       const [to] = replicas.flatMap((id) => this.#model.nodes.get(id) ?? []).sort((a, b) => level(a) - level(b));
       if (to !== undefined && isGain(from, to, level, work > 0 ? work : 1) && this.#isMovable(tablet))
         return this.#assign(tablet, [to.id, ...without(replicas, to.id)], reason);
@@ -267,6 +271,7 @@ class Planner {
     const receivers = this.#model.receivers(workLevel, false);
     for (const tablet of from.tablets) {
       if (tablet.work === 0 || tablet.replicas[0] !== from.id || !this.#isMovable(tablet)) continue;
+      if (isForked(tablet.surveyed)) continue; // placement/forks-stay
       const to = receivers.find(
         (node) => isGain(from, node, workLevel, tablet.work) && this.#accepts(node, tablet, from),
       );
@@ -282,6 +287,7 @@ class Planner {
     if (receivers.length === 0) return false;
     for (const tablet of from.tablets.toSorted((a, b) => b.cost - a.cost)) {
       if ((tablet.work > 0 && tablet.replicas[0] === from.id) || !this.#isMovable(tablet)) continue;
+      if (isForked(tablet.surveyed)) continue; // placement/forks-stay
       const to = receivers.find(
         (node) => isGain(from, node, costLevel, tablet.cost) && this.#accepts(node, tablet, from),
       );

@@ -68,7 +68,7 @@ export class Replication {
     const controller = this.#scope.own(
       new PlacementController({
         ...shared,
-        map: () => keyspace.map,
+        map: () => keyspace.maps,
         members: () => meta.members,
         survey: (signal) => this.#survey(signal),
         limits: { tabletBaseBytes: splitBytes / 16, incomingBytesMax: 2 * splitBytes, busyWork: busyWorkPerSecond },
@@ -135,7 +135,7 @@ export class Replication {
   async #survey(signal?: AbortSignal): Promise<Survey> {
     const { directory, settings, meta, keyspace, files, scrub } = this.#options;
     const { members } = meta;
-    const before = keyspace.map;
+    const before = keyspace.maps;
     const reports = new Map<NodeId, NodeReport>();
     const options = { timeoutMs: SURVEY_MS, ...(signal === undefined ? {} : { signal }) };
     const asked = members.filter(holdsData).map(({ id }) => id);
@@ -144,7 +144,7 @@ export class Replication {
       if (response !== undefined) reports.set(node, response);
     }
     // A tablet that was created or merged away meanwhile may be in no report.
-    const descriptors = before.descriptors.filter(({ tablet }) => keyspace.map.descriptorOf(tablet) !== undefined);
+    const descriptors = before.descriptors.filter(({ tablet }) => keyspace.maps.descriptorOf(tablet) !== undefined);
     const factor = settings.get("replication.factor");
     const inconsistent = inconsistentTablets(scrub.known);
     return combineReports({

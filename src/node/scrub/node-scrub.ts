@@ -16,5 +16,5 @@ export function startScrubs(scope: Scope, { runtime, keyspace, ...cluster }: Nod
   const { ports, taskPorts } = runtime;
   scope.own(scrubSegments({ ...storage, ports: taskPorts, intervalMs: 6 * controllerLimits.historyMs }));
   scope.own(new ReplicaChecker({ ...storage, ports, calls, settings: cluster.settings }));
-  return scope.own(new TabletScrub({ ...cluster, ports, calls, map: () => keyspace.map }));
+  return scope.own(new TabletScrub({ ...cluster, ports, calls, maps: () => keyspace.maps }));
 }

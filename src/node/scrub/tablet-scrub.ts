@@ -17,8 +17,9 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { NodeCalls } from "../../group/peers/node-calls.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import { type BranchId, MAIN_BRANCH, type TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
+import type { TabletMaps } from "../../keyspace/tablet-maps.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -39,8 +40,8 @@ export interface ScrubPass {
 }
 
 export interface ScrubStatus {
-  /** The pass in progress. `cursor` is its next key, in hexadecimal. */
-  readonly running: (ScrubPass & { readonly cursor: string }) | null;
+  /** The pass in progress. `cursor` is its next key, in hexadecimal: of main, and then of each `branch`. */
+  readonly running: (ScrubPass & { readonly cursor: string; readonly branch?: BranchId }) | null;
   /** The last complete pass. */
   readonly last: (ScrubPass & { readonly finishedAtMs: number }) | null;
 }
@@ -50,7 +51,7 @@ export interface TabletScrubOptions {
   readonly directory: Directory;
   readonly settings: ClusterSettings;
   readonly calls: NodeCalls;
-  readonly map: () => TabletMap;
+  readonly maps: () => Pick<TabletMaps, "of" | "branches">;
   readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
 }
 
@@ -135,21 +136,24 @@ export class TabletScrub {
   }
 
   async #step(signal: AbortSignal): Promise<StepResult> {
-    const { meta, map, ports } = this.#options;
+    const { meta, maps, ports } = this.#options;
     if (!meta.isReadyLeader) return "idle";
     const [{ running, last }, version] = [this.known, this.#version];
     if (running === null) {
-      if (map().isBootstrapped && this.#isDue(last)) await this.start();
+      if (maps().of(MAIN_BRANCH).isBootstrapped && this.#isDue(last)) await this.start();
       return "idle";
     }
-    const { cursor, ...before } = running;
-    const visited = map().isBootstrapped ? await this.#visit(cursor, before, signal) : { pass: before, end: null };
+    const { cursor, branch = MAIN_BRANCH, ...before } = running;
+    const map = (): TabletMap => maps().of(branch);
+    const visited = map().isBootstrapped ? await this.#visit(map, cursor, before, signal) : { pass: before, end: null };
     if (!meta.isReadyLeader) return "idle"; // the next leader checks this tablet
     const { pass, end } = visited;
     const unresolved = pass.incomplete > 0 ? (last?.inconsistent ?? []) : []; // scrub/findings-stay
     const inconsistent = [...new Set([...pass.inconsistent, ...unresolved])].slice(0, INCONSISTENT_MAX);
     const finished = { running: null, last: { ...pass, inconsistent, finishedAtMs: Math.floor(ports.clock.wallMs()) } };
-    await this.#save(version, end === null ? finished : { running: { ...pass, cursor: end }, last });
+    const next = end === null ? maps().branches.find((id) => id > branch) : branch;
+    const position = { cursor: end ?? "", ...(next !== undefined && next !== MAIN_BRANCH && { branch: next }) };
+    await this.#save(version, next === undefined ? finished : { running: { ...pass, ...position }, last });
     return "busy";
   }
 
@@ -162,11 +166,17 @@ export class TabletScrub {
   }
 
   /** Checks the tablet that has the key `cursor`. Returns the new counts and the next key. */
-  async #visit(cursor: string, pass: ScrubPass, signal: AbortSignal): Promise<{ pass: ScrubPass; end: string | null }> {
-    const { meta, map, ports } = this.#options;
+  async #visit(
+    map: () => TabletMap,
+    cursor: string,
+    pass: ScrubPass,
+    signal: AbortSignal,
+  ): Promise<{ pass: ScrubPass; end: string | null }> {
+    const { meta, ports } = this.#options;
     const key = Uint8Array.from(cursor.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
     let isInconsistent = false;
     for (let attempt = 1; ; attempt++) {
+      if (!map().isBootstrapped) return { pass, end: null }; // the branch was deleted
       const { descriptor } = map().at(key);
       const { tablet, range } = descriptor;
       const outcome = await this.#check(descriptor, signal);

@@ -29,9 +29,11 @@ import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts
 import { storedSetting } from "../../coordination/replicated-settings.ts";
 import { DIRECTORY_CHANGES_MAX } from "../../coordination/store/directory-state.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
+import { branchOf } from "../../keyspace/branch-ids.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { declareMerge, placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
+import { MAIN_BRANCH, type TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import { declareMerge, placeTablet } from "../../keyspace/tablet-map.ts";
+import type { TabletMaps } from "../../keyspace/tablet-maps.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
@@ -59,7 +61,7 @@ import type { TabletCallClient } from "./tablet-call-client.ts";
 
 export interface AdminServiceOptions {
   readonly directory: Directory;
-  readonly map: () => TabletMap;
+  readonly maps: () => TabletMaps;
   readonly nodes: () => readonly Member[];
   readonly calls: TabletCallClient;
   readonly clock: Clock;
@@ -91,11 +93,11 @@ export class AdminService implements KeyspaceAdmin {
   // Tablets
 
   async tablets(): Promise<readonly TabletInfo[]> {
-    return await this.#describe(this.#options.map().descriptors);
+    return await this.#describe(this.#options.maps().main.descriptors);
   }
 
   async tabletPage({ offset, limit }: TabletPage): ReturnType<KeyspaceAdmin["tabletPage"]> {
-    const { descriptors } = this.#options.map();
+    const { descriptors } = this.#options.maps().main;
     return { tablets: await this.#describe(descriptors.slice(offset, offset + limit)), total: descriptors.length };
   }
 
@@ -116,8 +118,8 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   nodes(): readonly NodeInfo[] {
-    const { directory, map, nodes } = this.#options;
-    const { descriptors } = map();
+    const { directory, maps, nodes } = this.#options;
+    const { descriptors } = maps();
     return nodes().map(({ id, name }) => {
       const { zone, weight, drained } = nodeRecord(directory, id);
       const tablets = descriptors.filter(({ replicas }) => replicas.includes(id)).length;
@@ -126,7 +128,7 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async split(tablet: GroupId, splitKey: Uint8Array | undefined): Promise<{ readonly right: GroupId }> {
-    const { map } = this.#options;
+    const { maps } = this.#options;
     const descriptor = this.#descriptorOf("split", tablet);
     const { keyBytesMax } = defaultLimits; // no node allows more
     if (splitKey !== undefined && splitKey.length > keyBytesMax) {
@@ -141,21 +143,21 @@ export class AdminService implements KeyspaceAdmin {
     }
     const right = await this.#splits.declare({ tablet, at, isSticky: true });
     if (right === undefined) throw changeInProgress("split", tablet);
-    await this.#waitUntil("split", tablet, () => map().parentOf(right) === undefined);
+    await this.#waitUntil("split", tablet, () => maps().parentOf(right) === undefined);
     await this.#waitForLeader(right);
     return { right };
   }
 
   async merge(tablet: GroupId): Promise<void> {
-    const { directory, map } = this.#options;
+    const { directory, maps } = this.#options;
     const { range } = this.#descriptorOf("merge", tablet);
     if (range.to === undefined)
       throw invalid(`Cannot merge tablet ${tablet}: it is the last one and has no right neighbour`);
-    const { descriptor: right } = map().at(range.to);
+    const { descriptor: right } = maps().of(branchOf(tablet)).at(range.to);
     const outcome = await this.#declare(() => declareMerge(directory, tablet, right.tablet));
     if (outcome !== "declared") throw changeInProgress("merge", tablet);
-    await this.#waitUntil("merge", tablet, () => map().descriptorOf(tablet)?.change?.type !== "merge");
-    if (map().descriptorOf(right.tablet) === undefined) return; // the epoch also rises if the merge is cancelled
+    await this.#waitUntil("merge", tablet, () => maps().descriptorOf(tablet)?.change?.type !== "merge");
+    if (maps().descriptorOf(right.tablet) === undefined) return; // the epoch also rises if the merge is cancelled
     const reason = "together they are too large, or an old transaction in them has no outcome yet";
     throw conflict(
       `Cannot merge tablet ${tablet} with ${right.tablet}: ${reason}; nothing was changed, try again later`,
@@ -247,11 +249,11 @@ export class AdminService implements KeyspaceAdmin {
    * this node has would be lost, and a node that was removed from the cluster cannot lead a group.
    */
   async checkRemovable(node: NodeId): Promise<void> {
-    const { directory, map, features } = this.#options;
+    const { directory, maps, features } = this.#options;
     await directory.refresh(); // an old map may lack tablets that the node has
     // tablet-admin/removal-fenced. A proof wakes the tablet, so the check before the fence goes without.
     const needsProof = nodeRecord(directory, node).fenced && features?.isActive("safe-defaults") === true;
-    const tablets = await this.#describe(map().descriptors, needsProof ? "proved-info" : "info");
+    const tablets = await this.#describe(maps().descriptors, needsProof ? "proved-info" : "info");
     // The directory may already list other nodes while replicas still move. The leaders have the current state.
     const held = tablets.filter(({ replicas, leading }) => {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
@@ -301,10 +303,10 @@ export class AdminService implements KeyspaceAdmin {
 
   /** tablet-admin/redundancy-kept. Undefined: no drained node needs this one as its successor. */
   #relianceOn(node: NodeId): string | undefined {
-    const { directory, nodes, map } = this.#options;
+    const { directory, nodes, maps } = this.#options;
     const others = nodes().filter(({ id }) => id !== node);
     const isSpare = eligibleNodes(directory, others).length >= storedSetting(directory, "replication.factor");
-    if (isSpare || !map().isBootstrapped || !this.#isEligible(node)) return undefined;
+    if (isSpare || !maps().main.isBootstrapped || !this.#isEligible(node)) return undefined;
     const drained = others.find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
     if (drained === undefined) return undefined;
     const next = `first add a node or run \`althing member drain ${drained} --undo\`, or use --force`;
@@ -372,9 +374,10 @@ export class AdminService implements KeyspaceAdmin {
   async surveyTransactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<TransactionSurvey> {
     const { calls, nodes } = this.#options;
     const silent = new Set<NodeId>();
-    const summariesOf = async ({ id }: Member): Promise<readonly TransactionSummary[]> => {
+    const summariesOf = async ({ id }: Member): Promise<readonly TransactionInfo[]> => {
       const busy = await calls.busyTablets(id, SURVEY_MS);
-      const ask = (tablet: GroupId) => calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS);
+      const ask = async (tablet: GroupId) =>
+        (await calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS))?.map((one) => infoOf(one, tablet));
       const parts = await Promise.all((busy ?? []).map(ask));
       if (busy === undefined || parts.includes(undefined)) silent.add(id);
       return parts.flatMap((part) => part ?? []);
@@ -383,7 +386,7 @@ export class AdminService implements KeyspaceAdmin {
     const found = new Map<TransactionId, TransactionInfo>();
     for (const summary of (await Promise.all(dataNodes.map(summariesOf))).flat()) {
       const before = found.get(summary.transaction);
-      found.set(summary.transaction, before === undefined ? infoOf(summary) : merged(before, infoOf(summary)));
+      found.set(summary.transaction, before === undefined ? summary : merged(before, summary));
     }
     const transactions = [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
     return { transactions, silentNodes: [...silent].sort((a, b) => a - b) };
@@ -403,7 +406,7 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async resolve(transaction: TransactionId): Promise<"committed" | "aborted" | "forgotten"> {
-    const { map } = this.#options;
+    const { maps } = this.#options;
     const view = await this.transaction(transaction);
     if (view === undefined)
       throw notFound(`Cannot resolve transaction ${transaction}: no tablet knows it, so nothing waits for it`);
@@ -412,7 +415,9 @@ export class AdminService implements KeyspaceAdmin {
       const reason = "it has prepared nothing; its locks expire when its client is unresponsive";
       throw conflict(`Cannot resolve transaction ${transaction}: ${reason}`);
     }
-    const { descriptor } = map().at(anchor);
+    const { descriptor } = maps()
+      .of(view.branch ?? MAIN_BRANCH)
+      .at(anchor);
     const { tablet } = descriptor;
     const call = { type: "settle", tablet, transaction, anchor, keys } as const;
     const settled = await this.#options.calls.call(descriptor.replicas, call, SETTLE_MS);
@@ -426,7 +431,7 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   #descriptorOf(action: string, tablet: GroupId): TabletDescriptor {
-    const descriptor = this.#options.map().descriptorOf(tablet);
+    const descriptor = this.#options.maps().descriptorOf(tablet);
     if (descriptor === undefined) throw notFound(`Cannot ${action} tablet ${tablet}: there is no such tablet`);
     return descriptor;
   }
@@ -443,10 +448,10 @@ export class AdminService implements KeyspaceAdmin {
 
   /** Waits for a leader, so that the next request finds one. A timeout is no failure: the tablet was split anyway. */
   async #waitForLeader(tablet: GroupId): Promise<void> {
-    const { clock, map } = this.#options;
+    const { clock, maps } = this.#options;
     const untilMs = clock.monotonicMs() + SETTLE_MS;
     while (clock.monotonicMs() < untilMs) {
-      const descriptor = map().descriptorOf(tablet);
+      const descriptor = maps().descriptorOf(tablet);
       if (descriptor === undefined) return; // it was merged again
       if ((await this.#options.calls.call(descriptor.replicas, { type: "info", tablet }, CALL_MS)) !== undefined)
         return;
@@ -455,11 +460,11 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async #waitUntil(action: string, tablet: GroupId, isDone: () => boolean): Promise<void> {
-    const { clock, directory, map } = this.#options;
+    const { clock, directory, maps } = this.#options;
     const untilMs = clock.monotonicMs() + DONE_MS;
     // The map is refreshed after a whole log entry. Until then it lacks the declaration, as if the change had ended.
     const { version } = directory;
-    while (map().version < version || !isDone()) {
+    while (maps().main.version < version || !isDone()) {
       if (clock.monotonicMs() >= untilMs) {
         const text = `Cannot wait any longer for the ${action} of tablet ${tablet}: it was declared and continues in the background`;
         throw new AlthingError("TIMEOUT", text);
@@ -469,7 +474,10 @@ export class AdminService implements KeyspaceAdmin {
   }
 }
 
-const infoOf = (summary: TransactionSummary): TransactionInfo => ({ ...summary, ...originOf(summary.transaction) });
+function infoOf(summary: TransactionSummary, tablet: GroupId): TransactionInfo {
+  const branch = branchOf(tablet);
+  return { ...summary, ...originOf(summary.transaction), ...(branch !== MAIN_BRANCH && { branch }) };
+}
 
 function originOf(transaction: TransactionId): Pick<TransactionInfo, "transaction" | "began" | "gateway"> {
   return { transaction, began: startOf(transaction), gateway: nodeOfProcess(processOf(transaction)) };

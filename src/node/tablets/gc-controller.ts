@@ -11,6 +11,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { HOLD_TTL_MS } from "../../database/held-snapshot.ts";
+import type { BranchId } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -22,6 +23,8 @@ import type { TabletCallClient } from "./tablet-call-client.ts";
 export interface GcControllerOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "tasks">;
   readonly directory: Directory;
+  /** Default: main. Each branch has its own horizon. */
+  readonly branch?: BranchId;
   readonly map: () => TabletMap;
   readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
   readonly timestamps: Timestamps;
@@ -60,7 +63,7 @@ export class GcController {
   constructor(options: GcControllerOptions) {
     this.#options = options;
     const { meta, ports, directory, historyMs } = options;
-    this.#progress = new GcProgress(directory, ports.clock);
+    this.#progress = new GcProgress(directory, ports.clock, options.branch);
     this.#task = new BackgroundTask(ports, {
       name: "gc-horizon",
       step: () => this.#runRound(),

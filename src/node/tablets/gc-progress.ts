@@ -15,6 +15,8 @@
 import * as c from "../../base/codec.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Directory } from "../../coordination/directory.ts";
+import { entryOf } from "../../keyspace/branch-ids.ts";
+import { type BranchId, MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type GcState, NEW_GC_STATE } from "../../txn/gc-safe-point.ts";
 
@@ -50,14 +52,16 @@ export class GcProgress {
   readonly #directory: Directory;
   readonly #clock: Clock;
   readonly #stopListening: () => void;
+  readonly #entry: string;
   #stored: Stored;
 
-  constructor(directory: Directory, clock: Clock) {
+  constructor(directory: Directory, clock: Clock, branch: BranchId = MAIN_BRANCH) {
+    this.#entry = entryOf(branch, ENTRY);
     this.#directory = directory;
     this.#clock = clock;
     this.#stored = this.#read();
     this.#stopListening = directory.onChange(() => {
-      if ((directory.get(ENTRY)?.version ?? 0) !== this.#stored.version) this.#stored = this.#read();
+      if ((directory.get(this.#entry)?.version ?? 0) !== this.#stored.version) this.#stored = this.#read();
     });
   }
 
@@ -86,13 +90,13 @@ export class GcProgress {
   async store(before: Stored, state: GcState, timeoutMs: number): Promise<void> {
     const bytes = progress.encode([this.nowMs(before), state]);
     await this.#directory.update(
-      { expect: [{ name: ENTRY, version: before.version }], changes: [{ name: ENTRY, bytes }] },
+      { expect: [{ name: this.#entry, version: before.version }], changes: [{ name: this.#entry, bytes }] },
       { timeoutMs },
     );
   }
 
   #read(): Stored {
-    const entry = this.#directory.get(ENTRY);
+    const entry = this.#directory.get(this.#entry);
     const seenMs = this.#clock.monotonicMs();
     if (entry === undefined) return { version: 0, clockMs: 0, state: NEW_GC_STATE, seenMs };
     const [clockMs, state] = progress.decode(entry.bytes);

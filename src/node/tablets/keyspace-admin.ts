@@ -5,7 +5,7 @@
 
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import type { BranchId, TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import type { NodeRecord } from "../placement/node-records.ts";
 
@@ -43,6 +43,8 @@ export interface NodeInfo extends Omit<NodeRecord, "fenced"> {
 export interface TransactionInfo {
   readonly transaction: TransactionId;
   readonly began: Timestamp;
+  /** Absent in main. */
+  readonly branch?: BranchId;
   /** The node of its gateway. */
   readonly gateway: NodeId;
   /** `flushed`: a large transaction is open, and has rows at tablets. `sealed`: it is committing. */
@@ -74,7 +76,7 @@ export interface DrainOptions {
 }
 
 export interface KeyspaceAdmin {
-  /** In key order. Empty before the keyspace was created. */
+  /** Those of main, in key order. Empty before the keyspace was created. */
   tablets(): Promise<readonly TabletInfo[]>;
   /** One page of tablets, so that a view of many tablets does not query all their leaders. */
   tabletPage(page: TabletPage): Promise<{ readonly tablets: readonly TabletInfo[]; readonly total: number }>;

@@ -1,6 +1,6 @@
 /**
  * The keyspace on one node: its tablet replicas, routing to all other tablets, and this node's transaction gateway.
- * Owns    wiring the components, and creating the keyspace on first use.
+ * Owns    wiring the components, creating the keyspace on first use, and the lifetime of each branch's runtime.
  * Leaves  each component to its own file; the meta group and the node's runtime to `node.ts`.
  *
  * keyspace/created-once. The keyspace is created once. The first node that needs it declares the first tablet in the
@@ -10,7 +10,6 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
 import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -18,38 +17,34 @@ import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
 import type { TimestampOracle } from "../../coordination/timestamps/timestamp-oracle.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
-import { type Database, openDatabase } from "../../database/database.ts";
-import { SnapshotHolds } from "../../database/held-snapshot.ts";
+import type { Database } from "../../database/database.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
+import { branchOf } from "../../keyspace/branch-ids.ts";
 import { compactionLimitsFor } from "../../keyspace/runs/compaction-limits.ts";
 import type { SharedEngine } from "../../keyspace/shared-engine.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { bootstrapUpdate, nextTablet, TabletMap } from "../../keyspace/tablet-map.ts";
+import { type BranchId, MAIN_BRANCH, type TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import { bootstrapUpdate, nextTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
+import { phaseOf, TabletMaps } from "../../keyspace/tablet-maps.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
 import { type CoordinatorOptions, defaultCoordinatorOptions } from "../../txn/gateway/coordinator.ts";
-import { Gateway } from "../../txn/gateway/gateway.ts";
+import type { Gateway } from "../../txn/gateway/gateway.ts";
 import { defaultTransactionOptions } from "../../txn/gateway/transaction.ts";
-import { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
-import type {
-  PlainTransaction,
-  PlainTransactionOptions,
-  TransactionOutcome,
-  TransactionService,
-} from "../../txn/transaction-service.ts";
+import type { TransactionOutcome, TransactionService } from "../../txn/transaction-service.ts";
 import { defaultTxnLimits, tabletTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { eligibleNodes, expectNodeRecord } from "../placement/node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "../placement/placement.ts";
 import { AdminService, type AdminServiceOptions } from "./admin-service.ts";
+import { BranchRuntime } from "./branch-runtime.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
+import { serveForks } from "./fork-calls.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
 import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
-import { FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
+import { FullNodes, RowDiskSpace } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
-import { GcController } from "./gc-controller.ts";
 import type { GcHorizon } from "./gc-progress.ts";
 import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
@@ -109,15 +104,17 @@ export interface ReadCounts {
 
 const BOOTSTRAP_RETRY_MS = 100;
 
+const branchGone = (): AlthingError =>
+  new AlthingError("NOT_FOUND", "Cannot use the branch: it was deleted or reset, or has expired");
+
 export class Keyspace {
   readonly admin: KeyspaceAdmin;
   /** Fails with MEMBERSHIP_REJECTED if data would be lost with the member. */
   readonly checkRemovable: (member: NodeId) => Promise<void>;
   readonly whileFenced: AdminService["whileFenced"];
-  readonly database: Database;
-  readonly ended: AbortSignal = new AbortController().signal;
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
+  readonly tabletCalls: TabletCallClient;
   readonly readCounts: ReadCounts;
   readonly controllerLimits: TabletControllerLimits;
   /** Reads versions from a replica on this node, for a backup. */
@@ -131,17 +128,17 @@ export class Keyspace {
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
-  readonly #gateway: Gateway;
-  readonly #followerSnapshots: FollowerSnapshots;
-  readonly #holds: SnapshotHolds;
+  readonly #main: BranchRuntime;
+  /** Of main, and of the branches that are not gone. */
+  readonly #runtimes = new Map<BranchId, BranchRuntime>();
+  readonly #closingRuntimes = new Set<Promise<void>>();
+  readonly #newRuntime: (branch: BranchId) => BranchRuntime;
   readonly #space: RowDiskSpace;
-  readonly #gcController: GcController;
   readonly #gcWorker: GcWorker;
-  readonly #fullNodes: FullNodes;
   readonly #scope: Scope;
-  readonly #tabletCalls: TabletCallClient;
   #isShuttingDown = false;
-  #map: TabletMap;
+  #isClosed = false;
+  #maps: TabletMaps;
   #bootstrap: Promise<void> | undefined;
 
   /** Opens the replicas that this node had when it stopped. Fails as `TabletReplicas.openHeldTablets` does. */
@@ -159,12 +156,13 @@ export class Keyspace {
   private constructor(options: KeyspaceOptions) {
     const { runtime, engines, directory, timestamps, oracle, meta } = options;
     const { ports, config, host, nodeId, peers } = runtime;
-    const { clock, observer } = ports;
+    const { clock } = ports;
     const scope = new Scope();
     this.#scope = scope;
     this.#options = options;
-    this.#map = TabletMap.from(directory);
-    const map = (): TabletMap => this.#map;
+    this.#maps = TabletMaps.from(directory);
+    const map = (): TabletMap => this.#maps.main;
+    const maps = (): TabletMaps => this.#maps;
     const fail = (error: unknown): void => runtime.fail(error);
 
     this.#space = new RowDiskSpace({
@@ -173,7 +171,6 @@ export class Keyspace {
       reusableBytes: () => this.reusableBytes,
       replicas: () => this.#replicas.open,
     });
-    this.#fullNodes = new FullNodes({ runtime, space: this.#space, map, alarmed: options.alarmed });
     const engine = new TabletEngine(ports, {
       engines,
       isAlone: () => this.#holdsOnlyCopy(),
@@ -189,7 +186,8 @@ export class Keyspace {
     const calls = new PeerCalls({ peers, clock, nodeId, callTimeoutMs, members: () => meta.members });
     scope.own(calls);
     this.calls = calls;
-    const process = newProcess(nodeId, ports.random);
+    const gatewayOf = (process: number): Gateway | undefined =>
+      this.#runtimes.values().find((each) => each.process === process)?.gateway;
     const replicaOf = (tablet: GroupId): TabletService | undefined => this.#replicas.get(tablet);
     const groupOf = (id: GroupId): ProvableGroup | undefined =>
       id === META_GROUP ? meta : replicaOf(id)?.replica.group;
@@ -198,7 +196,6 @@ export class Keyspace {
     const server = new FreshReadServer({ calls, oracle, meta, proofs, replicaOf, bytesMax });
     const freshReads = scope.own(new FreshReadClient({ nodeId, clock, calls, meta, server, replicaOf }));
     const followerSnapshots = new FollowerSnapshots({ clock, timestamps });
-    this.#followerSnapshots = followerSnapshots;
     this.readCounts = { fresh: freshReads.counts, proofs: proofs.counts, follower: followerSnapshots.counts };
     const router = new TabletRouter({
       freshReads,
@@ -211,31 +208,24 @@ export class Keyspace {
         service?.replica.group.hurry();
         return service;
       },
-      deliver: (to, message) => {
-        if (to === process) this.#gateway.receive(message);
-      },
+      deliver: (to, message) => gatewayOf(to)?.receive(message),
     });
     const link = options.watchedLink?.(router) ?? router;
     const replicaAt = (key: Uint8Array) => replicaOf(map().at(key).descriptor.tablet)?.replica;
     this.openVersions = (request) => openVersions({ ports, link, engine, replicaAt }, request);
-    const recoveries = new RecoveryDriver({ link, clock, observer, timestamps });
-    scope.own(recoveries);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => replicaOf(tablet)?.leader });
     const { keyBytesMax, valueBytesMax, transactionBytesMax, writeBufferRowsMax } = config.limits;
     const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax };
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
     this.controllerLimits = controller;
-    this.#tabletCalls = tabletCalls;
+    this.tabletCalls = tabletCalls;
     const { delegations, placement } = this.#leadOracle(scope, tabletCalls);
     const shared = {
       ports,
       directory,
-      map,
       nodes: () => meta.members,
       timestamps,
-      link,
-      recoveries,
       calls: tabletCalls,
       readers: () => engine.readers,
       txn: tabletTxnLimits,
@@ -255,9 +245,12 @@ export class Keyspace {
       host,
       engine,
       compaction: compactionLimitsFor(config.limits.dirtyBytesMax),
-      map,
+      map: maps,
       isMergedAway: (tablet) => this.#isMergedAway(tablet),
-      serve: (replica) => new TabletService(replica, shared),
+      serve: (replica) => {
+        const own = this.runtimeOf(branchOf(replica.tablet)); // branch-runtime/own-tablets
+        return new TabletService(replica, { ...shared, map: own.map, link: own.link, recoveries: own.recoveries });
+      },
       verify: async (node, tablet, check) => {
         const [result] = await scrubCall.each(calls, [node], { type: "verify", tablet, check }, { timeoutMs: 500 });
         return result?.response === undefined ? "unverified" : result.response.copy;
@@ -266,21 +259,6 @@ export class Keyspace {
     });
     scope.own(this.#replicas);
     const { historyMs } = shared.limits;
-    const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
-    const extraHistoryMs = (): number => options.settings.get("gc.history") - defaultSettings.get("gc.history");
-    this.#gcController = scope.own(
-      new GcController({
-        ports,
-        directory,
-        map,
-        meta,
-        timestamps,
-        calls: tabletCalls,
-        historyMs,
-        extraHistoryMs,
-        held,
-      }),
-    );
     this.#gcWorker = scope.own(
       new GcWorker({
         ports,
@@ -297,28 +275,50 @@ export class Keyspace {
     const flushBytes = Math.min(defaultTransactionOptions.flushBytes, bufferBytesMax);
     const buffer = { bufferRowsMax: writeBufferRowsMax, bufferBytesMax, flushBytes, kernels: ports.kernels };
     const transaction = { limits, commit, pageRowsMax, features: options.features, ...buffer };
-    const isDiskFull = (addsData: boolean, key: Uint8Array): boolean =>
-      this.#fullNodes[addsData ? "full" : "exhausted"](key).length > 0;
-    this.#gateway = new Gateway({ process, link, timestamps, clock, transaction, isDiskFull });
-    scope.own(this.#gateway);
+    const extraHistoryMs = (): number => options.settings.get("gc.history") - defaultSettings.get("gc.history");
+    const gc = { directory, meta, timestamps, calls: tabletCalls, historyMs, extraHistoryMs };
+    this.#newRuntime = (branch) => {
+      const isMain = branch === MAIN_BRANCH;
+      const own = isMain ? map : (): TabletMap => this.#maps.of(branch);
+      let process = newProcess(nodeId, ports.random);
+      while (gatewayOf(process) !== undefined) process = newProcess(nodeId, ports.random);
+      return new BranchRuntime({
+        ...{ branch, ports, map: own, followerSnapshots, gc, pageRowsMax: options.pageRowsMax },
+        link: isMain ? link : router.withMap(own),
+        fullNodes: new FullNodes({ runtime, space: this.#space, map: own, alarmed: options.alarmed }),
+        gateway: { process, transaction },
+        bootstrap: async () => {
+          if (isMain) return await this.bootstrap();
+          this.#refreshMap(); // between the slices of a log entry, the map may lack a new branch
+          if (!own().isBootstrapped) throw branchGone();
+        },
+      });
+    };
+    this.#main = this.runtimeOf(MAIN_BRANCH);
+    for (const branch of this.#maps.branches) this.runtimeOf(branch);
+    scope.defer(async () => {
+      this.#isClosed = true;
+      this.#endRuntimes();
+      await Promise.all(this.#closingRuntimes);
+    });
+    serveForks(calls, { incarnation: runtime.identity.incarnation, engine, replicas: this.#replicas });
     void runtime.failed.then(() => {
-      this.#gateway.abandon(); // node/failure-ends-waits
+      for (const { gateway } of this.#runtimes.values()) gateway.abandon(); // node/failure-ends-waits
       calls.close();
     });
     scope.defer(
       meta.onChange(() => {
         const { missing, removedAsOf } = meta.status();
-        if (missing.length > 0)
-          this.#gateway.majorityLost(noMajorityError("continue the transaction", missing, removedAsOf));
+        if (missing.length === 0) return;
+        for (const { gateway } of this.#runtimes.values())
+          gateway.majorityLost(noMajorityError("continue the transaction", missing, removedAsOf));
       }),
     );
     scope.defer(directory.onChange(() => this.#refreshMap()));
-    const admin = new AdminService({ ...shared, clock, whyNeeded: options.whyNeeded });
+    const admin = new AdminService({ ...shared, maps, clock, whyNeeded: options.whyNeeded });
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.whileFenced = (member, remove) => admin.whileFenced(member, remove);
-    this.database = openDatabase(this.service, ports);
-    this.#holds = new SnapshotHolds(this.database, ports);
   }
 
   /** The parts that keep the leaders of the oracle and of the tablets together. */
@@ -335,7 +335,7 @@ export class Keyspace {
       isEnabled: () =>
         runtime.peers.consensus === "raft" && config.timings.leaseMs === 0 && features.isActive("safe-defaults"),
       groupOf: (tablet) => this.#replicas.get(tablet)?.replica.group,
-      isDeclared: (tablet) => this.#map.descriptorOf(tablet) !== undefined,
+      isDeclared: (tablet) => this.#maps.descriptorOf(tablet) !== undefined,
       isMergedAway: (tablet) => this.#isMergedAway(tablet),
       handOver: async (tablet) => {
         const service = this.#replicas.get(tablet);
@@ -348,7 +348,7 @@ export class Keyspace {
       directory,
       meta,
       calls,
-      mayMove: (tablet) => workMax > 0 && config.priority === 0 && this.#map.descriptorOf(tablet)?.pinned === false,
+      mayMove: (tablet) => workMax > 0 && config.priority === 0 && this.#maps.descriptorOf(tablet)?.pinned === false,
       moved: () => {
         for (const service of this.#replicas.services) service.oracleMoved();
       },
@@ -371,38 +371,40 @@ export class Keyspace {
 
   /** Transactions over bytes. The first one creates the keyspace. */
   get service(): TransactionService {
-    const gateway = this.#gateway;
-    const { pageRowsMax } = this.#options;
-    const pageLimit = pageRowsMax === undefined ? {} : { pageRowsMax };
-    return {
-      limits: { ...gateway.limits, ...pageLimit },
-      checksNewKeys: gateway.checksNewKeys,
-      begin: (options, account) => {
-        const begun = this.#map.isBootstrapped ? gateway.begin(options, account) : this.#beginAfterBootstrap(options);
-        return this.#fullNodes.hasAny ? rejectingWrites(begun, this.#fullNodes) : begun;
-      },
-      readNow: (read) => gateway.readNow(read),
-      readOnce: (keys, at) => (this.#map.isBootstrapped ? gateway.readOnce(keys, at) : Promise.resolve(undefined)),
-      staleSnapshots: {
-        within: (maxAgeMs, notBefore) => {
-          const at = this.#followerSnapshots.within(maxAgeMs, notBefore);
-          if (at !== undefined) gateway.noteTimestamp(at);
-          return at;
-        },
-        newest: () => gateway.newestTimestamp,
-      },
-      clearRange: async (range, marker) => this.#map.isBootstrapped && (await gateway.clearRange(range, marker)),
-      isFull: (key) => this.#fullNodes.full(key).length > 0,
-      takeTimestamps: (count) => gateway.takeTimestamps(count),
-      drawTickets: (request) => gateway.drawTickets(request),
-      prepared: {
-        holders: async (names, signal) => (this.#map.isBootstrapped ? gateway.prepared.holders(names, signal) : []),
-        read: (holder, signal) => gateway.prepared.read(holder, signal),
-        find: async (name, signal) => (this.#map.isBootstrapped ? gateway.prepared.find(name, signal) : undefined),
-        finish: (prepared, action, signal) => gateway.prepared.finish(prepared, action, signal),
-      },
-      watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),
-    };
+    return this.#main.service;
+  }
+
+  get database(): Database {
+    return this.#main.database;
+  }
+
+  get ended(): AbortSignal {
+    return this.#main.ended;
+  }
+
+  /** Created on first use. That of a branch which is gone has ended. */
+  runtimeOf(branch: BranchId): BranchRuntime {
+    let runtime = this.#runtimes.get(branch);
+    if (runtime !== undefined) return runtime;
+    runtime = this.#newRuntime(branch);
+    this.#runtimes.set(branch, runtime);
+    this.#endRuntimes();
+    return runtime;
+  }
+
+  /** Ends the runtimes of the branches that are gone, and all new ones once the node closes. */
+  #endRuntimes(): void {
+    for (const [branch, runtime] of this.#runtimes) {
+      const isGone = phaseOf(this.#options.directory, branch) === "gone";
+      if (runtime.ended.aborted || !(isGone || this.#isClosed)) continue;
+      const reason = isGone ? branchGone() : new AlthingError("CLOSED", "Cannot continue: this node is shutting down");
+      if (isGone) runtime.gateway.abandon(reason);
+      const closing = runtime.close(reason).finally(() => {
+        this.#runtimes.delete(branch);
+        this.#closingRuntimes.delete(closing);
+      });
+      this.#closingRuntimes.add(closing);
+    }
   }
 
   /** The alarms that this node raises about its space for rows, and its reaction to the alarms of all members. */
@@ -421,8 +423,8 @@ export class Keyspace {
         name: "row-garbage",
         hasReason: () => space.hasGarbage,
         whileRaised: (members) => {
-          if (!members.some((id) => this.#fullNodes.isReachable(Number(id)))) return; // a stopped node frees nothing
-          this.#gcController.expedite();
+          if (!members.some((id) => this.#main.fullNodes.isReachable(Number(id)))) return; // a stopped node frees nothing
+          for (const { gc } of this.#runtimes.values()) gc.expedite();
           this.#gcWorker.expedite();
         },
       },
@@ -438,8 +440,13 @@ export class Keyspace {
     return this.#engine.readable?.reusableBytes() ?? 0;
   }
 
+  /** Of main, as are `descriptors`, `replicasAt` and `tabletCount`. */
   get map(): TabletMap {
-    return this.#map;
+    return this.#maps.main;
+  }
+
+  get maps(): TabletMaps {
+    return this.#maps;
   }
 
   get services(): readonly TabletService[] {
@@ -448,16 +455,16 @@ export class Keyspace {
 
   /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
-    return this.#map.descriptors;
+    return this.#maps.main.descriptors;
   }
 
   /** The nodes of the tablet that holds `key`. The keyspace must exist. */
   replicasAt(key: Uint8Array): readonly NodeId[] {
-    return this.#map.at(key).descriptor.replicas;
+    return this.#maps.main.at(key).descriptor.replicas;
   }
 
   get tabletCount(): number {
-    return this.#map.count;
+    return this.#maps.main.count;
   }
 
   /** The replicas that are open on this node. */
@@ -467,29 +474,29 @@ export class Keyspace {
 
   /** The number of this gateway's transactions by outcome. */
   get transactionOutcomes(): Readonly<Record<TransactionOutcome["type"], number>> {
-    return this.#gateway.outcomes;
+    return this.#main.gateway.outcomes;
   }
 
   /** The large transactions whose gateway is this node, and the provisional runs in its replicas. */
   get runCounts(): { readonly transactions: number; readonly flushedBytes: number; readonly runs: number } {
     let runs = 0;
     for (const { store } of this.#replicas.open) runs += store.runs.length;
-    return { transactions: this.#gateway.large, flushedBytes: this.#gateway.flushedBytes, runs };
+    return { transactions: this.#main.gateway.large, flushedBytes: this.#main.gateway.flushedBytes, runs };
   }
 
   /** Undefined before the first round of garbage collection. */
   get gcHorizon(): GcHorizon | undefined {
-    return this.#gcController.horizon;
+    return this.#main.gc.horizon;
   }
 
   /** The lock waits of this gateway's transactions. */
   get waitCounts(): Gateway["waitCounts"] {
-    return this.#gateway.waitCounts;
+    return this.#main.gateway.waitCounts;
   }
 
-  /** The number of open transactions whose gateway is this node. */
+  /** The number of open transactions whose gateway is this node, in all branches. */
   get openTransactions(): number {
-    return this.#gateway.open;
+    return this.#runtimes.values().reduce((sum, { gateway }) => sum + gateway.open, 0);
   }
 
   /** Creates the keyspace if there is none. May be retried after GROUP_NO_LEADER, DISK_FULL and similar errors. */
@@ -508,7 +515,7 @@ export class Keyspace {
   /** After `beginShutdown`: moves the leaders to other nodes, and waits up to `graceMs` for their row locks. */
   async handOver(graceMs: number): Promise<void> {
     const { clock } = this.#options.runtime.ports;
-    await handOverTablets({ tablets: () => this.#replicas.services, calls: this.#tabletCalls, clock }, graceMs);
+    await handOverTablets({ tablets: () => this.#replicas.services, calls: this.tabletCalls, clock }, graceMs);
   }
 
   async close(): Promise<void> {
@@ -519,7 +526,7 @@ export class Keyspace {
   async #bootstrapOnce(): Promise<void> {
     const { directory, meta } = this.#options;
     await directory.refresh();
-    for (let attempt = 0; !this.#map.isBootstrapped; attempt++) {
+    for (let attempt = 0; !this.#maps.main.isBootstrapped; attempt++) {
       const update = this.#firstTablet(meta.members);
       if (update !== undefined) await directory.update(update);
       else if (attempt > 50) {
@@ -549,9 +556,11 @@ export class Keyspace {
   }
 
   #refreshMap(): void {
-    const before = this.#map;
-    this.#map = before.refreshed(this.#options.directory);
-    this.#replicas.directoryChanged(this.#map === before ? [] : this.#map.changed);
+    const before = this.#maps;
+    this.#maps = before.refreshed(this.#options.directory);
+    this.#endRuntimes();
+    for (const branch of this.#maps.branches) this.runtimeOf(branch); // for its garbage collection
+    this.#replicas.directoryChanged(this.#maps === before ? [] : this.#maps.changed);
   }
 
   #firstTablet(members: readonly Member[]): DirectoryUpdate | undefined {
@@ -572,42 +581,14 @@ export class Keyspace {
     return { expect: [...slots.expect, ...first.expect, ...records], changes: [...slots.changes, ...first.changes] };
   }
 
-  /** A transaction whose first call waits until the keyspace was created. */
-  #beginAfterBootstrap(options: PlainTransactionOptions): PlainTransaction {
-    let begun: PlainTransaction | undefined;
-    let isAborted = false;
-    const bootstrapped = this.bootstrap().then(() => {
-      begun = this.#gateway.begin(options);
-      if (isAborted) begun.abort();
-      return begun;
-    });
-    bootstrapped.catch(() => undefined); // each call gets the error
-    return {
-      run: async (writes, step) => await (begun ?? (await bootstrapped)).run(writes, step),
-      commit: async (writes) => await (begun ?? (await bootstrapped)).commit(writes),
-      abort: () => {
-        isAborted = true;
-        begun?.abort();
-      },
-      lockPosition: () => begun?.lockPosition?.() ?? 0,
-      abandonLocks: (position) => begun?.abandonLocks?.(position),
-      releaseSpareLocks: () => begun?.releaseSpareLocks?.(),
-    };
-  }
-
-  /** True if the tablet's id was allocated, and it has neither a descriptor nor a split that is to create it. */
   #isMergedAway(tablet: GroupId): boolean {
-    const { directory } = this.#options;
-    // Between the slices of a log entry, the directory may have allocated an id whose split the map lacks.
-    if (this.#map.version !== directory.version) return false;
-    const isDeclared = this.#map.parentOf(tablet) !== undefined;
-    return tablet < nextTablet(directory) && !isDeclared && this.#map.descriptorOf(tablet) === undefined;
+    return this.#maps.isRetired(this.#options.directory, tablet);
   }
 
   #holdsOnlyCopy(): boolean {
     const isAlone = [...this.#replicas.open].some(({ group }) => isOnlyVoter(group));
     const { mayBeAlone, nodeId } = this.#options.runtime;
     // No replica is open yet while the engine is checked at the start.
-    return isAlone || mayBeAlone || this.#map.hasOnlyReplica(nodeId);
+    return isAlone || mayBeAlone || this.#maps.hasOnlyReplica(nodeId);
   }
 }

@@ -4,13 +4,13 @@
  * Leaves  groups and their logs to `group-host.ts`; what a leader does for its tablet to `tablet-controller.ts`.
  *
  * replicas/when-opened. A tablet is opened on this node in four cases: the node had a replica before; the tablet's
- *     bootstrap configuration lists this data directory; a durable split on this node has created the tablet; its
+ *     bootstrap configuration lists this data directory; a durable split or fork on this node has created it; its
  *     leader sends this node a message, and the directory lists this node. While a split is not complete, the directory
  *     lists the new tablet only as a part of the old one.
  * replicas/when-destroyed. A replica is destroyed in three cases: its group has removed this node, and the directory
  *     does not list it; it is empty, and no leader will send it a state (an old map had listed this node); the tablet
- *     was merged into its left neighbour. Its log is deleted before its rows, so a crash in between leaves garbage and
- *     not a replica that votes with half of its state.
+ *     was merged into its left neighbour, or its branch is gone. Its log is deleted before its rows, so a crash in
+ *     between leaves garbage and not a replica that votes with half of its state.
  * replicas/damage-is-local. A replica whose rows are damaged stops serving, and is destroyed and recreated empty; the
  *     leader then sends it a snapshot. It does not vote until it has all that it has acknowledged
  *     (group-registry/promises-outlive). The only voter of a tablet is never destroyed for damage. So a damaged leader
@@ -38,10 +38,11 @@ import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
 import { type Configuration, incomingVoters, type Member } from "../../consensus/contract/configuration.ts";
 import type { Group } from "../../group/group.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
+import { branchOf } from "../../keyspace/branch-ids.ts";
 import { containsKey, EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
 import type { CompactionLimits } from "../../keyspace/runs/compaction-limits.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import type { TabletMap } from "../../keyspace/tablet-map.ts";
+import type { TabletMaps } from "../../keyspace/tablet-maps.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Timer } from "../../ports/clock.ts";
@@ -77,6 +78,8 @@ export interface ReplicaService {
   close(): Promise<void>;
 }
 
+type KnownTablets = Pick<TabletMaps, "descriptors" | "descriptorOf" | "parentOf">;
+
 export interface TabletReplicasOptions<Service extends ReplicaService> {
   readonly ports: Ports;
   readonly nodeId: NodeId;
@@ -85,8 +88,8 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
   readonly host: GroupHost;
   readonly engine: TabletEngine;
   readonly compaction: CompactionLimits;
-  readonly map: () => TabletMap;
-  /** Whether the tablet was merged into its neighbour, according to the directory as this node knows it. */
+  readonly map: () => KnownTablets;
+  /** Whether the tablet was merged away or its branch is gone, according to the directory as this node knows it. */
   readonly isMergedAway: (tablet: GroupId) => boolean;
   readonly serve: (replica: TabletReplica) => Service;
   /** replicas/other-verified. Calls with equal `check` share one reading. Undefined: that node cannot tell. */
@@ -112,8 +115,10 @@ export class TabletReplicas<Service extends ReplicaService> {
   readonly rebuilt: Record<RebuildReason, number> = { checksum: 0, mismatch: 0 };
   readonly #options: TabletReplicasOptions<Service>;
   readonly #replicas = new Map<GroupId, { readonly replica: TabletReplica; readonly service: Service }>();
-  /** Children of durable splits on this node that are not open yet. */
+  /** Children of durable splits and forks on this node that are not open yet. */
   readonly #children = new Set<GroupId>();
+  /** Forks whose heads are being written. */
+  readonly #forking = new Set<GroupId>();
   /** Destroyed replicas whose rows were found at startup. On a full disk they cannot be deleted immediately. */
   readonly #leftovers = new Set<GroupId>();
   /** Replicas being destroyed. They are not opened again before they are deleted, whatever the directory says. */
@@ -153,6 +158,28 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   get open(): Iterable<TabletReplica> {
     return [...this.#replicas.values()].map(({ replica }) => replica);
+  }
+
+  /** False while the replica installs a snapshot, and once it is to be destroyed or closed. */
+  isServing(replica: TabletReplica): boolean {
+    const isOpen = this.#replicas.get(replica.tablet)?.replica === replica && !this.#task.signal.aborted;
+    return isOpen && replica.store.isReady && !this.#destroying.has(replica.tablet);
+  }
+
+  /** Calls `write` synchronously, and then opens the tablet. False: it was not called (fork/first-state-only). */
+  async addForked(tablet: GroupId, write: () => Promise<void>): Promise<boolean> {
+    const { host, map } = this.#options;
+    const isHere = host.has(tablet) || host.hasDestroyed(tablet) || this.#children.has(tablet);
+    if (isHere || this.#forking.has(tablet) || map().descriptorOf(tablet) !== undefined) return false;
+    this.#forking.add(tablet);
+    try {
+      await write();
+    } finally {
+      this.#forking.delete(tablet);
+    }
+    this.#children.add(tablet);
+    this.scheduleReconcile();
+    return true;
   }
 
   /** replicas/damage-is-local. False: the replica is not open, or is the only copy. */
@@ -337,7 +364,7 @@ export class TabletReplicas<Service extends ReplicaService> {
   }
 
   /** replicas/when-destroyed */
-  #isObsolete({ tablet, group, store }: TabletReplica, known: TabletMap): boolean {
+  #isObsolete({ tablet, group, store }: TabletReplica, known: KnownTablets): boolean {
     if (store.hasPendingSplits) return false; // `onDurable` calls `scheduleReconcile` again
     const { isMergedAway } = this.#options;
     const declaration = known.descriptorOf(tablet);
@@ -375,8 +402,10 @@ export class TabletReplicas<Service extends ReplicaService> {
   #isInitialReplica(descriptor: TabletDescriptor): boolean {
     const { tablet, range } = descriptor;
     if (this.#children.has(tablet) || this.#localBootstrap(descriptor) !== undefined) return true;
+    if (this.#forking.has(tablet)) return true;
     const isParent = ({ store }: TabletReplica): boolean =>
-      store.isPendingChild(tablet) || containsKey(store.range, range.from);
+      branchOf(store.tablet) === branchOf(tablet) &&
+      (store.isPendingChild(tablet) || containsKey(store.range, range.from));
     const parent = this.#options.map().parentOf(tablet);
     const likely = parent === undefined ? undefined : this.#replicas.get(parent.tablet)?.replica;
     return (likely !== undefined && isParent(likely)) || [...this.open].some(isParent);

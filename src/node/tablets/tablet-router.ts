@@ -99,11 +99,18 @@ export class TabletRouter implements TabletLink, LocalLink {
   /** The last known leader of each tablet. */
   readonly #leaders = new Map<GroupId, NodeId>();
 
-  constructor(options: TabletRouterOptions) {
+  /** `isServing`: this router also handles the requests of other nodes, for the tablets of all branches. */
+  constructor(options: TabletRouterOptions, isServing = true) {
     this.#options = options;
+    if (!isServing) return;
     const { calls } = options;
     tabletsCall.handle(calls, (sent, from) => this.#handleRemote(sent, from));
     deadlocksCall.handle(calls, ([process, message]) => options.deliver(process, message));
+  }
+
+  /** The router for the keys of a branch. */
+  withMap(map: () => TabletMap): TabletRouter {
+    return new TabletRouter({ ...this.#options, map }, false);
   }
 
   get routing(): Routing {
