@@ -11,9 +11,11 @@
  *
  * The guide is `docs/guide/testing.md`.
  */
+import nodeModule from "node:module";
 import { type EmbeddedNode, type NodeOptions, start } from "./althing.ts";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
+import { enablePrivateCompileCache } from "./host/compile-cache.ts";
 
 /** Migrates and fills a node. It must close the pools and saga engines that it opens. */
 export type Seed = (node: EmbeddedNode) => unknown;
@@ -80,8 +82,7 @@ export function nodeFixtures(options: NodeFixtureOptions = {}): NodeFixtureDefin
     node: async ({ althingImage }, use) => {
       if (althingImage !== undefined && !ArrayBuffer.isView(althingImage)) throw althingImage;
       const from = seed === undefined ? althingImage : await (seeded ??= seededImage(seed, althingImage, options));
-      await using node = await start({ ...options.node, memory: true, from });
-      await use(node);
+      await withNode(from, options, use);
     },
   };
 }
@@ -96,8 +97,22 @@ function checkSeed(seed: unknown, { node }: SeedOptions): void {
     if (node !== undefined && name in node) reject(`node.${name}`, "is set by the fixture; remove it");
 }
 
-async function seededImage(seed: Seed, from: Uint8Array | undefined, options: SeedOptions): Promise<Uint8Array> {
+function seededImage(seed: Seed, from: Uint8Array | undefined, options: SeedOptions): Promise<Uint8Array> {
+  return withNode(from, options, async (node) => {
+    await seed(node);
+    return await node.image();
+  });
+}
+
+/** By default vitest starts a process for each file, and each loads the node. The compile cache shortens that. */
+async function withNode<T>(
+  from: Uint8Array | undefined,
+  options: SeedOptions,
+  work: (node: EmbeddedNode) => Promise<T>,
+): Promise<T> {
+  enablePrivateCompileCache();
   await using node = await start({ ...options.node, memory: true, from });
-  await seed(node);
-  return await node.image();
+  const result = await work(node);
+  nodeModule.flushCompileCache?.(); // a worker is killed before it would write the cache
+  return result;
 }
