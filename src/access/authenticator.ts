@@ -12,6 +12,8 @@
  *     where and while guests are admitted. So a guest cannot keep its access, or obtain a token or a key.
  * authenticate/serial-guesses. The passwords from one network are verified one at a time. Otherwise a burst would pass
  *     the rate limit before its first failure, and each of its attempts would cost a key derivation.
+ * branch-access/one-place. A branch has an authenticator of its own. That of `main` accepts no credentials that name a
+ *     branch. That of a branch accepts its own, and those of users with its name appended.
  */
 
 import { BoundedMap } from "../base/bounded-map.ts";
@@ -24,6 +26,8 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
 import type { Authorizer } from "./authorizer.ts";
+import { OWN_KEY_ID, ownCredentials } from "./branch-credentials.ts";
+import { branchIn, branchSecretText, inBranch, withoutBranch } from "./branch-name.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import type { Claim, MemberVerdicts } from "./member-verdicts.ts";
 import {
@@ -37,6 +41,7 @@ import {
   type Principal,
   UNRESTRICTED_GUEST,
 } from "./principal.ts";
+import { BOOTSTRAP_ROLE } from "./role-oids.ts";
 import { matchesVerifier, mockVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { hasExpired, type SqlAttributes } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
@@ -59,6 +64,8 @@ export interface AuthenticatorOptions {
   /** The token of the principal `NODE`. Default: there is none. */
   readonly adminToken?: string | undefined;
   readonly logins?: LoginGuard | undefined;
+  /** For a branch: the authenticator of `main`. */
+  readonly main?: Authenticator | undefined;
 }
 
 export type Origin = Pick<LoginAttempt, "protocol" | "address">;
@@ -108,6 +115,10 @@ const rejections = {
     "a URL accepts only a link's token, which is valid only there and only for its file",
     "create one with POST files/link",
   ],
+  "of-branch": [
+    "the credentials name a branch, which has only SQL, files, transactions and sagas",
+    "use credentials of the cluster",
+  ],
   "invalid-certificate": [
     "the client certificate has expired, its common name is no user, or it is that of a deleted user",
     "create that user, or issue a new certificate",
@@ -132,6 +143,7 @@ export class Authenticator {
   /** Seeds mock verifiers until this node has the cluster secret. */
   #ownSecret: Uint8Array | undefined;
   #guestVerifier: Promise<string> | undefined;
+  #ownerVerifier: { readonly password: string; readonly verifier: Promise<string> } | undefined;
 
   constructor(options: AuthenticatorOptions) {
     this.access = options.access;
@@ -141,6 +153,34 @@ export class Authenticator {
     const { access, signer, ports } = options;
     const verify = (token: string): Principal | undefined => this.#ofToken(token);
     this.temporaryKeys = new TemporaryKeys({ access, users: this.users, signer, random: ports.random, verify });
+  }
+
+  /** branch-access/one-place. `access`: the branch's authorizer. */
+  inBranch(access: Authorizer): Authenticator {
+    return new Authenticator({ ...this.#options, access, signer: access.signer, main: this });
+  }
+
+  /** Undefined: the name is not that of the branch's own SQL user. Fails as `LoginGuard.check` does. */
+  async beginOwnerLogin(name: string, origin: Origin): Promise<PasswordLogin | undefined> {
+    const own = name === BOOTSTRAP_ROLE ? ownCredentials(this.access) : undefined;
+    if (own === undefined) return undefined;
+    const { logins, ports } = this.#options;
+    const attempt: LoginAttempt = { ...origin, method: "password", name: own.user };
+    logins?.check(attempt);
+    const { password, principal } = own;
+    if (this.#ownerVerifier?.password !== password) {
+      const salt = ports.random.bytes(SCRAM_SALT_BYTES);
+      this.#ownerVerifier = { password, verifier: scramVerifier(password, { salt, kernels: ports.kernels }) };
+    }
+    const finish = (isProven: boolean): Principal => {
+      if (!isProven) {
+        logins?.failed(attempt, "wrong password");
+        throw wrongPassword();
+      }
+      logins?.succeeded(attempt, principal.user);
+      return atAddress(principal, origin.address);
+    };
+    return { verifier: await this.#ownerVerifier.verifier, finish };
   }
 
   get admitsGuests(): boolean {
@@ -181,11 +221,18 @@ export class Authenticator {
    * Fails with UNAUTHENTICATED (authenticate/no-fallback), and as `LoginGuard` does. A promise is returned only if
    * another node may know the user or token already, and this node has to catch up.
    */
-  identify(client: Client, protocol: Origin["protocol"]): Principal | Promise<Principal> {
+  identify(given: Client, protocol: Origin["protocol"]): Principal | Promise<Principal> {
+    const client = this.#withoutSelector(given);
     const claimed = this.#claimed(client);
     const catchingUp = this.#catchUp(client, claimed);
     if (catchingUp === undefined) return this.#conclude(client, protocol, claimed);
     return catchingUp.then(() => this.identifyNow(client, protocol));
+  }
+
+  /** In a branch, the token `~NAME` only selects it, for a guest or a client certificate. */
+  #withoutSelector(client: Client): Client {
+    const { branch } = this.access;
+    return branch !== undefined && client.token === inBranch("", branch) ? { ...client, token: undefined } : client;
   }
 
   /** Undefined: this node can decide now. */
@@ -220,7 +267,8 @@ export class Authenticator {
   }
 
   /** As `identify`, with the users that this node knows now. */
-  identifyNow(client: Client, protocol: Origin["protocol"]): Principal {
+  identifyNow(given: Client, protocol: Origin["protocol"]): Principal {
+    const client = this.#withoutSelector(given);
     return this.#conclude(client, protocol, this.#claimed(client));
   }
 
@@ -260,6 +308,7 @@ export class Authenticator {
     const record = users?.record(name);
     const finish = (isProven: boolean): Principal => {
       const principal = userPrincipal(name, { type: "password", serial: record?.passwordSerial ?? -1 }, origin.address);
+      if (isProven && record?.verifier !== undefined) this.access.requireEntry(principal);
       const isValid = isProven && record?.verifier !== undefined && this.access.isAuthenticated(principal);
       const obstacle = this.#obstacleTo(record?.sql, origin);
       if (isValid && obstacle === undefined) {
@@ -268,7 +317,7 @@ export class Authenticator {
       }
       const known = record?.verifier === undefined ? "the user has no password" : (obstacle ?? "wrong password");
       logins?.failed(attempt, record === undefined ? "unknown user" : known);
-      throw new AlthingError("UNAUTHENTICATED", "Cannot log in: the user name or the password is wrong");
+      throw wrongPassword();
     };
     return { verifier: record?.verifier ?? mock, finish }; // authenticate/unknown-user
   }
@@ -308,12 +357,21 @@ export class Authenticator {
    * is no such key; the caller may catch up and retry, and calls `unknownKey` in the end. Fails as `LoginGuard` does.
    */
   signedBy(id: string, origin: Origin, verify: (secret: string) => void): Principal | undefined {
-    const { users } = this.#options;
-    const key = users?.accessKey(id);
-    const serial = users?.keySerial(id);
+    const { users, ports } = this.#options;
+    const { branch } = this.access;
+    if (branchIn(id) !== branch) return undefined; // branch-access/one-place
+    const own = branch !== undefined && id === inBranch(OWN_KEY_ID, branch) ? ownCredentials(this.access) : undefined;
+    if (own !== undefined) {
+      this.checkSignature({ ...own.accessKey, user: own.principal.user }, origin, verify);
+      return atAddress(own.principal, origin.address);
+    }
+    const stored = withoutBranch(id);
+    const key = users?.accessKey(stored);
+    const serial = users?.keySerial(stored);
     if (key === undefined || serial === undefined) return undefined;
-    this.checkSignature(key, origin, verify);
-    return userPrincipal(key.user, { type: "access-key", id, serial }, origin.address);
+    const derived = branch && ports.kernels.hmacSha256(utf8(key.secret), utf8(branchSecretText(branch))).toHex();
+    this.checkSignature(derived === undefined ? key : { ...key, id, secret: derived }, origin, verify);
+    return userPrincipal(key.user, { type: "access-key", id: stored, serial }, origin.address);
   }
 
   /** Calls `verify`, and records the attempt. Fails as it and `LoginGuard` do. */
@@ -372,6 +430,7 @@ export class Authenticator {
       logins?.succeeded(attempt, claimed.user);
       return claimed;
     }
+    if (claimed !== undefined) this.access.requireEntry(claimed);
     const reason = this.#rejectionOf(client, claimed);
     const [cause, next] = rejections[reason];
     logins?.failed(attempt, cause);
@@ -382,6 +441,7 @@ export class Authenticator {
   #rejectionOf({ token, audience }: Client, claimed: Principal | undefined): keyof typeof rejections {
     if (token === undefined) return "invalid-certificate";
     if (claimed !== undefined) return "revoked-token";
+    if (this.access.branch === undefined && branchIn(token) !== undefined) return "of-branch";
     const signed = this.#ofToken(token);
     if (signed === undefined) return "unknown-token";
     return audience === undefined && signed.audience?.startsWith("file ") !== true ? "other-instance" : "other-file";
@@ -391,9 +451,19 @@ export class Authenticator {
     const cached = this.#verified.get(token);
     if (cached !== undefined) return cached;
     const { signer, verdicts } = this.#options;
-    const principal = this.#isAdmin(token) ? NODE : signer.verify(token);
+    if (branchIn(token) !== this.access.branch) return undefined; // branch-access/one-place
+    const principal = this.#isAdmin(token) ? NODE : (signer.verify(token) ?? this.#ofClusterToken(token));
     if (principal === undefined) return verdicts?.isValid({ token }) === true ? principalIn(token) : undefined;
     return this.#verified.put(token, principal);
+  }
+
+  /** In a branch: a token of the cluster with the branch's name appended. A narrowed one must include the branch. */
+  #ofClusterToken(token: string): Principal | undefined {
+    const { main } = this.#options;
+    const { branch: name } = this.access;
+    const principal = main === undefined ? undefined : main.#ofToken(withoutBranch(token));
+    if (principal === undefined || principal.audience !== undefined || name === undefined) return undefined;
+    return this.access.isWithinRestrictions(principal, "connect", { type: "branch", name }) ? principal : undefined;
   }
 
   #isAdmin(token: string): boolean {
@@ -401,6 +471,9 @@ export class Authenticator {
     return adminToken !== undefined && equalSecrets(utf8(adminToken), utf8(token));
   }
 }
+
+const wrongPassword = (): AlthingError =>
+  new AlthingError("UNAUTHENTICATED", "Cannot log in: the user name or the password is wrong");
 
 const NO_RESTRICTIONS: Principal["restrictions"] = [];
 

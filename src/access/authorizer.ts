@@ -11,6 +11,9 @@
  *     undo the removal through a node that has been paused.
  * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
  *     principal's sessions and streams before it applies the next one.
+ * branch-access/nothing-outside. The authorizer of a branch allows nothing but the types of resource that a branch has
+ *     a copy of, even to an administrator.
+ * branch-access/connect-first. In a branch, the credentials of a user are valid only with `connect` on that branch.
  */
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
@@ -35,7 +38,7 @@ import {
 } from "./principal.ts";
 import { hasExpired } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
-import { decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
+import { type BranchIdentity, decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
 import type { RoleRecord, UserRecord } from "./user-rows.ts";
 
 export interface AuthorizerOptions {
@@ -46,6 +49,8 @@ export interface AuthorizerOptions {
   readonly signer: TokenSigner;
   readonly clock: Clock;
   readonly audit?: AuditLog | undefined;
+  /** Default: `main`, and the cluster. */
+  readonly branch?: string | undefined;
 }
 
 export interface AccessCounts {
@@ -79,6 +84,8 @@ const NOTHING = new Grants([]);
 /** Longer timers overflow, and the wall clock may jump meanwhile. */
 const TIMER_MS_MAX = 3_600_000;
 
+const TYPES_IN_BRANCH: ReadonlySet<ResourceType> = new Set(["keyspace", "database", "bucket", "saga"]);
+
 const compiledRestrictions = new WeakMap<readonly Permission[], Grants>();
 
 /** A signed token of a node is valid only until its key is rotated (token/current-key). */
@@ -87,6 +94,9 @@ const isIrrevocable = ({ credential: { type }, tokenKey }: Principal): boolean =
 
 export class Authorizer implements AccessControl {
   readonly counts: AccessCounts = { checks: 0, revocations: 0 };
+  /** The name of the branch about which it decides. Undefined: `main`, and the cluster. */
+  readonly branch: string | undefined;
+  readonly signer: TokenSigner;
   readonly #users: StoredUsers | undefined;
   readonly #clock: Clock;
   readonly #options: AuthorizerOptions;
@@ -98,6 +108,8 @@ export class Authorizer implements AccessControl {
 
   constructor(options: AuthorizerOptions) {
     this.#options = options;
+    this.branch = options.branch;
+    this.signer = options.signer;
     this.#users = options.users;
     this.#clock = options.clock;
     this.#unsubscribe = options.users?.onChange(() => this.#notify());
@@ -107,8 +119,31 @@ export class Authorizer implements AccessControl {
     this.#unsubscribe?.();
   }
 
+  /** The caller closes it. */
+  inBranch(branch: BranchIdentity): Authorizer {
+    return new Authorizer({ ...this.#options, signer: this.signer.inBranch(branch), branch: branch.name });
+  }
+
+  /** branch-access/nothing-outside */
+  #isOutside(type: ResourceType): boolean {
+    return this.branch !== undefined && !TYPES_IN_BRANCH.has(type);
+  }
+
+  /** Fails with ACCESS_DENIED if the credentials are valid, but not in this branch (branch-access/connect-first). */
+  requireEntry(principal: Principal): void {
+    if (this.branch === undefined || this.isAuthenticated(principal) || this.#validGrants(principal) === undefined)
+      return;
+    this.record(principal, { category: "access", action: "branch.connect", outcome: "denied", target: this.branch });
+    const next = `an administrator can run \`althing user grant ${principal.user} connect branch:${this.branch}\``;
+    const cause = `${principal.user} lacks the permission connect on it; ${next}`;
+    throw new AlthingError("ACCESS_DENIED", `Cannot use the branch ${this.branch}: ${cause}`, {
+      details: { reason: "no-entry" },
+    });
+  }
+
   allow(principal: Principal, action: Action, resource: Resource): boolean {
     this.counts.checks++;
+    if (this.#isOutside(resource.type)) return false;
     const grants = this.#grantsOf(principal);
     if (grants === undefined || !grants.covers(action, resource)) return false; // access/default-deny
     return this.isWithinRestrictions(principal, action, resource); // access/tokens-only-narrow
@@ -122,7 +157,7 @@ export class Authorizer implements AccessControl {
 
   /** As `Grants.coversPart`. For visibility and for empty resources, never for access to data. */
   allowPart(principal: Principal, type: ResourceType, part: Parameters<Grants["coversPart"]>[1]): boolean {
-    if (this.#grantsOf(principal)?.coversPart(type, part) !== true) return false;
+    if (this.#isOutside(type) || this.#grantsOf(principal)?.coversPart(type, part) !== true) return false;
     return principal.restrictions.every((permissions) => compiled(permissions).coversPart(type, part));
   }
 
@@ -166,7 +201,8 @@ export class Authorizer implements AccessControl {
   /** Records an action of the principal in the audit log. */
   record({ user, credential, address }: Principal, event: Omit<AuditEvent, "user" | "address">): void {
     const who = { user: credential.type === "none" ? undefined : user, address: address === "" ? undefined : address };
-    this.#options.audit?.record({ ...event, ...who });
+    const where = this.branch === undefined ? {} : { details: { ...event.details, branch: this.branch } };
+    this.#options.audit?.record({ ...event, ...who, ...where });
   }
 
   /** Runs an administrative action, and records its outcome. A denial is recorded by `denial`. */
@@ -246,14 +282,14 @@ export class Authorizer implements AccessControl {
 
   issueToken(principal: Principal, { ttlMs, permissions, audience, isLocal }: TokenOptions): string {
     // token/current-key. The key may have been rotated since the caller's request was authenticated.
-    if (principal.tokenKey !== undefined && principal.tokenKey < this.#options.signer.version)
+    if (principal.tokenKey !== undefined && principal.tokenKey < this.signer.version)
       throw unauthenticated(principal, "issue a token");
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
     // access/tokens-only-narrow
     if (principal.audience?.startsWith(JOB_AUDIENCE) === true)
       throw this.denial(principal, "issue a token", "it would outlive the job"); // job-grants/end-with-job
-    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }, isLocal);
+    return this.signer.sign({ ...principal, expiresAtMs, restrictions, audience }, isLocal);
   }
 
   /** Returns the audience of a job's tokens, which are valid until `closeJob`. */
@@ -320,9 +356,16 @@ export class Authorizer implements AccessControl {
   }
 
   /** access/current-permissions. Undefined: the credential is not valid. */
-  #grantsOf({ user, credential, expiresAtMs, tokenKey, audience }: Principal): Grants | undefined {
+  #grantsOf(principal: Principal): Grants | undefined {
+    const grants = this.#validGrants(principal);
+    const { branch: name } = this;
+    // branch-access/connect-first
+    return name === undefined || grants?.covers("connect", { type: "branch", name }) === true ? grants : undefined;
+  }
+
+  #validGrants({ user, credential, expiresAtMs, tokenKey, audience }: Principal): Grants | undefined {
     if (audience?.startsWith(JOB_AUDIENCE) === true && !this.#jobAudiences.has(audience)) return undefined;
-    if (tokenKey !== undefined && tokenKey !== this.#options.signer.version) return undefined; // token/current-key
+    if (tokenKey !== undefined && tokenKey !== this.signer.version) return undefined; // token/current-key
     if (expiresAtMs !== undefined && expiresAtMs <= this.#clock.wallMs()) return undefined;
     if (credential.type === "none") return undefined;
     if (credential.type === "node") return EVERYTHING;

@@ -29,3 +29,12 @@ export const inBranch = (credential: string, branch: string | undefined): string
  * A signature does not cover the key's id, so with one secret a presigned URL would work without its suffix too.
  */
 export const branchSecretText = (branch: string): string => `althing branch ${branch}`;
+
+/** The credentials that belong to a branch (`branch-credentials.ts`). */
+export interface BranchSecrets {
+  /** The SQL user. */
+  readonly user: string;
+  readonly password: string;
+  readonly token: string;
+  readonly accessKey: { readonly id: string; readonly secret: string };
+}

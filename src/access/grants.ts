@@ -58,6 +58,7 @@ export class Grants {
       case "database":
       case "saga":
       case "queue":
+      case "branch":
         return scope.names.has(resource.name) || scope.names.has(ANY);
       case "cluster":
         return true;

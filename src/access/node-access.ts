@@ -29,7 +29,7 @@ export class NodeAccess {
     this.#options = options;
     this.#signer = new TokenSigner(options);
     const verdicts = (this.#verdicts = verifyClaim && new MemberVerdicts(ports.clock, verifyClaim));
-    this.users = directory && new StoredUsers({ directory, ports, clusterSecret });
+    this.users = directory && new StoredUsers({ directory, ports, clusterSecret, features: options.features });
     this.access = new Authorizer({ users: this.users, signer: this.#signer, clock: ports.clock, audit, verdicts });
   }
 

@@ -5,8 +5,10 @@
 import { compareBytes, utf8 } from "../base/bytes.ts";
 import * as c from "../base/codec.ts";
 import { AlthingError } from "../base/errors.ts";
+import type { FeatureGates } from "../config/cluster-version.ts";
 import { isEmptyRange, keyRange } from "../keyspace/key-range.ts";
-import { type Action, actionsOn, type Permission, type Resource } from "./principal.ts";
+import { BRANCH_NAME_RULE, isBranchName } from "./branch-name.ts";
+import { type Action, ANY, actionsOn, type Permission, type Resource } from "./principal.ts";
 
 /** The maximum length of an S3 object key, and of the other prefixes and names. */
 const NAME_BYTES_MAX = 1_024;
@@ -54,14 +56,23 @@ function startOf(resource: Resource): Uint8Array {
   return utf8("name" in resource ? `${resource.name}\0${"prefix" in resource ? resource.prefix : ""}` : "");
 }
 
-/** Fails with REQUEST_INVALID. `operation` completes "Cannot …". */
-export function checkPermissions(permissions: readonly Permission[], countMax: number, operation: string): void {
+/** Fails with REQUEST_INVALID or CONFLICT. `operation` completes "Cannot …". Without `features`, all are active. */
+export function checkPermissions(
+  permissions: readonly Permission[],
+  countMax: number,
+  operation: string,
+  features?: FeatureGates,
+): void {
   const problem =
     permissions.length > countMax
       ? `there may be at most ${countMax} permissions`
       : permissions.map(problemOf).find((one) => one !== undefined);
   if (problem !== undefined)
     throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${problem}; nothing was changed`);
+  if (features?.isActive("branches") === false && permissions.some(({ resource }) => resource.type === "branch")) {
+    const why = "permissions on branches need a finalized upgrade; nothing was changed; run `althing upgrade finalize`";
+    throw new AlthingError("CONFLICT", `Cannot ${operation}: ${why}`);
+  }
 }
 
 function problemOf({ actions, resource }: Permission): string | undefined {
@@ -72,6 +83,8 @@ function problemOf({ actions, resource }: Permission): string | undefined {
   if ("key" in resource) return resource.key.length === 0 ? "a key cannot be empty" : undefined;
   if ("from" in resource) return isEmptyRange(resource) ? "the range contains no key" : undefined;
   if (resource.type === "cluster") return undefined;
+  if (resource.type === "branch")
+    return resource.name === ANY || isBranchName(resource.name) ? undefined : BRANCH_NAME_RULE;
   if (resource.type === "bucket") {
     if (!/^(\*|[a-z0-9][a-z0-9.-]{1,62})$/.test(resource.name))
       return `no bucket can have the name ${resource.name.slice(0, 80)}`;
@@ -96,6 +109,7 @@ const resources: c.Variants<Resource> = {
   saga: { name: c.text },
   queue: { name: c.text },
   cluster: {},
+  branch: { name: c.text },
 };
 const types = Object.keys(resources);
 const storedResource = c.union<Resource>(resources);

@@ -26,13 +26,15 @@ export const actionsOn = {
   queue: ["read", "submit", "cancel", "network"],
   /** `backup` reads all data. `users` and `members` can be used to obtain every other permission. */
   cluster: ["monitor", "operate", "backup", "users", "members", "audit"],
+  /** `connect`: use one's other permissions in the branch too. */
+  branch: ["connect"],
 } as const;
 
 export type ResourceType = keyof typeof actionsOn;
 export type ActionOn<Type extends ResourceType> = (typeof actionsOn)[Type][number];
 export type Action = ActionOn<ResourceType>;
 
-/** The name that stands for all databases, buckets, sagas or queues. */
+/** The name that stands for all databases, buckets, sagas, queues or branches. */
 export const ANY = "*";
 
 /** As the argument of a check, a range, a prefix or `ANY` is allowed only if everything in it is. */
@@ -42,7 +44,7 @@ export type Resource =
   | { readonly type: "etcd" | "keyspace"; readonly from: Uint8Array; readonly to: Uint8Array | undefined }
   /** `prefix`: the key of an object, or the beginning of keys. Empty: the whole bucket. */
   | { readonly type: "bucket"; readonly name: string; readonly prefix: string }
-  | { readonly type: "database" | "saga" | "queue"; readonly name: string }
+  | { readonly type: "database" | "saga" | "queue" | "branch"; readonly name: string }
   | { readonly type: "cluster" };
 
 export const CLUSTER: Resource = { type: "cluster" };
@@ -153,6 +155,9 @@ export const GUEST: Principal = builtIn("(guest)", { type: "guest" }, dataPermis
 export const UNRESTRICTED_GUEST: Principal = builtIn("(guest)", { type: "guest" });
 /** Has every permission. */
 export const NODE: Principal = builtIn("(node)", { type: "node" });
+
+/** The holder of a branch's own credentials. Only that branch's authenticator returns it (branch-access/own-keys). */
+export const branchOwner = (branch: string): Principal => builtIn(`(branch ${branch})`, { type: "node" });
 
 /** The principal as a client at this address. Faster than a spread, for every request. */
 export function atAddress(principal: Principal, address: string): Principal {

@@ -95,6 +95,8 @@ export interface SqlRoles {
 }
 
 export interface SqlRoleStore extends SqlRoles {
+  /** Only in a branch: whether the role was created there (branch-roles/cluster-unchanged). */
+  readonly isOwn?: (name: string) => boolean;
   /** As `Users.refresh`. */
   refresh(): Promise<void>;
   /** Whether a user with this name, who was not only for SQL, has been removed (users/no-inherited-privileges). */

@@ -5,6 +5,7 @@
  *     of users, and a later role with the same name is granted to none of them.
  */
 import { AlthingError } from "../base/errors.ts";
+import type { FeatureGates } from "../config/cluster-version.ts";
 import type { Directory, DirectoryEntry } from "../coordination/directory.ts";
 import type { Random } from "../ports/random.ts";
 import { newSerial, replaceEntry, updateEntries, userError } from "./entry-updates.ts";
@@ -26,10 +27,17 @@ import { ROOT_ROLE, type Role, type Roles } from "./users.ts";
 export class StoredRoles implements Roles {
   readonly #directory: Directory;
   readonly #random: Random;
+  readonly #features: FeatureGates | undefined;
   readonly #hasAdministrators: () => boolean;
   readonly #records = new WeakMap<DirectoryEntry, RoleRecord>();
 
-  constructor(directory: Directory, random: Random, hasAdministrators: () => boolean) {
+  constructor(
+    directory: Directory,
+    random: Random,
+    features: FeatureGates | undefined,
+    hasAdministrators: () => boolean,
+  ) {
+    this.#features = features;
     this.#directory = directory;
     this.#random = random;
     this.#hasAdministrators = hasAdministrators;
@@ -64,7 +72,7 @@ export class StoredRoles implements Roles {
   async create({ name, permissions }: Role): Promise<void> {
     const operation = `create the role ${name}`;
     checkName("role", name);
-    checkPermissions(permissions, ROLE_PERMISSIONS_MAX, operation);
+    checkPermissions(permissions, ROLE_PERMISSIONS_MAX, operation, this.#features);
     await updateEntries(this.#directory, operation, () => {
       if (this.#record(name) !== undefined) throw userError("role-exists", operation, name);
       return replaceEntry(this.#directory, roleRow(name), encodeRole({ serial: newSerial(this.#random), permissions }));
@@ -88,7 +96,7 @@ export class StoredRoles implements Roles {
     await updateEntries(this.#directory, operation, () => {
       const record = this.#require(name, operation);
       const permissions = change(record.permissions);
-      checkPermissions(permissions, ROLE_PERMISSIONS_MAX, operation);
+      checkPermissions(permissions, ROLE_PERMISSIONS_MAX, operation, this.#features);
       return replaceEntry(this.#directory, roleRow(name), encodeRole({ ...record, permissions }));
     });
   }

@@ -23,6 +23,7 @@
  */
 
 import { AlthingError, hasCode } from "../base/errors.ts";
+import type { FeatureGates } from "../config/cluster-version.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
@@ -63,6 +64,8 @@ export interface StoredUsersOptions {
   readonly ports: { readonly clock: Clock; readonly kernels: Kernels; readonly random: Random };
   /** Undefined: this node has not received the secret yet. */
   readonly clusterSecret: () => Uint8Array | undefined;
+  /** Default: every feature is active. */
+  readonly features?: FeatureGates | undefined;
 }
 
 const LIST_LIMIT = 1_000;
@@ -76,6 +79,7 @@ const SECRET_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0
 export class StoredUsers implements Users {
   readonly roles: StoredRoles;
   readonly sqlRoles: StoredSqlRoles;
+  readonly features: FeatureGates | undefined;
   sqlNames: Users["sqlNames"];
   readonly #options: StoredUsersOptions;
   readonly #signer: TokenSigner;
@@ -91,8 +95,9 @@ export class StoredUsers implements Users {
 
   constructor(options: StoredUsersOptions) {
     this.#options = options;
+    this.features = options.features;
     this.#signer = new TokenSigner(options);
-    this.roles = new StoredRoles(options.directory, options.ports.random, () =>
+    this.roles = new StoredRoles(options.directory, options.ports.random, options.features, () =>
       this.list({ limit: Number.POSITIVE_INFINITY }).some(({ isAdmin }) => isAdmin),
     );
     this.sqlRoles = new StoredSqlRoles(this, options.directory, options.ports);
@@ -219,7 +224,7 @@ export class StoredUsers implements Users {
   async create({ name, isAdmin, permissions, roles = [], password }: NewUser): Promise<void> {
     const operation = `create the user ${name}`;
     checkName("user", name);
-    checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
+    checkPermissions(permissions, USER_PERMISSIONS_MAX, operation, this.features);
     const login = await this.#login(name, password);
     const record = { isAdmin, permissions, ...login, serial: newSerial(this.#options.ports.random) };
     await this.#update(operation, async () => {
@@ -308,7 +313,7 @@ export class StoredUsers implements Users {
       const record = this.#require(name, operation);
       const user = this.#userOf(record);
       const { isAdmin, permissions, roles } = { ...user, ...change(user) };
-      checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
+      checkPermissions(permissions, USER_PERMISSIONS_MAX, operation, this.features);
       // An administrator is a superuser anyway, so SQL does not show that it also has this attribute.
       const sql =
         user.isAdmin && !isAdmin && record.sql !== undefined ? { ...record.sql, isSuperuser: false } : record.sql;
@@ -391,7 +396,7 @@ export class StoredUsers implements Users {
     const invalid = (reason: string): AlthingError =>
       new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${reason}`);
     if (description.length > DESCRIPTION_MAX) throw invalid(`its description exceeds ${DESCRIPTION_MAX} characters`);
-    checkPermissions(permissions ?? [], USER_PERMISSIONS_MAX, operation);
+    checkPermissions(permissions ?? [], USER_PERMISSIONS_MAX, operation, this.features);
     const id = this.#randomString(ID_CHARACTERS, 12);
     let token = "";
     await this.#update(operation, () => {

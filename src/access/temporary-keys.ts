@@ -12,6 +12,7 @@
 import { AlthingError } from "../base/errors.ts";
 import type { Random } from "../ports/random.ts";
 import type { Authorizer } from "./authorizer.ts";
+import { inBranch } from "./branch-name.ts";
 import { atAddress, type Principal, type TokenOptions } from "./principal.ts";
 import type { TokenSigner } from "./token-signer.ts";
 import type { Role, Users } from "./users.ts";
@@ -65,7 +66,7 @@ export class TemporaryKeys {
     }: Pick<TokenOptions, "ttlMs"> & { role?: Role | undefined; policy?: string | undefined },
   ): TemporaryKey {
     const { access, random } = this.#options;
-    const id = `ASIA${random.bytes(ID_BYTES).toHex().toUpperCase()}`;
+    const id = inBranch(`ASIA${random.bytes(ID_BYTES).toHex().toUpperCase()}`, access.branch);
     const permissions = role?.permissions.filter(({ resource }) => resource.type === "bucket");
     const audience = audienceOf(id) + policy + (role === undefined ? "" : `\0${role.name}`);
     const token = access.issueToken(issuer, { ttlMs, permissions, audience });

@@ -11,6 +11,8 @@
  *     cluster secret, which is in no backup or snapshot.
  * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
  *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.
+ * branch-access/own-keys. A branch signs with a key of its own, which is derived from the cluster's and from the
+ *     branch's generation. So nothing that it issues is valid in `main`, in another branch, or in a later one of its name.
  */
 import { fromBase64 } from "../base/base64.ts";
 import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/bytes.ts";
@@ -19,6 +21,7 @@ import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
+import { inBranch, withoutBranch } from "./branch-name.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import { permissionList } from "./permissions.ts";
 import type { Principal } from "./principal.ts";
@@ -41,6 +44,14 @@ export interface TokenSignerOptions {
   readonly directory: Directory | undefined;
   /** Undefined: this node has not received the secret yet. */
   readonly clusterSecret: () => Uint8Array | undefined;
+  /** Default: `main`. */
+  readonly branch?: BranchIdentity | undefined;
+}
+
+/** It survives a reset of the branch. */
+export interface BranchIdentity {
+  readonly name: string;
+  readonly generation: string;
 }
 
 /** The parts of a token. None of them is verified. */
@@ -63,6 +74,11 @@ export class TokenSigner {
     this.#kernels = options.ports.kernels;
   }
 
+  /** branch-access/own-keys */
+  inBranch(branch: BranchIdentity): TokenSigner {
+    return new TokenSigner({ ...this.#options, branch });
+  }
+
   /** Increases with each rotation that this node has applied. */
   get version(): number {
     return FIRST_KEY + (this.#saltEntry()?.version ?? 0);
@@ -74,9 +90,12 @@ export class TokenSigner {
     return key && new ByteReader(this.#kernels.hmacSha256(key, utf8("\0id"))).u32(); // this key signs no zero version
   }
 
-  /** 32 bytes that only the nodes of this cluster can compute. A rotation does not change them. Undefined: see `id`. */
+  /** 32 bytes that only this cluster's nodes can compute. A rotation changes only a branch's. Undefined: see `id`. */
   digest(text: string): Uint8Array | undefined {
-    const secret = this.#options.clusterSecret();
+    const { branch, clusterSecret } = this.#options;
+    const key = branch && this.#key();
+    if (branch !== undefined) return key && this.#kernels.hmacSha256(key, utf8(`\0digest\0${text}`)); // see `id`
+    const secret = clusterSecret();
     return secret && this.#kernels.hmacSha256(secret, utf8(`althing digest\0${text}`));
   }
 
@@ -90,7 +109,8 @@ export class TokenSigner {
     const out = new ByteWriter().varint(isLocal ? LOCAL_KEY : this.version);
     const body = out.raw(encodePrincipal({ ...principal, address: "" })).finish();
     const text = concatBytes([body, this.#kernels.hmacSha256(key, body)]).toBase64();
-    const token = TOKEN_PREFIX + text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+    const safe = text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+    const token = inBranch(TOKEN_PREFIX + safe, this.#options.branch?.name);
     if (token.length <= TOKEN_LENGTH_MAX) return token;
     const reason = `it would exceed ${TOKEN_LENGTH_MAX} characters; restrict it to fewer or shorter resources`;
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot issue a token: ${reason}`);
@@ -98,7 +118,7 @@ export class TokenSigner {
 
   /** Undefined: the current key did not sign the token. The principal may have expired, or may have been revoked. */
   verify(token: string): Principal | undefined {
-    const parsed = parse(token);
+    const parsed = this.#parse(token);
     if (parsed === undefined) return undefined;
     const isLocal = parsed.keyVersion === LOCAL_KEY;
     const key = isLocal ? this.#localKey : this.#key();
@@ -111,12 +131,16 @@ export class TokenSigner {
 
   /** Whether the token claims a key from a rotation that this node has not applied yet. */
   isAhead(token: string): boolean {
-    return (parse(token)?.keyVersion ?? 0) > this.version;
+    return (this.#parse(token)?.keyVersion ?? 0) > this.version;
   }
 
   /** The update that replaces the key (token/current-key). */
   rotation(): DirectoryUpdate {
     return { expect: [], changes: [{ name: SALT_ROW, bytes: this.#options.ports.random.bytes(KEY_BYTES) }] };
+  }
+
+  #parse(token: string): ParsedToken | undefined {
+    return parse(this.#options.branch === undefined ? token : withoutBranch(token));
   }
 
   #saltEntry(): DirectoryEntry | undefined {
@@ -132,7 +156,9 @@ export class TokenSigner {
     const secret = this.#options.clusterSecret();
     if (secret === undefined || this.#options.directory === undefined) return undefined;
     const salt = this.#saltEntry()?.bytes ?? new Uint8Array(0);
-    this.#derived = { version, key: this.#kernels.hmacSha256(secret, concatBytes([utf8("althing tokens"), salt])) };
+    const { branch } = this.#options;
+    const purpose = branch === undefined ? "althing tokens" : `althing branch\0${branch.name}\0${branch.generation}\0`;
+    this.#derived = { version, key: this.#kernels.hmacSha256(secret, concatBytes([utf8(purpose), salt])) };
     return this.#derived.key;
   }
 }

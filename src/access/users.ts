@@ -5,6 +5,7 @@
  * `stored-users.ts` and `stored-roles.ts` implement it.
  */
 
+import type { FeatureGates } from "../config/cluster-version.ts";
 import type { Permission, Principal } from "./principal.ts";
 import type { SqlRoleStore } from "./sql-roles.ts";
 
@@ -70,6 +71,8 @@ export interface Roles {
 export interface Users {
   readonly roles: Roles;
   readonly sqlRoles: SqlRoleStore;
+  /** They decide which permissions may be stored or signed. */
+  readonly features: FeatureGates | undefined;
   /** Reads the role names in the SQL catalogs, each with one database that has it. Set by a node that serves SQL. */
   sqlNames: (() => Promise<ReadonlyMap<string, string>>) | undefined;
   /** Undefined: there is no such user in this node's state, which may be stale. */

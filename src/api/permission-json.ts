@@ -4,6 +4,7 @@
  *
  *     cluster
  *     database:NAME  saga:NAME  queue:NAME      NAME may be *
+ *     branch:NAME                               NAME may be *
  *     bucket:NAME    bucket:NAME/PREFIX         NAME may be *
  *     etcd:KEY       etcd:PREFIX*   etcd:FROM..TO   etcd:FROM..
  *     keyspace:*     keyspace:STRING   keyspace:PREFIX*   keyspace:["tuple",7]   keyspace:["tuple"]*
@@ -27,7 +28,8 @@ export interface PermissionJson {
   readonly resource: string;
 }
 
-const FORMS = "cluster, etcd:KEYS, keyspace:KEYS, database:NAME, bucket:NAME[/PREFIX], saga:NAME or queue:NAME";
+const FORMS =
+  "cluster, etcd:KEYS, keyspace:KEYS, database:NAME, bucket:NAME[/PREFIX], saga:NAME, queue:NAME or branch:NAME";
 const KEY_BYTES_MAX = 4_096;
 const STORED = "stored:";
 
@@ -73,6 +75,7 @@ export function parseResource(given: string): Resource {
     case "database":
     case "saga":
     case "queue":
+    case "branch":
       return { type, name: rest };
     case "bucket": {
       const [name = "", ...path] = rest.split("/");
@@ -137,6 +140,7 @@ export function formatResource(resource: Resource): string {
     case "database":
     case "saga":
     case "queue":
+    case "branch":
       return `${resource.type}:${resource.name}`;
     case "bucket":
       return `bucket:${resource.name}${resource.prefix === "" ? "" : `/${resource.prefix}`}`;

@@ -242,6 +242,7 @@ export class AlthingNode {
         ports,
         audit,
         clusterSecret: () => runtime.identity.key?.secret,
+        features: { isActive: (feature) => gates?.isActive(feature) === true },
       }),
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));

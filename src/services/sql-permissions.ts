@@ -44,7 +44,10 @@ export class SessionPermissions implements SqlPermissions {
   }
 
   get managesUsers(): boolean {
-    return this.#access.allow(this.#principal, "users", CLUSTER);
+    const access = this.#access;
+    // A branch has no users to manage, only its own roles (branch-roles/cluster-unchanged).
+    if (access.branch !== undefined) return access.isAdministrator(this.#principal);
+    return access.allow(this.#principal, "users", CLUSTER);
   }
 
   get isNarrowed(): boolean {

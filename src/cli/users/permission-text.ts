@@ -34,5 +34,6 @@ Resources and their actions (or: all):
   saga:[NAMESPACE/]NAME                     read, start, signal
   saga:NAMESPACE/*                          read, start, signal, work
   queue:NAME                                read, submit, cancel, network
+  branch:NAME                               connect
   cluster                                   monitor, operate, backup, users, members, audit
 NAME may be *. Quote a resource that contains * or [.`;

@@ -16,6 +16,7 @@
  *     evade a `Deny` for it.
  * s3-access/private-staging. Reading a job's staged file needs the user's own permission to write it, as its submitter
  *     has. It may be a program, or rows of a table that the bucket's readers must not see.
+ * s3-access/private-branches. Nothing in a branch is public. It may have policies that its parent has revoked since.
  * s3-access/bounded-work. Anyone can make a node evaluate a policy. A request whose evaluation would take more than a
  *     few milliseconds is denied, and a request for many keys yields to the event loop between them.
  */
@@ -124,6 +125,7 @@ export function decisionOf(context: RequestContext, access: Access, settings: Bu
   const { principal, access: authorizer } = caller;
   if (!isWithinSession(context, access, settings)) return false;
   if (authorizer.isAdministrator(principal)) return true;
+  if (caller.type === "anonymous" && authorizer.branch !== undefined) return false; // s3-access/private-branches
   const { bucket, key, versionId, listing } = access;
   const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
   const { permission } = s3Actions[action];

@@ -363,6 +363,10 @@ export class SessionRoles implements RoleRules, RoleClient {
     return this.#store.wasRemoved(name);
   }
 
+  get isBranchRole(): RoleClient["isBranchRole"] {
+    return this.#store.isOwn;
+  }
+
   mayConnectTo(database: string): boolean {
     return this.#session.permissions?.allows("connect", database) ?? true;
   }

@@ -10,6 +10,7 @@
  *     password. If the role has changed since the attempt began, it fails with 40001, or it would undo a revocation.
  */
 import type { RoleSpec, VariableSetStmt } from "@pgsql/types";
+import { withoutLogin } from "../../../access/branch-roles.ts";
 import { ANY } from "../../../access/principal.ts";
 import { isPredefinedRole } from "../../../access/role-oids.ts";
 import { isSameRole, type SqlRole } from "../../../access/sql-roles.ts";
@@ -49,6 +50,8 @@ export interface RoleClient {
   refresh(): Promise<void>;
   /** As `SqlRoleStore.wasRemoved`. */
   wasRemoved(name: string): boolean;
+  /** As `SqlRoleStore.isOwn`. */
+  readonly isBranchRole: ((name: string) => boolean) | undefined;
   /** `database` may be `ANY`. */
   mayConnectTo(database: string): boolean;
   /** Fails with 42501 unless the client may run statements of this class in the database. */
@@ -188,6 +191,7 @@ export class RoleChanges {
     const { client } = this;
     this.#checkToken();
     if (this.#catalog.stored(role.name) === undefined) return;
+    this.#requireInBranch(role.name);
     const { origin, connectsTo, name } = role;
     // role-changes/no-more-than-creator, role-changes/guests-stay-guests
     const isSqlOnly = origin !== "cluster" && connectsTo !== undefined;
@@ -201,7 +205,9 @@ export class RoleChanges {
   }
 
   /** Stores a role. One that has existed only by its name, such as that of a guest, becomes a user. */
-  put(role: SqlRole): void {
+  put(given: SqlRole): void {
+    const role = this.client.isBranchRole === undefined ? given : withoutLogin(given);
+    this.#requireInBranch(role.name);
     this.client.requireTrustedCode("change roles");
     if (isPredefinedRole(role.name)) throw reservedRole(role.name, "Cannot alter reserved roles.");
     this.#requireUnchanged(role.name);
@@ -212,8 +218,20 @@ export class RoleChanges {
 
   drop(name: string): void {
     this.client.requireTrustedCode("change roles");
+    this.#requireInBranch(name);
     this.#requireUnchanged(name);
     this.#change(name, undefined);
+  }
+
+  /** branch-roles/cluster-unchanged. Fails with 42501. */
+  #requireInBranch(name: string): void {
+    const change = this.#catalog.draft?.changes.get(name);
+    const before = change === undefined ? this.#catalog.stored(name) : change.before;
+    if (before === undefined || this.client.isBranchRole?.(name) !== false) return;
+    throw new SqlError("42501", `permission denied to change role "${name}" in a branch`, {
+      detail: "The role belongs to the cluster. A branch can change only the roles that were created in it.",
+      hint: "Change it in main, or create another role here.",
+    });
   }
 
   /** role-changes/no-lost-update. The commit checks the roles that are already in the draft. */

@@ -133,12 +133,21 @@ export async function createRole(ddl: DdlContext, statement: CreateRoleStmt): Pr
     if (!roles.canCreateRole) throw denied("permission denied to create role");
   }
   await checkNewName(ddl, name);
+  warnOfLogin(ddl, role.canLogin || options.has("password"));
   roles.put(await withPassword(ddl, { ...role, ...roles.identityOfNew(name) }, options.get("password")));
   const self = { rolename: name };
   for (const group of rolesIn(options, "addroleto")) await addMembers(ddl, group, [self], {});
   await addMembers(ddl, self, rolesIn(options, "adminmembers"), { hasAdminOption: true });
   await addMembers(ddl, self, rolesIn(options, "rolemembers"), {});
   return "CREATE ROLE";
+}
+
+/** branch-roles/no-passwords */
+function warnOfLogin(ddl: DdlContext, isRequested: boolean): void {
+  if (!isRequested || ddl.roles.client.isBranchRole === undefined) return;
+  ddl.warn("01000", "a role that is created in a branch cannot log in", {
+    hint: "Connect with the credentials of the branch, and use SET ROLE.",
+  });
 }
 
 function roleToAlter({ roles }: DdlContext, spec: RoleSpec | undefined): SqlRole {
@@ -190,6 +199,7 @@ async function alterAttributes(ddl: DdlContext, before: SqlRole, options: Option
     });
   }
   const isConfirmed = role.origin === "guest" && options.has("password") && !roles.client.isGuest;
+  warnOfLogin(ddl, role.canLogin || options.has("password"));
   roles.put(isConfirmed ? { ...role, origin: "sql" } : role);
 }
 
