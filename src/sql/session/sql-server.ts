@@ -1,7 +1,7 @@
 /**
- * The SQL server of one node: its sessions and their shared state.
- * Owns    session ids, cancel keys, and the caches of plans, sequence values and catalogs.
- * Leaves  each session to `session.ts`.
+ * The SQL server of one keyspace on one node: its sessions and their shared state.
+ * Owns    cancel keys, and the caches of plans, sequence values and catalogs.
+ * Leaves  each session to `session.ts`, and what all keyspaces share to `sql-host.ts`.
  */
 
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
@@ -31,7 +31,7 @@ import { sessionCounts } from "../execution/session-reports.ts";
 import { SqlClock } from "../execution/sql-clock.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TransactionNumbers } from "../execution/transaction-numbers.ts";
-import { TemporaryFiles } from "../query/run/temporary-files.ts";
+import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlRestore } from "../restore/sql-restore.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
 import { NodeActivity } from "../services/node-activity.ts";
@@ -42,10 +42,10 @@ import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
-import { QueryThreads } from "../threads/query-threads.ts";
 import { LocalJobSession } from "./job-session.ts";
 import { Session } from "./session.ts";
-import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
+import { isSessionOf } from "./session-id.ts";
+import { SqlHost } from "./sql-host.ts";
 
 /** createdb, `psql -l`, Django and other tools connect to it to create or list databases. */
 const MAINTENANCE_DATABASE = "postgres";
@@ -55,12 +55,14 @@ export class LocalSqlServer implements SqlServer {
   readonly #sessions = new Map<number, Session>();
   readonly #tasks: readonly BackgroundTask[];
   readonly #longTransactions: LongTransactions;
-  readonly #threads: QueryThreads | undefined;
+  readonly #host: SqlHost;
+  readonly #ownsHost: boolean;
   #temporaryFiles: TemporaryFiles | undefined;
-  #counter = 0;
+  /** Why the branch has ended. */
+  #end: SqlError | undefined;
   #ready: Promise<void> | undefined;
 
-  constructor(options: SqlServerOptions, statements: StatementCache = new StatementCache()) {
+  constructor(options: SqlServerOptions, statements: StatementCache = new StatementCache(), host?: SqlHost) {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
     const leases = new CatalogLeases(options);
@@ -86,7 +88,8 @@ export class LocalSqlServer implements SqlServer {
       () => [...[...this.#sessions.values()].flatMap(({ block }) => block ?? []), ...analyzer.running],
       () => refreshSessions({ sessions, store }),
     );
-    this.#threads = options.queryThreads && new QueryThreads(options.queryThreads, options);
+    this.#host = host ?? new SqlHost(options);
+    this.#ownsHost = host === undefined;
     const { roles = new MemoryRoles() } = options;
     this.#services = {
       ...options,
@@ -103,12 +106,23 @@ export class LocalSqlServer implements SqlServer {
       sqlClock: new SqlClock(clock),
       logLanes: new LogLanes(options.node, random),
       changeLogs: new ChangeLogs(transactions, options, options.changePages),
-      threads: this.#threads,
+      threads: this.#host.threads,
       system: systemCatalog,
       temporaryFiles: (account) => this.#temporaryFiles?.of(account),
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,
     };
+  }
+
+  /** The server of a branch on the same node. It must be closed first. */
+  forBranch(options: SqlServerOptions): LocalSqlServer {
+    return new LocalSqlServer(options, undefined, this.#host);
+  }
+
+  /** Terminates all sessions with this error, and rejects later ones. */
+  end(reason: SqlError): void {
+    this.#end = reason;
+    for (const session of this.#sessions.values()) session.terminate(reason);
   }
 
   async databases(): Promise<readonly string[]> {
@@ -141,11 +155,15 @@ export class LocalSqlServer implements SqlServer {
     await this.#whenReady();
     const database = await this.#database(options.database);
     await this.#services.analyzer.open(database.oid);
-    const processId = this.#newId();
+    if (this.#end !== undefined) throw this.#end;
+    const processId = this.#host.newId();
     const session = new Session(this.#services, database, options, {
       processId,
       cancelKey: this.#services.random.below(2 ** 31),
-      closed: () => this.#sessions.delete(processId),
+      closed: () => {
+        this.#sessions.delete(processId);
+        this.#host.sessions.delete(processId);
+      },
     });
     try {
       checkAdmission(session, this.#sessions.values(), options.requiresRole === true);
@@ -154,6 +172,7 @@ export class LocalSqlServer implements SqlServer {
       throw error;
     }
     this.#sessions.set(processId, session);
+    this.#host.sessions.set(processId, session);
     return session;
   }
 
@@ -174,7 +193,7 @@ export class LocalSqlServer implements SqlServer {
   }
 
   cancel(processId: number, key: number): void {
-    const session = this.#sessions.get(processId);
+    const session = this.#host.sessions.get(processId);
     if (session?.cancelKey === key) session.cancel();
     else if (!isSessionOf(processId, this.#services.node)) this.#services.cancelRemote?.(processId, key);
   }
@@ -192,28 +211,20 @@ export class LocalSqlServer implements SqlServer {
     for (const task of this.#tasks) task.stop();
     this.#longTransactions.close();
     this.#services.notifications.close();
-    this.#threads?.close();
+    if (this.#ownsHost) this.#host.threads?.close();
     await Promise.all([...this.#sessions.values()].map((session) => session.close()));
     await this.#services.leases.close();
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk, diskReserveBytes, ledger, transactions } = this.#services;
+    const { store, firstDatabase, transactions } = this.#services;
     await loadParser();
     await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
       throw isCoreError(error) ? storageError(error) : error;
     });
-    if (disk !== undefined)
-      this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary", diskReserveBytes, ledger);
-    this.#longTransactions.start(first);
-  }
-
-  #newId(): number {
-    const { node } = this.#services;
-    do this.#counter = (this.#counter + 1) % COUNTER_MAX;
-    while (this.#sessions.has(sessionId(node, this.#counter)));
-    return sessionId(node, this.#counter);
+    this.#temporaryFiles = await this.#host.temporaryFiles();
+    if (this.#end === undefined) this.#longTransactions.start(first);
   }
 }
 
