@@ -44,8 +44,9 @@ import { Deadline, type WaitOptions } from "./ports/deadline.ts";
 import { isolated, noopObserver, type Observer } from "./ports/observer.ts";
 import { clientUrlOf } from "./wire/address.ts";
 
+export type { BranchInfo } from "./api/branch-admin.ts";
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
-export type { Client } from "./client/client-api.ts";
+export type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
 export type { AccessKey } from "./client/request-signer.ts";
 export type { PgConfig } from "./client/sql/failover-socket.ts";
@@ -198,6 +199,7 @@ export interface OpenOptions extends WaitOptions {
 
 /**
  * Opens `memory:`, which is a new database each time, `file:DIRECTORY`, or a cluster's endpoints, separated by commas.
+ * The last two may end in `?branch=NAME`.
  * Any number of processes of one user can open a directory. The first one runs the node, the others attach to it, and
  * one of them takes over when it exits. Fails as `start` or `connect` does.
  */
@@ -205,8 +207,13 @@ export async function open(url: string, options: OpenOptions = {}): Promise<Clie
   const target = parseOpenUrl(url, process.cwd());
   checkOpenOptions(options);
   const { node = {}, client, ...wait } = options;
-  if (target.type === "cluster")
-    return await (await import("./client.ts")).connect(target.endpoints, { ...client, ...wait });
+  const { branch = client?.branch } = target;
+  if ((client?.branch ?? branch) !== branch || (branch !== undefined && target.type === "memory"))
+    throw new AlthingError("CONFIG_INVALID", "Cannot open: the URL does not have the branch that client.branch names");
+  if (target.type === "cluster") {
+    const settings = { ...client, ...wait, ...(branch !== undefined && { branch }) };
+    return await (await import("./client.ts")).connect(target.endpoints, settings);
+  }
   if (target.type === "memory") return clientOf(await start({ ...node, ...wait, memory: true }));
   const { dir } = target;
   checkStartOptions({ ...node, dir }); // also if this process only attaches
@@ -220,12 +227,22 @@ export async function open(url: string, options: OpenOptions = {}): Promise<Clie
   try {
     const [{ openDirectory }] = await Promise.all([import("./embedded/attached-client.ts"), checkDirectory(paths)]);
     const opened = await openDirectory(dir, { version, start: startOwner }, deadline.signal);
-    if (!deadline.signal.aborted) return opened;
-    await opened.close();
-    throw deadline.signal.reason;
+    try {
+      deadline.signal.throwIfAborted();
+      return branch === undefined ? opened : await branchOf(opened, branch, deadline.signal);
+    } catch (error) {
+      await opened.close();
+      throw error;
+    }
   } finally {
     deadline.close();
   }
+}
+
+/** Closing the result closes `main`, and with it the branch. */
+async function branchOf(main: Client, name: string, signal: AbortSignal): Promise<Client> {
+  const branch = await main.branches.open(name, { signal });
+  return clientOf({ ...branch, close: () => main.close() }, branch);
 }
 
 function checkOpenOptions(options: OpenOptions): void {
@@ -238,20 +255,21 @@ function checkOpenOptions(options: OpenOptions): void {
 }
 
 /** Hides the members that a cluster lacks, so that code which passes its tests in memory also runs there. */
-function clientOf(node: EmbeddedNode): Client {
-  const { kv, db, sql, files, endpoints } = node;
+function clientOf(node: Client, original: Client = node): Client {
+  const { kv, db, sql, files, branches, endpoints } = node;
   const close = (): Promise<void> => node.close();
   const client: Client = {
     kv,
     db,
     sql,
     files,
+    branches,
     endpoints,
     pgConfig: (none) => node.pgConfig(none),
     close,
     [Symbol.asyncDispose]: close,
   };
-  const subscribe = subscribersByNode.get(node);
+  const subscribe = subscribersByNode.get(original);
   if (subscribe !== undefined) subscribersByNode.set(client, subscribe);
   return client;
 }

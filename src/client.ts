@@ -13,25 +13,29 @@
 
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions, checkNoOptions } from "./base/known-options.ts";
+import { ClientBranches, type Connections, clientOver, noKeys } from "./client/branches.ts";
 import type { Client } from "./client/client-api.ts";
 import { clock } from "./client/clock.ts";
 import { resolveConnection } from "./client/connection-settings.ts";
-import { credentialsByEndpoints } from "./client/credentials.ts";
+import { type Credentials, credentialsByEndpoints } from "./client/credentials.ts";
 import { endpointList, urlsOf } from "./client/endpoint-url.ts";
 import { KvClient } from "./client/etcd/key-value.ts";
 import { RemoteKv } from "./client/etcd/remote-kv.ts";
 import { openHttpFiles } from "./client/http-files.ts";
+import { remoteBranchAdmin } from "./client/remote-branches.ts";
 import { openRemoteTransactions } from "./client/remote-database.ts";
 import type { AccessKey } from "./client/request-signer.ts";
 import { ClusterPg } from "./client/sql/cluster-pg.ts";
 import { checkSqlLogin, remoteSqlSessions, resolveLogin, type SqlLogin } from "./client/sql/remote-sql.ts";
 import { openSql } from "./client/sql/sql.ts";
 import { openDatabase } from "./database/database.ts";
+import type { RemoteTransactions } from "./database/remote/remote-transactions.ts";
 import { NodeRandom } from "./host/node-random.ts";
 import { type WaitOptions, withDeadline } from "./ports/deadline.ts";
 
+export type { BranchInfo } from "./api/branch-admin.ts";
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
-export type { Client } from "./client/client-api.ts";
+export type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
 export type { AccessKey } from "./client/request-signer.ts";
 export type { PgConfig } from "./client/sql/failover-socket.ts";
@@ -95,11 +99,13 @@ export interface ConnectOptions extends WaitOptions {
   readonly token?: string;
   /** Signs the requests of `db` and `files`. `althing key create` creates one. */
   readonly accessKey?: AccessKey;
+  /** Connects to this branch. Default: the one that the credentials name, else `main`. */
+  readonly branch?: string;
   /** The login for `sql`. */
   readonly sql?: SqlLogin;
 }
 
-const STRING_OPTIONS = ["profile", "ca", "cert", "key", "token"] as const;
+const STRING_OPTIONS = ["profile", "ca", "cert", "key", "token", "branch"] as const;
 
 /**
  * Connects to a cluster. `endpoints` names some of its nodes, as an array or separated by commas; the default is those
@@ -113,42 +119,63 @@ export async function connect(endpoints?: string | readonly string[], options: C
     if (options[name] !== undefined && typeof options[name] !== "string")
       throw new AlthingError("CONFIG_INVALID", `Cannot connect: ${name} must be a string`);
   }
-  const request = { ...options, endpoints: listed, password: options.sql?.password };
+  const request = { ...options, endpoints: listed, user: options.sql?.user, password: options.sql?.password };
   const settings = resolveConnection(request, process.env, process.cwd());
   const { credentials } = settings;
   const urls = urlsOf(settings.endpoints);
-  credentialsByEndpoints.set(urls, credentials);
   checkSqlLogin(options.sql);
   const transactions = await withDeadline(clock, "connect", options, async (signal) => {
     const opened = await openRemoteTransactions(urls, credentials);
     if (signal?.aborted === true) opened.close();
     return opened;
   });
-  // These three connect on first use. A write to an endpoint that has not responded could have an unknown outcome.
+  // The others connect on first use. A write to an endpoint that has not responded could have an unknown outcome.
   const ordered = [...urls.slice(transactions.node), ...urls.slice(0, transactions.node)];
-  const files = openHttpFiles(ordered, credentials);
-  const kv = new RemoteKv(ordered, credentials);
-  const sessions = remoteSqlSessions(ordered, options.sql, credentials);
-  const pg = new ClusterPg(ordered, resolveLogin(options.sql, credentials));
-  const ports = { clock, random: new NodeRandom() };
-  const close = async (): Promise<void> => {
-    transactions.close();
-    files.rejectNewCalls();
-    files.close();
-    pg.close();
-    await Promise.all([kv.close(), sessions.end()]);
+  const connectionsOf = (own: Credentials, service: RemoteTransactions, endpoints: readonly string[]): Connections => {
+    credentialsByEndpoints.set(endpoints, own);
+    return { ...openConnections(ordered, own, service, options.sql), endpoints };
   };
+  const branches = new ClientBranches({
+    admin: (signal) => remoteBranchAdmin(ordered, { ...credentials, branch: undefined }, signal),
+    connect: async (branch) => {
+      const own = { ...credentials, branch };
+      return connectionsOf(own, await openRemoteTransactions(ordered, own, transactions.limits), [...urls]);
+    },
+  });
+  const connections = connectionsOf(credentials, transactions, urls);
+  const kv = new RemoteKv(ordered, credentials);
+  const close = async (): Promise<void> => {
+    await Promise.all([connections.close(), kv.close(), branches.close()]);
+  };
+  const { branch } = credentials;
+  const keys = branch === undefined ? new KvClient(kv, clock) : noKeys(branch);
+  return clientOver({ ...connections, close }, keys, branches.of(branch));
+}
+
+function openConnections(
+  urls: readonly string[],
+  credentials: Credentials,
+  transactions: RemoteTransactions,
+  login: SqlLogin | undefined,
+): Omit<Connections, "endpoints"> {
+  const files = openHttpFiles(urls, credentials);
+  const sessions = remoteSqlSessions(urls, login, credentials);
+  const pg = new ClusterPg(urls, resolveLogin(login, credentials));
+  const ports = { clock, random: new NodeRandom() };
   return {
-    kv: new KvClient(kv, clock),
     db: openDatabase(transactions, { ...ports, savepointScope }),
     sql: openSql(sessions, ports),
     files,
-    endpoints: urls,
     pgConfig: (none) => {
       checkNoOptions("create the pg configuration", none);
       return pg.config();
     },
-    close,
-    [Symbol.asyncDispose]: close,
+    close: async () => {
+      transactions.close();
+      files.rejectNewCalls();
+      files.close();
+      pg.close();
+      await sessions.end();
+    },
   };
 }

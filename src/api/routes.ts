@@ -2,6 +2,7 @@
 
 import { auditRoutes } from "./audit.ts";
 import { backupRoutes } from "./backups.ts";
+import { branchRoutes } from "./branches.ts";
 import { clusterRoutes } from "./cluster.ts";
 import {
   devRoutes,
@@ -42,6 +43,7 @@ export const apiRoutes = {
   twoPhaseCommit: twoPhaseCommitRoutes,
   events: eventRoutes,
   backups: backupRoutes,
+  branches: branchRoutes,
   audit: auditRoutes,
   users: userRoutes,
   roles: roleRoutes,

@@ -11,7 +11,7 @@ import { type FoundProfile, findDevProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { parseEndpointUrl } from "../client/endpoint-url.ts";
-import { parseOpenUrl } from "../client/open-url.ts";
+import { parseOpenUrl, splitBranch } from "../client/open-url.ts";
 import type { AccessKey } from "../client/request-signer.ts";
 import { isLoopback } from "../wire/address.ts";
 import type { ClientOptions, CommandContext } from "./context.ts";
@@ -46,7 +46,8 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
   const variable = (["ALTHING_ENDPOINTS", "ALTHING_URL", "ETCDCTL_ENDPOINTS"] as const).find(
     (name) => (env[name] ?? "").trim() !== "" && !(hasProfile && name === "ETCDCTL_ENDPOINTS"),
   );
-  const list = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
+  const url = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
+  const [list, branch] = url === undefined ? [] : splitBranch(url);
   const { caFile, certFile, keyFile, tokenFile } = options;
   const isNamed = [certFile, tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"], env["ALTHING_CERT_FILE"]].some(
     Boolean,
@@ -56,7 +57,7 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
   const embedded = dir === undefined ? undefined : embeddedConnection(dir);
   const found = dir === undefined ? undefined : "the embedded node";
   const given = options.endpoints === undefined ? (variable ?? found) : "--endpoints";
-  const request = { ca: embedded?.ca, caFile, certFile, keyFile, profile: options.profile };
+  const request = { ca: embedded?.ca, caFile, certFile, keyFile, profile: options.profile, branch };
   const listed = embedded?.endpoints ?? (list === undefined ? undefined : entriesOf(list));
   // An empty variable must fail, and not fall back to the administrator.
   const hasVariable = ["ALTHING_TOKEN", "ALTHING_TOKEN_FILE", "ALTHING_CERT_FILE"].some(
@@ -110,7 +111,7 @@ function accessKeyFor(
   const s3Endpoint = [env["AWS_ENDPOINT_URL_S3"], env["AWS_ENDPOINT_URL"]].find(
     (url) => url !== undefined && url !== "",
   );
-  const isForeign = !/^AL\w{18}$/.test(id) || namesOtherServer(s3Endpoint, [...urls, ...(profile?.endpoints ?? [])]);
+  const isForeign = !/^AL\w{18}$|~/.test(id) || namesOtherServer(s3Endpoint, [...urls, ...(profile?.endpoints ?? [])]);
   if (isLocal && (isForeign || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
   if (secret !== "") return { id, secret };
   throw new CliFailure("usage", "Cannot use AWS_ACCESS_KEY_ID: set AWS_SECRET_ACCESS_KEY too, or unset both");

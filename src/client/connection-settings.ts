@@ -9,7 +9,10 @@
  * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if
  *     a token, a signature or a password would otherwise cross a network in plaintext. Only an explicit `http://`
  *     declines it. A signature does not cover the body, so an attacker could reuse it for another request.
+ * credentials/one-branch. If any of the URL, the token, the access key and the SQL user names a branch, all services use
+ *     that branch. Otherwise an application could write its rows to a branch, and its files to `main`.
  */
+import { BRANCH_NAME_RULE, branchIn, isBranchName } from "../access/branch-name.ts";
 import { AlthingError } from "../base/errors.ts";
 import { fileError, readPrivateFile, readPublicFile } from "../host/private-file.ts";
 import { checkKeyPair, commonNameOf, parseCertificates } from "../host/tls/certificate.ts";
@@ -66,7 +69,11 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   const identity = identityOf(source ?? {});
   const hasDevToken = profile?.isDev === true && source === profile;
   const password = env["PGPASSWORD"] ?? ifSet(readLine, "password file", profile?.passwordFile);
-  const credentials = { ...identity, ca: trust && caOf(trust), password };
+  const branch = soleBranch([
+    request.branch === "main" ? undefined : request.branch,
+    ...[identity.token, identity.accessKey?.id, request.user].map(branchOf),
+  ]);
+  const credentials = { ...identity, ca: trust && caOf(trust), password, ...(branch !== undefined && { branch }) };
   const wantsTls = identity.cert !== undefined || (trust !== undefined && !(trust === profile && profile.isDev));
   const hasSecret = (identity.token ?? identity.accessKey ?? request.password ?? password) !== undefined;
   const listed = request.endpoints ?? (profile?.endpoints.length === 0 ? undefined : profile?.endpoints);
@@ -78,6 +85,19 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
     return wantsTls || isExposed || hasDevToken ? `https://${url.hostname}:${url.port === "" ? 80 : url.port}` : text;
   });
   return { endpoints, credentials, profile };
+}
+
+const branchOf = (credential: unknown): string | undefined =>
+  typeof credential === "string" ? branchIn(credential) : undefined;
+
+/** credentials/one-branch */
+function soleBranch(named: readonly (string | undefined)[]): string | undefined {
+  const [name, other] = new Set(named.filter((one) => one !== undefined));
+  const invalid = [name, other].find((one) => one !== undefined && !isBranchName(one));
+  if (invalid !== undefined) throw new AlthingError("CONFIG_INVALID", `Cannot use the branch: ${BRANCH_NAME_RULE}`);
+  if (other === undefined) return name;
+  const why = `the URL, the options and the credentials name both ${name} and ${other}; use those of one branch`;
+  throw new AlthingError("CONFIG_INVALID", `Cannot choose a branch: ${why}`);
 }
 
 function urlOf(endpoint: string): URL | undefined {

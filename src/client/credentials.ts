@@ -1,4 +1,6 @@
 /** How a client verifies the nodes and authenticates to them. `connection-settings.ts` resolves it. */
+import { createHmac } from "node:crypto";
+import { branchIn, branchSecretText, inBranch } from "../access/branch-name.ts";
 import type { AccessKey } from "./request-signer.ts";
 
 export interface Credentials {
@@ -14,6 +16,8 @@ export interface Credentials {
   /** The default login for SQL. `user` is the name in `cert`. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
+  /** Every request and login names this branch, with whichever credential it has, or with none. Default: `main`. */
+  readonly branch?: string | undefined;
 }
 
 /** The options of `tls.connect`. */
@@ -21,8 +25,19 @@ export function tlsOptionsOf({ ca, cert, key }: Credentials = {}): { ca?: string
   return { ...(ca === undefined ? {} : { ca }), ...(cert === undefined || key === undefined ? {} : { cert, key }) };
 }
 
-export const tokenOf = ({ token }: Credentials = {}): string | undefined =>
-  typeof token === "function" ? token() : token;
+/** In a branch there always is one, so that no client reaches `main` as a guest or by its certificate. */
+export function tokenOf({ token, branch }: Credentials = {}): string | undefined {
+  const given = typeof token === "function" ? token() : token;
+  return branch === undefined ? given : inBranch(given ?? "", branch);
+}
+
+/** The key that signs requests. Undefined: there is none, or a token takes precedence. */
+export function signingKeyOf({ token, accessKey: key, branch }: Credentials = {}): AccessKey | undefined {
+  if (token !== undefined) return undefined;
+  if (key === undefined || branch === undefined || branchIn(key.id) !== undefined) return key;
+  const secret = createHmac("sha256", key.secret).update(branchSecretText(branch)).digest("hex");
+  return { id: inBranch(key.id, branch), secret };
+}
 
 /** The value of the `authorization` header. Undefined: there is no token. */
 export function bearerOf(credentials?: Credentials): string | undefined {

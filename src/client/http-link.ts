@@ -57,13 +57,13 @@ export class HttpLink implements CallLink {
     });
   }
 
-  /** Fails like `HttpTransport.open`, with UNAUTHENTICATED, or with REQUEST_INVALID for another kind of server. */
+  /** Fails like `HttpTransport.open`, with a rejection, or with REQUEST_INVALID for another kind of server. */
   async limits(node: number): Promise<Limits> {
     const url = this.#urls[node] ?? "";
     const response = await this.#requestLimits(url);
-    if (response.status === 401) {
+    if ([401, 403, 404].includes(response.status)) {
       const error = await response.bytes().catch((failure: unknown) => failure);
-      if (hasCode(error, "UNAUTHENTICATED")) throw error;
+      if (isRejection(error)) throw error;
     }
     const limits = response.status === 200 ? limitsOf(jsonOf(await response.bytes())) : undefined;
     if (limits !== undefined) return limits;
@@ -77,6 +77,12 @@ export class HttpLink implements CallLink {
     return this.#transport.open(url, { method: "GET", path, timeoutMs: this.#probeTimeoutMs });
   }
 }
+
+/** The credentials are invalid, or their branch does not exist or admit them. Every node would say the same. */
+export const isRejection = (error: unknown): boolean =>
+  hasCode(error, "UNAUTHENTICATED") ||
+  (hasCode(error, "ACCESS_DENIED") && error.details["reason"] === "no-entry") ||
+  (hasCode(error, "NOT_FOUND") && error.details["reason"] === "no-such-branch");
 
 function limitsOf(json: unknown): Limits | undefined {
   const keyBytesMax = fieldOf(json, "keyBytesMax");

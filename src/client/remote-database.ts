@@ -5,17 +5,21 @@ import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { clock } from "./clock.ts";
 import type { Credentials } from "./credentials.ts";
-import { HttpLink } from "./http-link.ts";
+import { HttpLink, isRejection } from "./http-link.ts";
 
-/** Fails with UNREACHABLE, UNAUTHENTICATED, or with REQUEST_INVALID if another kind of server responds. */
+/**
+ * Fails with UNREACHABLE, as in `isRejection`, or with REQUEST_INVALID if another kind of server responds. With
+ * `limits`, it contacts no node yet.
+ */
 export async function openRemoteTransactions(
   urls: readonly string[],
   credentials?: Credentials,
+  limits?: RemoteOptions["limits"],
 ): Promise<RemoteTransactions> {
   const link = new HttpLink({ urls, clock: new NodeClock(), credentials });
   return new RemoteTransactions({
     link,
-    ...(await firstResponse(link)),
+    ...(limits === undefined ? await firstResponse(link) : { limits }),
     clock,
     background: new NodeClock(),
     random: new NodeRandom(),
@@ -29,8 +33,7 @@ async function firstResponse(link: HttpLink): Promise<Pick<RemoteOptions, "first
     try {
       return { firstNode: node, limits: await link.limits(node) };
     } catch (error) {
-      if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID" || error.code === "UNAUTHENTICATED")
-        throw error;
+      if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID" || isRejection(error)) throw error;
       failures.push(`${String(error.details["endpoint"])}: ${String(error.details["why"])}`);
     }
   }

@@ -9,29 +9,35 @@
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
+import { type Connections, clientOver } from "../client/branches.ts";
 import type { Client } from "../client/client-api.ts";
 import { clock } from "../client/clock.ts";
 import { ownerFilesByEndpoints } from "../client/credentials.ts";
 import { KvClient, type KvService } from "../client/etcd/key-value.ts";
-import { subscribersByNode } from "../client/sagas/subscribe-sagas.ts";
 import { connectionLost, type Dial, FailoverSocket } from "../client/sql/failover-socket.ts";
 import { openSql } from "../client/sql/sql.ts";
 import { transactionEnded } from "../client/sql/sql-block.ts";
 import type { SqlService } from "../client/sql/sql-service.ts";
 import type { CallLink } from "../database/remote/remote-transactions.ts";
+import type { CallOptions } from "../group/handle.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { abortable } from "../ports/deadline.ts";
+import type { TransactionService } from "../txn/transaction-service.ts";
 import type { Attachment, Work } from "./attachment.ts";
+import { BranchPort } from "./branch-calls.ts";
 import type { PortCaller } from "./call-port.ts";
+import { databaseOver } from "./called-database.ts";
+import { embeddedBranches } from "./embedded-branches.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
 import { localKv } from "./local-kv.ts";
 import type { NodeCallName } from "./node-calls.ts";
-import { databaseOver, filesOver } from "./node-thread.ts";
+import { filesOver } from "./node-thread.ts";
 import { pgClient } from "./pg-calls.ts";
 import { PgSocket } from "./pg-socket.ts";
 import { type DirectoryOptions, SharedDirectory } from "./shared-directory.ts";
-import type { StreamClient } from "./stream-calls.ts";
+import { sqlClient } from "./sql-calls.ts";
+import { StreamClient } from "./stream-calls.ts";
 
 /** How long `close` waits for the calls and transactions in progress. */
 const CLOSE_MS = 5_000;
@@ -46,40 +52,71 @@ export async function openDirectory(path: string, options: DirectoryOptions, sig
     throw error;
   });
   const owner = new Owner(directory, options, first);
+  const { endpoints } = owner;
+  const branches = embeddedBranches(
+    async (call, wait) => decodeData(await owner.call("branchAdmin", encodeData(call), wait)),
+    endpoints,
+    (name) => branchOver(owner, name, limits),
+  );
+  const main = connectionsOver(owner, (attachment) => attachment, limits);
+  let closed: Promise<void> | undefined;
+  const close = (): Promise<void> =>
+    (closed ??= Promise.all([main.close(), branches.close(), owner.close()]).then(() => undefined));
+  return clientOver({ ...main, endpoints, close }, new KvClient(kvOver(owner), clock), branches.of(undefined));
+}
+
+/** The calls of `main` or of a branch, on one attachment. */
+type CallsOn = (attachment: Attachment) => Pick<Attachment, "sql" | "streams"> & { readonly port: Caller };
+type Caller = PortCaller<NodeCallName>;
+type Limits = TransactionService["limits"];
+
+/** `close` closes only the files. */
+function connectionsOver(owner: Owner, on: CallsOn, limits: Limits): Omit<Connections, "endpoints"> {
+  const port: Caller = { call: (name, body, options) => owner.call(name, body, options, on) };
   const streams: Pick<StreamClient, "items"> = {
     async *items(open, request, call) {
       const [attachment, release] = await owner.hold(call?.signal);
       try {
-        yield* attachment.streams.items(open, request, call); // attach/sessions-stay
+        yield* on(attachment).streams.items(open, request, call); // attach/sessions-stay
       } finally {
         release();
       }
     },
   };
-  const files = filesOver(owner, streams);
-  const dial = pgDial(owner);
-  let closed: Promise<void> | undefined;
-  const close = (): Promise<void> => {
-    files.rejectNewCalls();
-    files.close();
-    return (closed ??= owner.close());
-  };
-  const client: Client = {
-    kv: new KvClient(kvOver(owner), clock),
-    db: databaseOver(transactionsOver(owner), limits),
-    sql: openSql(sqlOver(owner), { clock, random: new NodeRandom() }),
+  const files = filesOver(port, streams);
+  const dial = pgDial(owner, on);
+  return {
+    db: databaseOver(transactionsOver(owner, on), limits),
+    sql: openSql(sqlOver(owner, on), { clock, random: new NodeRandom() }),
     files,
-    endpoints: owner.endpoints,
+    subscribe: async (request) => decodeData(await port.call("subscribe", encodeData(request))),
     pgConfig: (none) => {
       checkNoOptions("create the pg configuration", none);
       const stream = (): FailoverSocket => new FailoverSocket(dial);
       return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
     },
-    close,
-    [Symbol.asyncDispose]: close,
+    close: async () => {
+      files.rejectNewCalls();
+      files.close();
+    },
   };
-  subscribersByNode.set(client, async (request) => decodeData(await owner.call("subscribe", encodeData(request))));
-  return client;
+}
+
+function branchOver(owner: Owner, name: string, limits: Limits): Omit<Connections, "endpoints"> {
+  const calls = new WeakMap<Attachment, ReturnType<CallsOn>>();
+  let latest: BranchPort<NodeCallName> | undefined;
+  let isClosed = false;
+  const open = (attachment: Attachment): ReturnType<CallsOn> => {
+    const port = (latest = new BranchPort<NodeCallName>(attachment.port, name));
+    if (isClosed) void port.close();
+    return { port, sql: sqlClient(port), streams: new StreamClient(port) };
+  };
+  const connections = connectionsOver(owner, (attachment) => calls.getOrInsertComputed(attachment, open), limits);
+  const close = async (): Promise<void> => {
+    isClosed = true;
+    await Promise.all([connections.close(), latest?.close()]); // attach/loss-releases has closed the earlier ones
+  };
+  return { ...connections, close };
 }
 
 /** Whichever node owns the directory now. */
@@ -111,11 +148,11 @@ class Owner implements PortCaller<NodeCallName> {
     return [this.#attachment, this.#attachment.hold(work)];
   }
 
-  readonly call: PortCaller<NodeCallName>["call"] = async (name, given, options) => {
+  async call(name: NodeCallName, given: Uint8Array, options?: CallOptions, on?: CallsOn): Promise<Uint8Array> {
     const body = given.slice(); // the caller may reuse it
     const [attachment, release] = await this.hold(options?.signal);
-    return await attachment.port.call(name, body, options).finally(release);
-  };
+    return await (on?.(attachment) ?? attachment).port.call(name, body, options).finally(release);
+  }
 
   async close(): Promise<void> {
     this.#closing.abort(new AlthingError("CLOSED", "Cannot call the node: close() was called"));
@@ -174,17 +211,17 @@ function kvOver(owner: Owner): KvService {
  * A transaction that loses its node is unknown to the next one. It is run again, unless its commit was in flight
  * (txn-session/unknown-commit).
  */
-function transactionsOver(owner: Owner): CallLink {
+function transactionsOver(owner: Owner, on: CallsOn): CallLink {
   const send: CallLink["send"] = async (_, call, watch) => {
-    if (watch === undefined) return await owner.call("transaction", call);
+    if (watch === undefined) return await owner.call("transaction", call, undefined, on);
     const [attachment, release] = await owner.hold(watch.signal);
     release(); // a watch must not delay a handover
-    return await attachment.port.call("transaction", call);
+    return await on(attachment).port.call("transaction", call);
   };
   return { nodes: 1, send };
 }
 
-function sqlOver(owner: Owner): SqlService {
+function sqlOver(owner: Owner, on: CallsOn): SqlService {
   /** attach/sessions-stay */
   const sessions = new Map<number, { attachment: Attachment; number: number; release: () => void }>();
   let last = 0;
@@ -200,7 +237,7 @@ function sqlOver(owner: Owner): SqlService {
         const outer = (options.enclosing ?? []).flatMap((own) => sessions.get(own) ?? []);
         const enclosing = outer.filter((it) => it.attachment === attachment).map(({ number }) => number);
         try {
-          const number = await attachment.sql.open({ ...options, enclosing });
+          const number = await on(attachment).sql.open({ ...options, enclosing });
           sessions.set(++last, { attachment, number, release });
           return last;
         } catch (error) {
@@ -212,14 +249,16 @@ function sqlOver(owner: Owner): SqlService {
     close: async (own) => {
       const session = sessions.get(own);
       sessions.delete(own);
-      await session?.attachment.sql.close(session.number).catch(() => undefined); // attach/loss-releases
-      session?.release();
+      if (session === undefined) return;
+      const { sql } = on(session.attachment);
+      await sql.close(session.number).catch(() => undefined); // attach/loss-releases
+      session.release();
     },
     run: async (request, signal) => {
       if (request.session === undefined) {
         const [attachment, release] = await owner.hold(signal);
-        return await attachment.sql
-          .run(request, signal)
+        return await on(attachment)
+          .sql.run(request, signal)
           .catch((error: unknown) => failed(attachment, error))
           .finally(release);
       }
@@ -227,19 +266,21 @@ function sqlOver(owner: Owner): SqlService {
       if (session === undefined) throw transactionEnded();
       const { attachment, number, release } = session;
       if (request.isBackground === true) release(); // it never ends, and reconnects automatically
-      return await attachment.sql.run({ ...request, session: number }, signal).catch((error: unknown) => {
-        if (request.isBackground === true) owner.closing.throwIfAborted();
-        return failed(attachment, error);
-      });
+      return await on(attachment)
+        .sql.run({ ...request, session: number }, signal)
+        .catch((error: unknown) => {
+          if (request.isBackground === true) owner.closing.throwIfAborted();
+          return failed(attachment, error);
+        });
     },
   };
 }
 
-function pgDial(owner: Owner): Dial {
+function pgDial(owner: Owner, on: CallsOn): Dial {
   let connections = 0;
   return async (startup, socket, closed) => {
     let [attachment, release] = await owner.hold(closed, "session");
-    const stream = new PgSocket(pgClient(attachment.port), ++connections).on("error", () => undefined);
+    const stream = new PgSocket(pgClient(on(attachment).port), ++connections).on("error", () => undefined);
     stream.write(startup);
     attachment.pgSockets.add(socket);
     if (attachment.isLeaving) socket.retire();

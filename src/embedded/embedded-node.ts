@@ -2,6 +2,8 @@
 
 import { AlthingError } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
+import type { ClientBranches, Connections } from "../client/branches.ts";
+import type { Branches } from "../client/client-api.ts";
 import { clock } from "../client/clock.ts";
 import { type KeyValue, KvClient } from "../client/etcd/key-value.ts";
 import type { Ticket } from "../client/owner-file.ts";
@@ -15,10 +17,11 @@ import { NodeRandom } from "../host/node-random.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import { clientUrlOf } from "../wire/address.ts";
 import { checkedCoordination } from "./checked-coordination.ts";
+import { embeddedBranches } from "./embedded-branches.ts";
 import { type KeyspaceServices, keyspaceServices } from "./keyspace-services.ts";
 import { localKv } from "./local-kv.ts";
 import { PgSocket } from "./pg-socket.ts";
-import type { CoordinationServices, NodeServices } from "./services.ts";
+import type { CoordinationServices, EmbeddedData, NodeServices } from "./services.ts";
 
 /** A node inside the application. After `close()`, calls fail with the code CLOSED. */
 export interface EmbeddedNode extends AsyncDisposable {
@@ -30,6 +33,8 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly sql: Sql;
   /** Buckets and files of any size. S3 clients see the same objects. */
   readonly files: FileApi;
+  /** Writable copies of all rows, files and sagas. */
+  readonly branches: Branches;
   /** The complete etcd API: binary keys, transactions, leases, locks, elections and membership. */
   readonly coordination: CoordinationServices;
   /** Administration of tablets and open transactions. */
@@ -66,6 +71,7 @@ export class OpenNode implements EmbeddedNode {
   readonly db: Database;
   readonly sql: Sql;
   readonly files: FileApi;
+  readonly branches: Branches;
   readonly coordination: CoordinationServices;
   readonly keyspace: KeyspaceServices;
   readonly endpoints: readonly string[];
@@ -73,17 +79,21 @@ export class OpenNode implements EmbeddedNode {
   readonly #node: NodeServices;
   readonly #closing = new AbortController();
   #closed: Promise<void> | undefined;
-  #pgConnections = 0;
+  readonly #main: Omit<Connections, "endpoints">;
+  readonly #branches: ClientBranches;
 
   constructor(node: NodeServices, insecure: boolean) {
     this.#node = node;
     this.kv = new KvClient(localKv(node.coordination, this.#closing.signal), clock);
     this.db = node.db;
-    this.sql = openSql(node.sql, { clock, random: new NodeRandom() });
+    this.#main = connectionsOf(node);
+    this.sql = this.#main.sql;
     this.files = node.files;
     this.coordination = checkedCoordination(node.coordination);
     this.keyspace = keyspaceServices(node.keyspace, clock);
     this.endpoints = node.address === "" ? [] : [clientUrlOf(node.address, { insecure })];
+    this.#branches = embeddedBranches(node.branchAdmin, this.endpoints, (name) => connectionsOf(node.branch(name)));
+    this.branches = this.#branches.of(undefined);
     this.failed = node.failed;
     subscribersByNode.set(this, node.subscribe);
     ticketsByNode.set(this, node.ticket);
@@ -101,9 +111,7 @@ export class OpenNode implements EmbeddedNode {
   }
 
   pgConfig(options?: never): PgConfig {
-    checkNoOptions("create the pg configuration", options);
-    const stream = (): PgSocket => new PgSocket(this.#node.pg, ++this.#pgConnections);
-    return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
+    return this.#main.pgConfig(options);
   }
 
   async status(): Promise<AlthingNodeStatus> {
@@ -119,12 +127,29 @@ export class OpenNode implements EmbeddedNode {
 
   close(): Promise<void> {
     this.#closing.abort();
-    this.#node.files.rejectNewCalls();
-    this.#node.files.close();
-    return (this.#closed ??= this.#node.close());
+    return (this.#closed ??= Promise.all([this.#branches.close(), this.#main.close()]).then(() => undefined));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+function connectionsOf(data: EmbeddedData): Omit<Connections, "endpoints"> {
+  const { db, files, subscribe } = data;
+  let connections = 0;
+  return {
+    ...{ db, files, subscribe },
+    sql: openSql(data.sql, { clock, random: new NodeRandom() }),
+    pgConfig: (none) => {
+      checkNoOptions("create the pg configuration", none);
+      const stream = (): PgSocket => new PgSocket(data.pg, ++connections);
+      return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
+    },
+    close: () => {
+      files.rejectNewCalls();
+      files.close();
+      return data.close();
+    },
+  };
 }

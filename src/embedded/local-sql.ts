@@ -25,7 +25,7 @@ import { SqlError } from "../sql/sql-error.ts";
 const ignore = (): undefined => undefined;
 const NONE: readonly never[] = [];
 
-export function localSqlSessions(server: SqlServer): SqlSessions {
+export function localSqlSessions(server: Pick<SqlServer, "open">): SqlSessions {
   return new SqlSessions(async () => {
     const listener = new Listener();
     const session = await server.open({ user: "althing", database: "althing", settings: new Map(), listener });

@@ -1,4 +1,5 @@
 /** Every call from the application's thread to the node's thread. Both sides number them in this order. */
+import { type BranchCallName, branchCallNames } from "./branch-calls.ts";
 import { type EtcdCallName, etcdCallNames } from "./etcd-calls.ts";
 import { type FileCallNames, fileCallNames } from "./file-calls.ts";
 import { type InodeCallNames, inodeCallNames } from "./inode-calls.ts";
@@ -26,6 +27,7 @@ const ownNames = [
 
 export type NodeCallName =
   | (typeof ownNames)[number]
+  | BranchCallName
   | EtcdCallName
   | FileCallNames
   | InodeCallNames
@@ -35,6 +37,7 @@ export type NodeCallName =
   | WatchCallName;
 export const nodeCallNames: readonly NodeCallName[] = [
   ...ownNames,
+  ...branchCallNames,
   ...etcdCallNames,
   ...fileCallNames,
   ...inodeCallNames,

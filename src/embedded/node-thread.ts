@@ -12,18 +12,17 @@ import type { Worker } from "node:worker_threads";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
-import { type Database, openDatabase } from "../database/database.ts";
-import { type CallLink, RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { Files } from "../fs/files/files.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { closeWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { savepointScope } from "../host/savepoint-scope.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
+import { BranchPort } from "./branch-calls.ts";
+import { databaseOver } from "./called-database.ts";
 import { CallClient, type PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
@@ -34,7 +33,7 @@ import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import type { OpenedNode } from "./node-handlers.ts";
 import type { NodeWorker } from "./node-worker.ts";
 import { pgClient } from "./pg-calls.ts";
-import type { CoordinationServices, NodeServices } from "./services.ts";
+import type { CoordinationServices, EmbeddedData, NodeServices } from "./services.ts";
 import { sqlClient } from "./sql-calls.ts";
 import { StartGate } from "./start-gate.ts";
 import { StreamClient } from "./stream-calls.ts";
@@ -90,12 +89,13 @@ class NodeThread {
       ticket,
       failed: this.#failed.promise,
       coordination: this.#coordination(),
-      db: databaseOver({ nodes: 1, send: (_, call) => this.port.call("transaction", call) }, limits, this.#gate),
-      files: filesOver(this.port, this.#streams, this.#gate),
-      sql: sqlClient(this.port),
-      pg: pgClient(this.port),
+      ...dataOver(this.port, this.#streams, limits, this.#gate),
+      branchAdmin: async (call) => decodeData(await this.port.call("branchAdmin", encodeData(call))),
+      branch: (name) => {
+        const port = new BranchPort<NodeCallName>(this.port, name);
+        return { ...dataOver(port, new StreamClient(port), limits), close: () => port.close() };
+      },
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),
-      subscribe: async (request) => decodeData(await this.port.call("subscribe", encodeData(request))),
       image: async () => (await this.port.call("image", EMPTY_BYTES)).slice(), // a part of a batch
       status: async () => decodeData<AlthingNodeStatus>(await this.port.call("status", EMPTY_BYTES)),
       close: () => this.#close(),
@@ -156,15 +156,19 @@ class NodeThread {
   }
 }
 
-/** `gate`: the node may still be waiting for a majority. */
-export function databaseOver(link: CallLink, limits: TransactionService["limits"], gate?: StartGate): Database {
-  const ports = { clock: new NodeClock(), random: new NodeRandom() };
-  // The node does not wait for heartbeats: this process cannot exit without ending the node's thread or its connection.
-  return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
-    ...ports,
-    savepointScope,
-    ...(gate === undefined ? {} : { whenStarted: gate.opened }),
-  });
+function dataOver(
+  port: PortCaller<NodeCallName>,
+  streams: StreamClient,
+  limits: TransactionService["limits"],
+  gate?: StartGate,
+): Omit<EmbeddedData, "close"> {
+  return {
+    db: databaseOver({ nodes: 1, send: (_, call) => port.call("transaction", call) }, limits, gate),
+    files: filesOver(port, streams, gate),
+    sql: sqlClient(port),
+    pg: pgClient(port),
+    subscribe: async (request) => decodeData(await port.call("subscribe", encodeData(request))),
+  };
 }
 
 export function filesOver(

@@ -12,8 +12,8 @@ import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { Observer } from "../ports/observer.ts";
+import type { PgTarget } from "../protocols/pg/pg-connection.ts";
 import type { PgServer } from "../protocols/pg/pg-server.ts";
-import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 /** A blocked application cannot be told apart from a slow one, so the startup message has no deadline in practice. */
@@ -61,14 +61,14 @@ const closedError = (details = {}): AlthingError =>
   new AlthingError("CLOSED", "Cannot use the connection: the node is closed", { details });
 
 export class PgPipes implements PgTransport {
-  readonly #sql: SqlServer;
+  readonly #sql: PgTarget["sql"];
   readonly #observer: Observer;
   readonly #pipes = new Map<number, Pipe>();
   /** Loaded with the first connection. */
   #server: Promise<PgServer> | undefined;
   #isClosed = false;
 
-  constructor(sql: SqlServer, observer: Observer) {
+  constructor(sql: PgTarget["sql"], observer: Observer) {
     this.#sql = sql;
     this.#observer = observer;
   }

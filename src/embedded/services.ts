@@ -5,6 +5,7 @@ import type { Coordination } from "../coordination/coordination.ts";
 import type { Database } from "../database/database.ts";
 import type { Files } from "../fs/files/files.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
+import type { SendAdminCall } from "./branch-calls.ts";
 import type { SendKeyspaceCall } from "./keyspace-services.ts";
 import type { Ticket } from "../client/owner-file.ts";
 import type { PgTransport } from "./pg-socket.ts";
@@ -23,7 +24,17 @@ export interface CoordinationServices {
   >;
 }
 
-export interface NodeServices {
+/** Those of `main`, or of a branch. */
+export interface EmbeddedData {
+  readonly db: Database;
+  readonly files: Files;
+  readonly sql: SqlService;
+  readonly pg: PgTransport;
+  readonly subscribe: Subscribe;
+  close(): Promise<void>;
+}
+
+export interface NodeServices extends EmbeddedData {
   /** `host:port` of the public port. */
   readonly address: string;
   readonly guestPassword?: string | undefined;
@@ -32,13 +43,10 @@ export interface NodeServices {
   /** Resolves with the reason when the node cannot continue. */
   readonly failed: Promise<unknown>;
   readonly coordination: CoordinationServices;
-  readonly db: Database;
-  readonly files: Files;
-  readonly sql: SqlService;
-  readonly pg: PgTransport;
   readonly keyspace: SendKeyspaceCall;
-  readonly subscribe: Subscribe;
+  readonly branchAdmin: SendAdminCall;
+  /** It does not check that the branch exists. */
+  branch(name: string): EmbeddedData;
   image(): Promise<Uint8Array>;
   status(): Promise<AlthingNodeStatus>;
-  close(): Promise<void>;
 }

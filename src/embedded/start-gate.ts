@@ -55,7 +55,7 @@ export class StartGate {
     const { coordination } = node;
     void Promise.race([untilReadable(coordination), node.failed]).finally(() => this.#open());
     return {
-      ...this.#before(node, { keyspace: 1, subscribe: 1 }),
+      ...this.#before(node, { keyspace: 1, branchAdmin: 1, subscribe: 1 }),
       coordination: {
         ...coordination,
         kv: this.#before(coordination.kv, { range: 1, put: 1, deleteRange: 1, txn: 1, compact: 1 }),

@@ -66,7 +66,8 @@ export function chargeConnection(socket: Duplex, account: Account, isAdministrat
 /** As `chargeConnection`. */
 export function chargeConnectionTo(socket: Duplex, principal: Principal, access: Authorizer): string | undefined {
   if (bySocket.get(socket)?.holding.account === principal.user) return undefined;
-  return chargeConnection(socket, accountOf(principal), access.isAdministrator(principal));
+  const isAdministrator = access.branch === undefined && access.isAdministrator(principal);
+  return chargeConnection(socket, accountOf(principal), isAdministrator);
 }
 
 export class ClientConnections {

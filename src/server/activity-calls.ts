@@ -3,12 +3,16 @@ import * as c from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
 import { defineCall } from "../group/peers/typed-call.ts";
+import { type BranchId, MAIN_BRANCH } from "../node/branches/branch.ts";
 import type { ActivityRequest, QueryPeers } from "../sql/contract/activity.ts";
 import { isSessionOf } from "../sql/session/session-id.ts";
 
+/** `branch` is absent for `main`. No branch exists before every node understands the field. */
+type Request = ActivityRequest & { readonly branch?: BranchId };
+
 /** activity/partial-results. A call to a disconnected node fails immediately, so this is for a suspended one. */
 const TIMEOUT_MS = 2_000;
-const activityCall = defineCall(CallService.sqlActivity, c.json<ActivityRequest>(), c.json<readonly unknown[]>());
+const activityCall = defineCall(CallService.sqlActivity, c.json<Request>(), c.json<readonly unknown[]>());
 
 export interface ActivityCallOptions {
   readonly self: NodeId;
@@ -16,15 +20,17 @@ export interface ActivityCallOptions {
   /** The members that store data. */
   readonly nodes: () => readonly NodeId[];
   /** The reports of this node. */
-  readonly report: (request: ActivityRequest) => Promise<readonly unknown[]>;
+  readonly report: (request: ActivityRequest, branch: BranchId) => Promise<readonly unknown[]>;
 }
 
-export function activityCalls({ self, calls, nodes, report }: ActivityCallOptions): QueryPeers {
-  activityCall.handle(calls, report);
-  return async (request, signal) => {
+/** Returns the peers of each branch. */
+export function activityCalls({ self, calls, nodes, report }: ActivityCallOptions): (branch: BranchId) => QueryPeers {
+  activityCall.handle(calls, (request) => report(request, request.branch ?? MAIN_BRANCH));
+  return (branch) => async (request, signal) => {
     const { processId } = request;
     const asked = nodes().filter((node) => node !== self && (processId === undefined || isSessionOf(processId, node)));
-    const results = await activityCall.each(calls, asked, request, { timeoutMs: TIMEOUT_MS, signal });
+    const sent = branch === MAIN_BRANCH ? request : { ...request, branch };
+    const results = await activityCall.each(calls, asked, sent, { timeoutMs: TIMEOUT_MS, signal });
     return results.map(({ node, response }) => ({ node, reports: response }));
   };
 }

@@ -6,8 +6,9 @@ import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
 import type { LocalSqlServer } from "../sql/session/sql-server.ts";
+import type { SqlError } from "../sql/sql-error.ts";
 
-interface LazySqlOptions extends SqlServerOptions {
+export interface LazySqlOptions extends SqlServerOptions {
   readonly beforeLoad?: (() => void) | undefined;
 }
 
@@ -15,15 +16,25 @@ export class LazySqlServer implements SqlServer {
   readonly #options: LazySqlOptions;
   #server: Promise<LocalSqlServer> | undefined;
   #loaded: LocalSqlServer | undefined;
+  readonly #main: LazySqlServer | undefined;
+  #end: SqlError | undefined;
 
-  constructor(options: LazySqlOptions) {
+  /** `main`: for the server of a branch. */
+  constructor(options: LazySqlOptions, main?: LazySqlServer) {
     this.#options = options;
+    this.#main = main;
+  }
+
+  async #create(): Promise<LocalSqlServer> {
+    if (this.#main !== undefined) return (await this.#main.#load()).forBranch(this.#options);
+    this.#options.beforeLoad?.();
+    return new (await import("../sql/session/sql-server.ts")).LocalSqlServer(this.#options);
   }
 
   #load(): Promise<LocalSqlServer> {
-    if (this.#server === undefined) this.#options.beforeLoad?.();
-    return (this.#server ??= import("../sql/session/sql-server.ts").then(
-      (module) => (this.#loaded = new module.LocalSqlServer(this.#options)),
+    if (this.#end !== undefined) return Promise.reject(this.#end);
+    return (this.#server ??= this.#create().then(
+      (server) => (this.#loaded = server),
       (error: unknown) => {
         this.#server = undefined; // the import fails while no file descriptor is free
         throw error;
@@ -51,11 +62,12 @@ export class LazySqlServer implements SqlServer {
     return await (await this.#load()).openForJob(options);
   }
 
-  async close(): Promise<void> {
-    await this.#server?.then(
-      (server) => server.close(),
-      () => undefined,
-    );
+  /** `end`: the error for the sessions of a branch that no longer exists. */
+  async close(end?: SqlError): Promise<void> {
+    this.#end = end;
+    const server = this.#loaded ?? (await this.#server?.catch(() => undefined));
+    if (end !== undefined) server?.end(end);
+    await server?.close();
   }
 
   /** If the server is not loaded, it has nothing to report. */

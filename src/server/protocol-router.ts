@@ -31,10 +31,11 @@ interface SocketHandler {
 }
 
 /** The fields of `Protocol` that only one protocol may set. */
-const exclusiveFields = ["mayRead", "files", "beforeHttp", "postgresql"] as const;
+const exclusiveFields = ["mayRead", "inBranch", "files", "beforeHttp", "postgresql"] as const;
 
 /** The handlers that one protocol registers. */
-export interface Protocol extends Pick<HttpServerOptions, "nonBrowserPaths" | "uploads" | "mayRead" | "files"> {
+export interface Protocol
+  extends Pick<HttpServerOptions, "nonBrowserPaths" | "uploads" | "mayRead" | "inBranch" | "files"> {
   readonly mounts?: HttpServerOptions["mounts"];
   /** The routes below `mounts`, as `METHOD PATH`, if the protocol has a table of them. */
   readonly routes?: readonly string[];
@@ -68,20 +69,24 @@ export function httpAccessOf({ authenticator, trustedProxies }: Port): HttpAcces
   return new HttpAccess(authenticator, new TrustedProxies(trustedProxies), nodeKernels);
 }
 
+/** In the order in which they are tried: the longest prefix first. */
+export const mountsOf = (protocols: readonly Protocol[]): readonly [string, HttpServerOptions["mounts"][string]][] =>
+  protocols.flatMap((protocol) => Object.entries(protocol.mounts ?? {})).sort(([a], [b]) => b.length - a.length);
+
 export function routeProtocols(port: Port, protocols: readonly Protocol[]): ProtocolRouter {
   const { health, version, metrics, observer, traffic, timings = {} } = port;
-  const mounts = protocols.flatMap((protocol) => Object.entries(protocol.mounts ?? {}));
+  const mounts = mountsOf(protocols);
   const fields = protocols.flatMap((protocol) => exclusiveFields.filter((field) => protocol[field] !== undefined));
   const claims = [...fields, ...mounts.map(([prefix]) => prefix)];
   assert(new Set(claims).size === claims.length, "only one protocol sets a handler or mounts a prefix", { claims });
 
   const merged = protocols.reduce((all, protocol) => ({ ...all, ...protocol }), {});
-  const { mayRead, files, beforeHttp, postgresql } = merged;
+  const { mayRead, inBranch, files, beforeHttp, postgresql } = merged;
   const http = new HttpServer({
-    ...{ health, version, metrics, observer, traffic, mayRead, files },
+    ...{ health, version, metrics, observer, traffic, mayRead, inBranch, files },
     access: httpAccessOf(port),
     trustHosts: trustsHosts(port),
-    mounts: Object.fromEntries(mounts.sort(([a], [b]) => b.length - a.length)), // the longest prefix is tried first
+    mounts: Object.fromEntries(mounts),
     uploads: protocols.flatMap((protocol) => protocol.uploads ?? []),
     nonBrowserPaths: protocols.flatMap((protocol) => protocol.nonBrowserPaths ?? []),
     headersMs: timings.headersMs,

@@ -1,28 +1,25 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
 
+import type { SqlRoleStore } from "../access/sql-roles.ts";
 import { backupHandlers } from "../backup/backup-routes.ts";
-import type { NodeBackups } from "../backup/node-backups.ts";
+import type { Resource } from "../base/ledger.ts";
 import { defaultTimings } from "../config/limits.ts";
-import type { Store } from "../coordination/store/store.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
-import type { NodeInodes } from "../fs/sessions/node-inodes.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { NodeEvents } from "../node/events/node-events.ts";
-import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { tabletHandlers } from "../protocols/api/admin-routes.ts";
 import { type ApiHandlers, JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
+import { branchHandlers } from "../protocols/api/branch-routes.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import {
   auditHandlers,
-  type ClusterServices,
   clusterHandlers,
   STOP_PROBE_PATH,
   serveStopProbe,
@@ -56,45 +53,28 @@ import { schedulePageHandlers } from "../protocols/console/schedule-routes.ts";
 import { sqlPageHandlers } from "../protocols/console/sql-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
 import type { HttpAccess } from "../protocols/http/http-access.ts";
+import type { PgConnectionOptions } from "../protocols/pg/pg-connection.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
-import { S3Http } from "../protocols/s3/s3-http.ts";
-import type { S3ServiceOptions } from "../protocols/s3/s3-service.ts";
+import { S3Http, type S3HttpOptions } from "../protocols/s3/s3-http.ts";
+import { S3Service, type S3ServiceOptions } from "../protocols/s3/s3-service.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { ClusterSessions } from "../services/cluster-sessions.ts";
 import { JobAccess } from "../services/job-access.ts";
 import type { RunWaiters } from "../services/run-waiters.ts";
 import { SagaAccess } from "../services/saga-access.ts";
 import { TableAccess } from "../services/table-access.ts";
-import type { QueryPeers } from "../sql/contract/activity.ts";
-import type { JobSessions } from "../sql/contract/job-session.ts";
-import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { READ_PATH, WRITE_PATH } from "../wire/inode-wire.ts";
 import { TrustedProxies } from "../wire/trusted-proxies.ts";
+import { BranchProtocols, type ProtocolsOfBranch } from "./branch-protocols.ts";
+import type { BranchServices } from "./branch-services.ts";
+import type { DataServices } from "./data-services.ts";
 import { debugHandlers } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
 /** The region that S3 reports. Clients may sign with any region. */
 const REGION = "us-east-1";
-
-/** The services of a node that stores data. */
-export interface DataServices extends ClusterServices {
-  readonly keyspace: KeyspaceSource;
-  readonly auditLogs: ClusterAudit;
-  readonly backups: NodeBackups;
-  readonly objects: ObjectStore;
-  readonly inodes: NodeInodes;
-  readonly events: NodeEvents;
-  readonly runWaiters: RunWaiters;
-  /** The intermediate output of jobs, for the tasks that run on this node. */
-  readonly runs: Pick<ShuffleService, "read">;
-  /** etcd's keys, for the console. */
-  readonly store: Store;
-  readonly sql: SqlServer & JobSessions;
-  /** Sends a request about SQL's sessions to all nodes, including this one. */
-  readonly querySqlNodes: QueryPeers;
-}
 
 /** An acceptor stores no data, so it serves only etcd's API, its own status and the console's pages. */
 export function acceptorProtocols(port: Port): readonly Protocol[] {
@@ -102,16 +82,39 @@ export function acceptorProtocols(port: Port): readonly Protocol[] {
 }
 
 export function dataNodeProtocols(port: Port, services: DataServices): readonly Protocol[] {
+  const parts = apiParts(port, services.keyspace);
+  const branches = new BranchProtocols(services.branches, (one) => branchProtocols(port, one, parts, services));
   return [
     ...acceptorProtocols(port),
-    keyspaceApi(port, services),
+    keyspaceApi(port, services, parts),
     fileContents(port, services),
     inodeContents(port, services),
     stopProbe(services),
     shuffleCopy(port, services),
-    s3(port, services),
-    postgresql(port, services),
+    s3(port, services, async (name) => (await branches.open(name)).s3),
+    postgresql(port, services, (name) => branches.find(name)),
+    branches.api(port.observer),
   ];
+}
+
+/** branch-protocols/listed-only */
+function branchProtocols(
+  mainPort: Port,
+  services: BranchServices,
+  main: ApiParts,
+  { runWaiters, settings }: DataServices,
+): ProtocolsOfBranch {
+  const { sql, access, keyspace, roles } = services;
+  const authenticator = mainPort.authenticator.inBranch(access);
+  const port = { ...mainPort, authenticator };
+  const parts = transactionParts(port, keyspace.service, roles, main.transactions.resource);
+  const guard = new FileGuard(parts.http, services.objects);
+  const handlers = { ...rowHandlers(port, parts, () => true, runWaiters), ...dataHandlers(parts, services, guard) };
+  return {
+    ...{ sql, authenticator },
+    s3: new S3Service(s3Options(port, { ...services, settings })),
+    http: [jsonApi(port, parts, handlers), fileContents(port, services), inodeContents(port, services)],
+  };
 }
 
 function etcdGateway(port: Port): Protocol {
@@ -155,21 +158,35 @@ function consolePages(port: Port): Protocol {
 }
 
 /** What the handlers of the JSON API share with each other, and with the calls of `althing/client`. */
-export interface ApiParts extends Pick<Port, "limits" | "budget" | "observer"> {
-  readonly keyspace: KeyspaceSource;
+export interface TransactionParts extends Pick<Port, "limits" | "budget" | "observer"> {
   readonly service: TransactionService;
   readonly http: HttpAccess;
   readonly transactions: OpenTransactions;
   readonly tables: TableAccess;
 }
 
-export function apiParts(port: Port, keyspace: KeyspaceSource): ApiParts {
+export interface ApiParts extends TransactionParts {
+  readonly keyspace: KeyspaceSource;
+}
+
+/** `resource`: the limit on open transactions, if another keyspace has created it. */
+function transactionParts(
+  port: Port,
+  service: TransactionService,
+  roles: SqlRoleStore | undefined,
+  resource?: Resource,
+): TransactionParts {
   const { limits, budget, observer } = port;
-  const [{ service }, http] = [keyspace, httpAccessOf(port)];
-  const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
-  port.ledger.add(transactions.resource);
-  const tables = new TableAccess(service, http.access, port.authenticator.users?.sqlRoles);
-  return { keyspace, service, http, transactions, tables, limits, budget, observer };
+  const http = httpAccessOf(port);
+  const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax, resource });
+  const tables = new TableAccess(service, http.access, roles);
+  return { service, http, transactions, tables, limits, budget, observer };
+}
+
+export function apiParts(port: Port, keyspace: KeyspaceSource): ApiParts {
+  const parts = transactionParts(port, keyspace.service, port.authenticator.users?.sqlRoles);
+  port.ledger.add(parts.transactions.resource);
+  return { ...parts, keyspace };
 }
 
 interface KeyspaceExtras {
@@ -184,6 +201,7 @@ type DataFamily =
   | "audit"
   | "sessions"
   | "backups"
+  | "branches"
   | "events"
   | "jobSql"
   | "keyPage"
@@ -194,28 +212,56 @@ type DataFamily =
   | "links"
   | "filePage";
 
-/** The handlers that need no service but the keyspace. */
-export function keyspaceHandlers(port: Port, parts: ApiParts, extras: KeyspaceExtras): Omit<ApiHandlers, DataFamily> {
-  const { keyspace, service, transactions, tables } = parts;
-  const { authenticator, tasks, report } = port;
+/** The handlers that use only the rows of one keyspace, which may be a branch. */
+function rowHandlers(
+  port: Port,
+  { service, transactions }: TransactionParts,
+  hasKeyspace: () => boolean,
+  runWaiters: RunWaiters | undefined,
+) {
+  const { authenticator } = port;
   const { access, users } = authenticator;
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const db = openDatabase(service, ports);
-  const [jobs, sagas] = [jobAccess(port, db), new SagaAccess(db, access)];
-  const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
-  const hasKeyspace = (): boolean => keyspace.admin.nodes().some(({ tablets }) => tablets > 0);
+  const sagas = new SagaAccess(db, access);
+  const jobSlots = access.branch === undefined ? port.jobSlots : undefined;
   return {
-    transactions: new TransactionRoutes(service, transactions, access, port.budget.running).handlers(port.jobSlots),
-    tablets: tabletHandlers(keyspace.admin, extras.sessions),
-    jobs: jobHandlers(jobs, extras.guard),
-    jobPage: jobPageHandlers(jobs),
-    snapshots: snapshotHandlers({ keyspace, db, access, tables, jobSql: extras.jobSql, ageMsMax }),
+    transactions: new TransactionRoutes(service, transactions, access, port.budget.running).handlers(jobSlots),
     sagas: sagaHandlers(sagas, ports),
-    runs: new RunRoutes(sagas, ports, extras.runWaiters).handlers(),
+    runs: new RunRoutes(sagas, ports, runWaiters).handlers(),
     sagaPage: sagaPageHandlers(sagas, ports),
     schedulePage: schedulePageHandlers(sagas, ports),
     twoPhaseCommit: twoPhaseCommitHandlers({ db, service, ports, access, hasKeyspace }),
     login: users && loginHandlers(authenticator, users),
+  } satisfies Partial<ApiHandlers>;
+}
+
+/** The handlers that use the files, events and SQL of one keyspace, which may be a branch. */
+function dataHandlers({ http }: TransactionParts, { sql, inodes, events }: BranchServices, guard: FileGuard) {
+  const { access, proxies } = http;
+  return {
+    ...objectHandlers(guard),
+    inodes: inodeHandlers(inodes, guard),
+    events: eventHandlers({ subscriptions: events.subscriptions, guard, sql, access }),
+    sqlPage: sqlPageHandlers({ sql, access, proxies }),
+  } satisfies Partial<ApiHandlers>;
+}
+
+/** The handlers that need no service but the keyspace of `main`. */
+export function keyspaceHandlers(port: Port, parts: ApiParts, extras: KeyspaceExtras): Omit<ApiHandlers, DataFamily> {
+  const { keyspace, service, tables } = parts;
+  const { authenticator, tasks, report } = port;
+  const { access, users } = authenticator;
+  const db = openDatabase(service, { clock: new NodeClock(), random: new NodeRandom() });
+  const jobs = jobAccess(port, db);
+  const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
+  const hasKeyspace = (): boolean => keyspace.admin.nodes().some(({ tablets }) => tablets > 0);
+  return {
+    ...rowHandlers(port, parts, hasKeyspace, extras.runWaiters),
+    tablets: tabletHandlers(keyspace.admin, extras.sessions),
+    jobs: jobHandlers(jobs, extras.guard),
+    jobPage: jobPageHandlers(jobs),
+    snapshots: snapshotHandlers({ keyspace, db, access, tables, jobSql: extras.jobSql, ageMsMax }),
     users: users && userHandlers(users, authenticator),
     roles: users && roleHandlers(users, access),
     join: port.join && joinHandlers(port.join, access),
@@ -233,25 +279,22 @@ export const objectHandlers = (guard: FileGuard): Pick<ApiHandlers, "files" | "l
 });
 
 /** The JSON API, and the calls of `althing/client`. */
-export function keyspaceApi(port: Port, services: DataServices): Protocol {
+function keyspaceApi(port: Port, services: DataServices, parts: ApiParts): Protocol {
   const { sql, inodes, runWaiters } = services;
-  const parts = apiParts(port, services.keyspace);
-  const { access, proxies } = parts.http;
+  const { access } = parts.http;
   const guard = new FileGuard(parts.http, services.objects);
   const [jobSql, sessions] = [new JobSql({ sql, ...parts }), new ClusterSessions(services.querySqlNodes)];
   const handlers: ApiHandlers = {
     ...keyspaceHandlers(port, parts, { sessions, guard, jobSql, runWaiters }),
-    ...objectHandlers(guard),
-    inodes: inodeHandlers(inodes, guard),
+    ...dataHandlers(parts, services, guard),
     fileSessions: fileSessionHandlers(inodes, guard),
     cluster: clusterHandlers(services),
     audit: auditHandlers(services.auditLogs),
     sessions: sessionHandlers(sessions),
     backups: backupHandlers(services.backups, access),
-    events: eventHandlers({ subscriptions: services.events.subscriptions, guard, sql, access }),
+    branches: branchHandlers(services.branchAdmin, access),
     jobSql: jobSql.handlers(),
     keyPage: keyPageHandlers(services.store, access),
-    sqlPage: sqlPageHandlers({ sql, access, proxies }),
   };
   const api = jsonApi(port, parts, handlers);
   return {
@@ -266,7 +309,7 @@ export function keyspaceApi(port: Port, services: DataServices): Protocol {
 }
 
 /** Tests pass only the handlers that they need. */
-export function jsonApi(port: Port, parts: ApiParts, handlers: Partial<ApiHandlers>): Protocol {
+export function jsonApi(port: Port, parts: TransactionParts, handlers: Partial<ApiHandlers>): Protocol {
   const { transactions } = parts;
   const calls = new ClientCalls(parts);
   const api = new JsonApi({ ...parts, handlers, isRemoved: port.isRemoved });
@@ -293,7 +336,7 @@ function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAc
   return new JobAccess({ db, access, confinement: jobConfinement, hasGuestAccess });
 }
 
-export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
+export function fileContents(port: Port, { objects }: Pick<ObjectServices, "objects">): Protocol {
   const guard = new FileGuard(httpAccessOf(port), objects);
   const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer, port.budget.transfers);
   return {
@@ -302,7 +345,7 @@ export function fileContents(port: Port, { objects }: Pick<DataServices, "object
   };
 }
 
-function inodeContents(port: Port, { objects, inodes }: DataServices): Protocol {
+function inodeContents(port: Port, { objects, inodes }: BranchServices): Protocol {
   const http = httpAccessOf(port);
   const guard = new FileGuard(http, objects);
   const recycle = (part: Uint8Array): void => objects.contents.recycle?.(part);
@@ -324,7 +367,10 @@ function stopProbe({ replication }: DataServices): Protocol {
   };
 }
 
-export function shuffleCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs" | "keyspace">): Protocol {
+export function shuffleCopy(
+  port: Port,
+  { runs, keyspace }: Pick<DataServices, "runs"> & Pick<ApiParts, "keyspace">,
+): Protocol {
   const jobs = jobAccess(port, openDatabase(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() }));
   const source = { runs, jobs, http: httpAccessOf(port), observer: port.observer };
   return {
@@ -333,25 +379,27 @@ export function shuffleCopy(port: Port, { runs, keyspace }: Pick<DataServices, "
   };
 }
 
-export function s3(
-  port: Port,
-  {
-    objects,
-    events,
-    settings,
-  }: Pick<DataServices, "objects"> &
-    Pick<S3ServiceOptions, "settings"> & { readonly events?: Pick<NodeEvents, "subscriptions"> | undefined },
-): Protocol {
-  const { observer, authenticator, traffic, timings = {} } = port;
+interface ObjectServices extends Pick<S3ServiceOptions, "settings"> {
+  readonly objects: ObjectStore;
+  readonly events?: Pick<NodeEvents, "subscriptions"> | undefined;
+}
+
+const s3Options = (port: Port, { objects, events, settings }: ObjectServices): S3ServiceOptions => ({
+  authenticator: port.authenticator,
+  observer: port.observer,
+  store: objects,
+  settings,
+  subscriptions: events?.subscriptions,
+  kernels: nodeKernels,
+  region: REGION,
+  trustHosts: trustsHosts(port),
+  domains: new Domains(port.domains),
+});
+
+export function s3(port: Port, services: ObjectServices, ofBranch?: S3HttpOptions["ofBranch"]): Protocol {
+  const { observer, budget, traffic, timings = {} } = port;
   const server = new S3Http({
-    ...{ authenticator, observer, budget: port.budget },
-    store: objects,
-    settings,
-    subscriptions: events?.subscriptions,
-    kernels: nodeKernels,
-    region: REGION,
-    trustHosts: trustsHosts(port),
-    domains: new Domains(port.domains),
+    ...{ ...s3Options(port, services), budget, ofBranch },
     proxies: new TrustedProxies(port.trustedProxies),
     ...(traffic === undefined ? {} : { traffic }),
     ...(timings.idleMs === undefined ? {} : { idleMs: timings.idleMs }),
@@ -373,10 +421,10 @@ export function s3(
   };
 }
 
-function postgresql(port: Port, { sql }: DataServices): Protocol {
+function postgresql(port: Port, { sql }: DataServices, ofBranch: PgConnectionOptions["ofBranch"]): Protocol {
   const { observer, authenticator, traffic, limits, timings = {} } = port;
   const server = new PgServer({
-    ...{ sql, authenticator, observer, traffic, ledger: port.ledger, limits },
+    ...{ sql, authenticator, ofBranch, observer, traffic, ledger: port.ledger, limits },
     kernels: nodeKernels,
     random: new NodeRandom(),
     startMs: timings.detectionMs ?? 10_000,

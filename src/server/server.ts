@@ -7,17 +7,13 @@
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
-import { NODE } from "../access/principal.ts";
-import { NodeBackups } from "../backup/node-backups.ts";
-import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
-import { lazy } from "../base/lazy.ts";
 import { Ledger } from "../base/ledger.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
-import { StoredFiles } from "../fs/files/stored-files.ts";
+import type { StoredFiles } from "../fs/files/stored-files.ts";
 import { blobDirectories, checkBlobDirectories } from "../host/blob-directories.ts";
 import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
@@ -25,24 +21,16 @@ import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
 import type { MemoryDisk } from "../host/memory-disk.ts";
-import { nodeKernels } from "../host/node-kernels.ts";
 import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
-import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
 import { RecentLog } from "../host/observers/recent-log.ts";
 import { affordableConnections, openFileLimit } from "../host/open-file-limit.ts";
-import { NodeOutbound } from "../host/outbound/node-outbound.ts";
 import { siblingModule } from "../host/sibling-module.ts";
-import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
-import { rangesOverlap } from "../keyspace/key-range.ts";
-import { ClusterAudit } from "../node/cluster-audit.ts";
-import { type NodeEvents, type NodeEventsOptions, openEvents } from "../node/events/node-events.ts";
-import { MasterKeyRotation } from "../node/master-key-rotation.ts";
+import type { NodeEvents } from "../node/events/node-events.ts";
 import { AlthingNode } from "../node/node.ts";
-import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -52,30 +40,19 @@ import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
 import { CallCounts } from "../protocols/grpc/call-counts.ts";
 import { explainedStatus, type KnownProblems, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
-import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
-import { eventMessage } from "../protocols/s3/event-messages.ts";
-import type { Subscribed, SubscribeRequest } from "../saga/event-source.ts";
-import { RunWaiters } from "../services/run-waiters.ts";
-import { SessionBuckets } from "../services/session-buckets.ts";
-import type { MemoryPool } from "../sql/budget/memory-pool.ts";
-import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
-import type { SqlFiles } from "../sql/contract/sql-files.ts";
-import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
-import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { clientUrlOf } from "../wire/address.ts";
-import { activityCalls } from "./activity-calls.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { openMasterKeyFile } from "./config/master-key-file.ts";
+import { type DataServices, dataServices } from "./data-services.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { requireNoOtherUse } from "./foreign-directory.ts";
 import { entranceOf, guestAccessOf } from "./guests.ts";
-import { LazySqlServer } from "./lazy-sql-server.ts";
-import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
+import { branchMetrics } from "./monitoring/branch-metrics.ts";
 import {
   backupMetrics,
   diskMetrics,
@@ -102,8 +79,7 @@ import {
   transactionMetrics,
 } from "./node-metrics.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
-import type { DataServices } from "./protocols.ts";
-import { engineSizes, sqlBudget } from "./sql-budget.ts";
+import { engineSizes } from "./sql-budget.ts";
 import { withoutListening } from "./without-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
 
@@ -163,28 +139,36 @@ export interface ServerOptions extends CertificateFiles {
 
 export class Server {
   readonly node: AlthingNode;
-  /** The file API for programs. Undefined on an acceptor. */
-  readonly files: StoredFiles | undefined;
   /** Undefined on an acceptor. */
-  readonly sql: SqlServer | undefined;
-  readonly events: NodeEvents | undefined;
+  readonly data: DataServices | undefined;
   /** guests/owner-only */
   readonly guestPassword?: string | undefined;
   readonly #server: ProtocolServer | undefined;
   readonly #scope: Scope;
 
   constructor(
-    { node, files, sql, events, guestPassword }: Pick<Server, "node" | "files" | "sql" | "events" | "guestPassword">,
+    { node, data, guestPassword }: Pick<Server, "node" | "data" | "guestPassword">,
     server: ProtocolServer | undefined,
     scope: Scope,
   ) {
     this.node = node;
-    this.files = files;
-    this.sql = sql;
-    this.events = events;
+    this.data = data;
     this.guestPassword = guestPassword;
     this.#server = server;
     this.#scope = scope;
+  }
+
+  /** The file API of `main`, for programs. Undefined on an acceptor, as are `sql` and `events`. */
+  get files(): StoredFiles | undefined {
+    return this.data?.files;
+  }
+
+  get sql(): SqlServer | undefined {
+    return this.data?.sql;
+  }
+
+  get events(): NodeEvents | undefined {
+    return this.data?.events;
   }
 
   /** `host:port` of the public port, or an empty string without one. */
@@ -201,12 +185,6 @@ export class Server {
   serveApi(socket: Socket): void {
     if (this.#server === undefined) socket.destroy();
     else this.#server.serveApi(socket);
-  }
-
-  /** For the application that embeds the node, which has all permissions. */
-  subscribe(request: SubscribeRequest): Promise<Subscribed> {
-    assert(this.events !== undefined, "a node that is embedded holds the state");
-    return this.events.subscriptions.subscribe(request);
   }
 
   get peerAddress(): string {
@@ -272,17 +250,14 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   };
   scope.defer(metrics.onCollect(() => sample(metrics, node)));
   let endpoint: string | undefined;
-  const loadBrowserCalls = async () =>
-    (await import("../protocols/s3/browser-calls.ts")).browserCalls(node.access, NODE, endpoint);
-  const files = node.files && new StoredFiles(node.files.objects, nodeKernels).withBrowserCalls(loadBrowserCalls);
   const traffic = new Traffic();
   const calls = new CallCounts();
   scope.defer(recordClusterEvents(node, events));
   const ledger = new Ledger(ports.clock);
-  const data = dataServices(scope, node, { ...ports, ledger }, options);
-  const sql = data?.sql;
+  const { node: config, beforeSql } = options;
+  const data = dataServices(scope, node, { ports, ledger, config, beforeSql, endpoint: () => endpoint });
   applyConfiguration(scope, node, { ...ports, tasks: node.tasks }, options);
-  if (options.listen === false) return new Server({ node, files, sql, events: data?.events }, undefined, scope.move());
+  if (options.listen === false) return new Server({ node, data }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
     givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
@@ -362,9 +337,10 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
+    metrics.addSource(() => branchMetrics(node));
   }
   const { guestPassword } = entrance;
-  return new Server({ node, files, sql, events: data?.events, guestPassword }, server, scope.move());
+  return new Server({ node, data, guestPassword }, server, scope.move());
 }
 
 /** The default depends on the memory, which the node itself cannot read. */
@@ -393,133 +369,6 @@ function applyConfiguration(scope: Scope, node: AlthingNode, ports: TaskPorts, o
   const parts = { id: group.nodeId, users, directory, hasLeader: () => group.leader !== undefined };
   if (options.administrator !== undefined) scope.own(createFirstAdministrator(options.administrator, parts, ports));
   if (options.zone !== undefined) scope.own(publishZone(options.zone, parts, ports));
-}
-
-interface MetricSources {
-  readonly sql: LazySqlServer;
-  readonly keyspace: Keyspace;
-  readonly sqlMemory: MemoryPool;
-  readonly sqlCounts: StatementCounts;
-  readonly catalogLeaseCounts: CatalogLeaseCounts;
-  readonly changeLogs: ChangeLogUpkeep;
-}
-
-/** Undefined on an acceptor, which stores no data. */
-function dataServices(
-  scope: Scope,
-  node: AlthingNode,
-  { ledger, ...ports }: Ports & { readonly ledger: Ledger },
-  options: ServerOptions,
-): (DataServices & MetricSources) | undefined {
-  const { keyspace, users, files, jobRuns, replication, scrub, store } = node;
-  if (replication === undefined || scrub === undefined) return undefined;
-  if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
-  const { observer } = ports;
-  const parser = scope.own(new ChildStatementParser({ memory: memoryBudget(options.node.limits.memoryBytesMax) }));
-  const resources = { ...options.node, ledger };
-  const budget = sqlBudget(resources, () => node.group.members.length);
-  const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
-  const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
-  const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
-  const self = node.group.nodeId;
-  const queryPeers = activityCalls({ self, calls: keyspace.calls, nodes, report: (it) => sql.report(it) });
-  const loadSagas = async (): Promise<SqlSagas> =>
-    new (await import("../services/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
-  const loadFiles = async (): Promise<SqlFiles> =>
-    new (await import("../services/sql-files.ts")).NodeSqlFiles(files.objects, node.access);
-  const sql: LazySqlServer = scope.own(
-    new LazySqlServer({
-      beforeLoad: options.beforeSql,
-      cancelRemote: (processId, key) => cancels.send(processId, key),
-      queryPeers,
-      transactions: keyspace.service,
-      features: node.version,
-      clock: ports.clock,
-      random: ports.random,
-      disk: ports.disk,
-      // Half of it, because queries and deletions must still be able to spill on a full disk.
-      diskReserveBytes: options.node.limits.diskReserveBytes / 2,
-      kernels: ports.kernels,
-      timeZones: nodeTimeZones,
-      node: Number(node.group.nodeId),
-      cluster: node.config.cluster,
-      isRemoved: (id) => node.isRemoved(id),
-      firstDatabase: { name: "althing", owner: "althing" },
-      observer,
-      tasks: node.tasks,
-      roles: users.sqlRoles,
-      files: lazy(loadFiles),
-      sagas: lazy(loadSagas),
-      placement: (range) =>
-        keyspace.descriptors
-          .filter((tablet) => rangesOverlap(tablet.range, range))
-          .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
-      buckets: (client) => new SessionBuckets(files.objects, node.access, client),
-      parser,
-      ...budget,
-      analyzeMs: options.node.timings.sqlAnalyzeMs,
-      scanThreads: engineSizes(options.node.limits).readersMax,
-      slowStatementMs: () => node.coordination.settings.get("sql.log_min_duration_statement"),
-      preparedMax: () => node.coordination.settings.get("sql.max_prepared_transactions"),
-      counts: sqlCounts,
-      catalogLeaseCounts,
-      pause: () => node.store.lane.pause("a query of SQL"),
-    }),
-  );
-  users.sqlNames = async () => await (await import("../sql/catalog/named-roles.ts")).namedRoles(keyspace.service);
-  const cancels = new SessionCancels({
-    self: node.group.nodeId,
-    calls: keyspace.calls,
-    nodes: () => node.group.members.map(({ id }) => id),
-    cancel: (processId, key) => sql.cancel(processId, key),
-  });
-  const outbound = new NodeOutbound({ allowPrivate: true }); // event-access/webhooks
-  // A read would create the keyspace.
-  const isResponsible = (): boolean => node.group.leader === self && keyspace.tabletCount !== 0;
-  const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
-  scope.defer(() => changeLogs.task.stop());
-  const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription, written) => {
-    const parts = { access: node.access, objects: files.objects, sql };
-    await (await import("../services/subscription-access.ts")).checkOwner(parts, subscription, written);
-  };
-  return {
-    keyspace,
-    changeLogs,
-    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage, checkOwner })),
-    runWaiters: new RunWaiters(),
-    auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
-    settings: node.coordination.settings,
-    replication,
-    scrub,
-    masterKeys: new MasterKeyRotation({
-      keyring: files.objects.encryption.keyring,
-      calls: keyspace.calls,
-      self,
-      nodes,
-    }),
-    objects: files.objects,
-    inodes: files.inodes,
-    backups: scope.own(
-      new NodeBackups({
-        node,
-        keyspace,
-        files,
-        ports,
-        destinations: { sql: () => sql.restorer(), buckets: files.objects },
-      }),
-    ),
-    runs: jobRuns,
-    clusterVersion: node.version,
-    store,
-    sql,
-    querySqlNodes: async (request, signal) => [
-      { node: self, reports: await sql.report(request) },
-      ...(await queryPeers(request, signal)),
-    ],
-    sqlMemory: budget.pool,
-    sqlCounts,
-    catalogLeaseCounts,
-  };
 }
 
 /** Fails with CONFIG_INVALID. */

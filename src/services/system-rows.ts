@@ -16,6 +16,7 @@ import type { ActionOn, Principal } from "../access/principal.ts";
 import { containsRange, type KeyRange } from "../keyspace/key-range.ts";
 import { tupleRange } from "../keyspace/tuple.ts";
 import { RECEIPT_SPACE } from "../mapreduce/row-output.ts";
+import { BRANCH_MARK } from "../saga/journals/branch-mark.ts";
 import { namespaceOf } from "../saga/namespace.ts";
 import { logNamespaceOf } from "../tm/namespace.ts";
 import { allowsNamespace } from "./saga-access.ts";
@@ -57,6 +58,7 @@ export function requireSystemRows(
     if (allowsNamespace(access, principal, needed, namespace)) return space.range;
     throw access.denial(principal, OPERATION, [needed, { type: "saga", name: `${namespace}/*` }]);
   }
+  if (space?.name === BRANCH_MARK[0] && action === "read") return undefined; // saga-branch/paused-schedules
   if (space?.name === RECEIPT_SPACE && target.isKey) {
     const key = target.range.from.subarray(space.range.from.length);
     access.require(principal, action, { type: "keyspace", key }, OPERATION);

@@ -16,7 +16,7 @@ import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, Reques
 import { AlthingError } from "../../base/errors.ts";
 import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { http, KEEP_ALIVE_AGENT } from "../../host/node-http.ts";
-import { bearerOf, type Credentials, tlsOptionsOf } from "../credentials.ts";
+import { bearerOf, type Credentials, signingKeyOf, tlsOptionsOf } from "../credentials.ts";
 import { RequestSigner } from "../request-signer.ts";
 import { reasonOf } from "../socket-error.ts";
 import { responseError } from "./response-error.ts";
@@ -100,8 +100,8 @@ export class HttpTransport {
 
   constructor(options: TransportOptions = {}) {
     this.#options = options;
-    const { token, accessKey } = options.credentials ?? {};
-    this.#signer = token === undefined ? accessKey && new RequestSigner(accessKey) : undefined;
+    const accessKey = signingKeyOf(options.credentials);
+    this.#signer = accessKey && new RequestSigner(accessKey);
   }
 
   /**
@@ -111,7 +111,7 @@ export class HttpTransport {
   open(endpoint: string, request: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const { method, path, body, bodyPrefix, signal, signer = this.#signer } = request;
-      const authorization = bearerOf(this.#options.credentials);
+      const authorization = this.#signer === undefined ? bearerOf(this.#options.credentials) : undefined;
       const headers = authorization === undefined ? request.headers : { ...request.headers, authorization };
       const origin = this.#originOf(endpoint);
       const outgoing = origin.request({

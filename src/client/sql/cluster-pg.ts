@@ -65,7 +65,7 @@ export class ClusterPg {
     for (const url of urls) {
       closed.throwIfAborted();
       try {
-        const greeted = await greet(url, withToken(startup, user, tokenOf(credentials)), credentials, closed);
+        const greeted = await greet(url, withToken(startup, user, credentials), credentials, closed);
         refused?.stream.destroy();
         if (!greeted.isUnavailable) {
           this.#endpoints.prefer(url);
@@ -110,10 +110,12 @@ export class ClusterPg {
 }
 
 /** `pg` has no option for parameters of other servers. A CancelRequest has none. */
-function withToken(startup: Buffer, user: string, token: string | undefined): Buffer {
-  if (token === undefined) return startup;
+function withToken(startup: Buffer, user: string, credentials: Credentials): Buffer {
   const read = readStartup(startup);
-  if (read.type !== "start" || read.parameters.get("user") !== user) return startup; // cluster-pg/named-user
+  if (read.type !== "start") return startup;
+  // cluster-pg/named-user
+  const token = tokenOf(read.parameters.get("user") === user ? credentials : { branch: credentials.branch });
+  if (token === undefined) return startup;
   const message = Buffer.concat([startup.subarray(0, -1), Buffer.from(`${TOKEN_PARAMETER}\0${token}\0\0`)]);
   message.writeUInt32BE(message.length);
   return message;

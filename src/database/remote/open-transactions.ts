@@ -30,6 +30,8 @@ export interface OpenTransactionsOptions {
   readonly openMax: number;
   /** The idle timeout of a transaction that does not set its own. Default 10 s. */
   readonly idleMs?: number;
+  /** That of another table, which then shares its limit with this one. Default: a new one, of `openMax`. */
+  readonly resource?: Resource | undefined;
 }
 
 /** More than three client heartbeat intervals, so a late heartbeat ends no transaction. */
@@ -49,16 +51,18 @@ export class OpenTransactions {
   #isDraining = false;
   #isClosed = false;
 
-  constructor({ clock, openMax, idleMs = IDLE_MS }: OpenTransactionsOptions) {
+  constructor({ clock, openMax, idleMs = IDLE_MS, resource }: OpenTransactionsOptions) {
     this.clock = clock;
     this.idleMs = idleMs;
-    this.resource = new Resource({
-      name: "open_transactions",
-      unit: "open transactions",
-      max: openMax,
-      setting: "limits.openTransactionsMax",
-      next: "try again when one has ended",
-    });
+    this.resource =
+      resource ??
+      new Resource({
+        name: "open_transactions",
+        unit: "open transactions",
+        max: openMax,
+        setting: "limits.openTransactionsMax",
+        next: "try again when one has ended",
+      });
   }
 
   /** Open transactions of all protocols. */

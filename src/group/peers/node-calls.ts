@@ -40,6 +40,7 @@ export const CallService = {
   sessionCancels: 6,
   sqlActivity: 7,
   clock: 8,
+  openBranches: 9,
   freshReads: 20,
   terms: 21,
   audit: 30,

@@ -10,6 +10,8 @@
  *     against it. This binds signed requests to their bodies.
  * http-api/removed-node. A node that was removed from the cluster reports only on itself. Its view of the cluster is
  *     outdated, so it rejects the other monitoring requests with an error on which clients try the next node.
+ * http-api/branch-routes. A branch has only those routes of its families that authenticate and need no permission of
+ *     the cluster. It declines all other paths.
  */
 
 import { createHash } from "node:crypto";
@@ -92,7 +94,9 @@ export class JsonApi {
       const handlers = options.handlers[name as keyof ApiRoutes] as Handlers<RouteFamily> | undefined; // of this family
       return handlers === undefined ? [] : bindRoutes(family, handlers);
     });
-    this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));
+    const isServed = ({ rule }: BoundRoute): boolean =>
+      options.http.access.branch === undefined || rule === "handler" || rule === "authenticated";
+    this.#routes = routes.filter(isServed).map((route) => ({ route, parts: route.path.split("/") }));
   }
 
   /** As `METHOD PATH`. */
@@ -107,6 +111,7 @@ export class JsonApi {
     const routes = this.#routesAt(names);
     const found = routes.find(({ route }) => route.method === request.method);
     if (found === undefined) {
+      if (this.#options.http.access.branch !== undefined) return false; // http-api/branch-routes
       request.resume();
       this.#rejectRoute(path, [...new Set(routes.map(({ route }) => route.method))], response);
       return true;

@@ -33,7 +33,7 @@ export function loginHandlers(authenticator: Authenticator, users: Users): Handl
     narrow: {
       authorize: ({ principal }) => access.requireIdentity(principal, "issue a token"),
       handle: ({ input, principal }) => {
-        checkPermissions(input.permissions, USER_PERMISSIONS_MAX, "issue a token");
+        checkPermissions(input.permissions, USER_PERMISSIONS_MAX, "issue a token", users.features);
         return { token: access.issueToken(principal, input) };
       },
     },

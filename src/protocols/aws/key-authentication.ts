@@ -31,7 +31,11 @@ export function principalOfKey(
   verify: (secret: string) => void,
 ): Principal {
   const principal = authenticator.signedBy(id, attempt, verify);
-  if (principal !== undefined) return principal;
+  if (principal !== undefined) {
+    const { access } = authenticator;
+    if (access.branch === undefined || access.isAuthenticated(principal)) return principal;
+    if (attempt.isLast) access.requireEntry(principal); // otherwise it may just have been granted
+  }
   if (attempt.isLast) authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
   throw new S3Error("InvalidAccessKeyId");
 }

@@ -19,6 +19,7 @@ import { messageOf } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { branchOfRequest } from "../request-branch.ts";
 import type { Service, Traffic } from "../request-metrics.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
 import { paceChunks } from "./chunk-pacing.ts";
@@ -48,6 +49,8 @@ export interface HttpServerOptions {
   readonly mounts: Readonly<
     Record<string, (path: string, request: IncomingMessage, response: ServerResponse) => boolean>
   >;
+  /** Serves the API for credentials that name a branch, in place of `mounts`. Absent: such credentials are invalid. */
+  readonly inBranch?: ((branch: string, path: string, response: ServerResponse) => void) | undefined;
   /** Serves all paths that are not this port's own. False: it declines the request. Absent: they are not served. */
   readonly files?: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
   /** The handlers of these prefixes read `PUT` bodies themselves, and time out idle clients. Default: none. */
@@ -237,6 +240,9 @@ export class HttpServer {
 
   #dispatch(path: string, request: IncomingMessage, response: ServerResponse): void {
     this.#count(path, response);
+    const { inBranch } = this.#options;
+    const branch = path.startsWith(API_PREFIX) ? branchOfRequest(request.url ?? "", request.headers) : undefined;
+    if (branch !== undefined && inBranch !== undefined) return inBranch(branch, path, response);
     for (const [prefix, mount] of Object.entries(this.#options.mounts)) {
       if (path.startsWith(prefix) && mount(path, request, response)) return;
     }

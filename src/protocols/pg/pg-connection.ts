@@ -14,8 +14,9 @@
 
 import type { Duplex } from "node:stream";
 import type { Authenticator } from "../../access/authenticator.ts";
+import { branchIn, withoutBranch } from "../../access/branch-name.ts";
 import { isUser } from "../../access/principal.ts";
-import { isCoreError } from "../../base/errors.ts";
+import { hasCode, isCoreError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
@@ -56,7 +57,7 @@ import { receiveCopy } from "./copy-in.ts";
 import { AUTH, exchangeScram, receiveStart, type Start } from "./handshake.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
 import type { PgLoad, PgLoadOptions } from "./pg-load.ts";
-import { authenticate } from "./pg-login.ts";
+import { authenticate, type PgLogin } from "./pg-login.ts";
 import { parseReplicationCommand, type ReplicationCommand } from "./replication-commands.ts";
 import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
@@ -64,10 +65,16 @@ import { isReplication, settingsOf } from "./startup.ts";
 import { WireCall } from "./statement-call.ts";
 import { UnreadOutput } from "./unread-output.ts";
 
-export interface PgConnectionOptions extends PgLoadOptions {
-  readonly sql: SqlServer;
+/** `main`, or a branch. */
+export interface PgTarget {
+  readonly sql: Pick<SqlServer, "open" | "cancel">;
   /** `in-process`: the clients are the application that embeds the node, and have all permissions. */
   readonly authenticator: Authenticator | "in-process";
+}
+
+export interface PgConnectionOptions extends PgLoadOptions, PgTarget {
+  /** For a user or a token that names a branch. Fails with NOT_FOUND. Absent: the `~` is a part of the name. */
+  readonly ofBranch?: ((name: string) => Promise<PgTarget>) | undefined;
   readonly kernels: Kernels;
   readonly random: Random;
   readonly observer: Observer;
@@ -169,21 +176,26 @@ export class PgConnection {
   // Start-up
 
   async #login({ minor, parameters }: Start, authenticated: () => void): Promise<void> {
-    const user = parameters.get("user");
-    if (user === undefined || user === "")
+    const login = parameters.get("user");
+    if (login === undefined || login === "")
       throw new SqlError("28000", "no PostgreSQL user name specified in startup packet");
     if (isReplication(parameters)) this.#replication = "idle";
     this.#isPooled = parameters.has(POOLED_PARAMETER);
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
+    const token = parameters.get(TOKEN_PARAMETER);
+    const branch = await this.#branchOf(login, token);
+    const { sql, authenticator } = branch ?? this.#options;
+    const user = branch === undefined ? login : withoutBranch(login);
     const named = parameters.get("database") ?? "";
-    const database = named === "" ? user : named;
-    const client = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
+    // Clients repeat the user's name if they are given no database.
+    const database = named === "" || named === login ? user : named;
+    const client = await this.#authenticate(authenticator, { user, token }, database);
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
     this.#isAdmitted = true;
     this.#stream.writer.authentication(AUTH.ok);
-    const session = await this.#options.sql.open({
+    const session = await sql.open({
       ...client,
       database,
       settings: settingsOf(parameters),
@@ -209,12 +221,25 @@ export class PgConnection {
     await this.#ready(session);
   }
 
+  /** Undefined: `main`. Fails with 28000. */
+  async #branchOf(login: string, token: string | undefined): Promise<PgTarget | undefined> {
+    const [name = branchIn(token), ofToken = name] = [branchIn(login), branchIn(token)];
+    const { ofBranch } = this.#options;
+    if (name === undefined || ofBranch === undefined) return undefined;
+    if (name !== ofToken) throw new SqlError("28000", "the user and the token name different branches");
+    return await ofBranch(name).catch((cause: unknown) => {
+      if (!hasCode(cause, "NOT_FOUND")) throw cause;
+      const hint = "It may have expired. `althing branch list` shows the branches.";
+      throw new SqlError("28000", `branch "${name.slice(0, 64)}" does not exist`, { hint, cause });
+    });
+  }
+
   async #authenticate(
-    user: string,
+    authenticator: PgTarget["authenticator"],
+    { user, token }: Pick<PgLogin, "user" | "token">,
     database: string,
-    token: string | undefined,
   ): Promise<Pick<SqlSessionOptions, "user" | "permissions" | "requiresRole">> {
-    const { authenticator, kernels, random } = this.#options;
+    const { kernels, random } = this.#options;
     if (authenticator === "in-process") return { user, requiresRole: true };
     const security = securityOf(this.#socket);
     const prove = async (verifier: string): Promise<Uint8Array> => {

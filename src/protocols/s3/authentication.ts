@@ -37,7 +37,7 @@ export class Authentication {
     { nowMs, isLast, stsPayload }: { readonly nowMs: number; readonly isLast: boolean; readonly stsPayload?: string },
   ): Sender {
     const { users, access } = this.#authenticator;
-    if (users?.isEmpty === true) {
+    if (users?.isEmpty === true && access.branch === undefined) {
       // S3 clients always sign, so any key is accepted until there can be a real one.
       const caller = s3CallerOf(access, this.#authenticator.guest(request));
       if (caller.type === "guest") return { caller, signer: undefined };

@@ -10,6 +10,8 @@ import type { ByteSource } from "./s3-request.ts";
 
 const FIELDS_BYTES_MAX = 64 * 1024;
 
+export const FORM_TYPE: RegExp = /^multipart\/form-data\b/i;
+
 const malformed = (reason: string): S3Error =>
   new S3Error("MalformedPOSTRequest", `The body of your POST request is not well-formed: ${reason}`);
 
@@ -106,6 +108,26 @@ export class FormBody implements ByteSource {
     if (bytes === undefined) throw malformed("it ends too early");
     return bytes;
   }
+}
+
+/** The fields, and the whole body again. Never fails: an error recurs when the returned body is read. */
+export async function peekFields(
+  source: ByteSource,
+  contentType: string,
+): Promise<readonly [ReadonlyMap<string, string>, ByteSource]> {
+  const received = new ByteWriter();
+  let end: Promise<Uint8Array | undefined> | undefined;
+  const record = async (): Promise<Uint8Array | undefined> => {
+    const part = await (end = source.next());
+    if (part === undefined) return undefined;
+    end = undefined;
+    received.raw(part);
+    return part;
+  };
+  const read = async (): Promise<ReadonlyMap<string, string>> => new FormBody({ next: record }, contentType).fields();
+  const fields = await read().catch(() => new Map<string, string>());
+  const pending = received.length > 0 ? [received.finish()] : [];
+  return [fields, { next: async () => pending.pop() ?? (await (end ?? source.next())) }];
 }
 
 /** A replaced byte would name another key. */

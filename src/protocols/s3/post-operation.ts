@@ -11,6 +11,7 @@ import { field, plainDocument } from "../../wire/aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { encryptionHeaders, requestedKey } from "./encryption.ts";
+import { FORM_TYPE } from "./form-body.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { storeBody } from "./object-operations.ts";
@@ -31,7 +32,7 @@ type Fields = ReadonlyMap<string, string>;
 /** Whether the request is a PostObject. A page can give any POST this content type, so the target counts too. */
 export function isForm({ method, key, query, headers }: S3Request): boolean {
   if (method !== "POST" || key !== "" || query.has("delete")) return false;
-  return /^multipart\/form-data\b/i.test(headers["content-type"] ?? "");
+  return FORM_TYPE.test(headers["content-type"] ?? "");
 }
 
 /** Substitutes `${filename}` in all fields. The conditions of the form's policy apply to the result. */

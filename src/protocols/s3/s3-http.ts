@@ -10,14 +10,17 @@ import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { AssertionError } from "../../base/assert.ts";
-import { messageOf } from "../../base/errors.ts";
+import { hasCode, messageOf } from "../../base/errors.ts";
 import { S3Error } from "../../wire/aws/s3-error.ts";
 import { field, plainDocument } from "../../wire/aws/xml-writer.ts";
 import { isForwarded, TrustedProxies } from "../../wire/trusted-proxies.ts";
 import { joinedHeaders } from "../aws/key-authentication.ts";
 import type { ClientBudget } from "../client-budget.ts";
 import { securityOf } from "../connection-security.ts";
+import { branchOfForm, branchOfRequest } from "../request-branch.ts";
 import type { Traffic } from "../request-metrics.ts";
+import { s3Failure } from "./failure.ts";
+import { FORM_TYPE, peekFields } from "./form-body.ts";
 import { discardBody, HttpBody } from "./http-body.ts";
 import { RequestCharges } from "./request-charges.ts";
 import { hasS3Parameter } from "./request-checks.ts";
@@ -35,6 +38,8 @@ const LARGE_DOCUMENT = /[?&](delete|uploadId)(=|&|$)/;
 
 export interface S3HttpOptions extends S3ServiceOptions {
   readonly budget: ClientBudget;
+  /** The service for credentials that name a branch. Fails with NOT_FOUND. Absent: such credentials are invalid. */
+  readonly ofBranch?: ((name: string) => Promise<S3Service>) | undefined;
   /** Default: none. */
   readonly proxies?: TrustedProxies;
   /** For tests of slow clients. */
@@ -113,7 +118,7 @@ export class S3Http {
     const client = this.#proxies.clientOf(address, headers, isEncrypted);
     const charges = new RequestCharges(this.#options.budget, socket);
     const type = method === "POST" && LARGE_DOCUMENT.test(url) ? "document" : "upload";
-    const handled = await this.#service.handle({
+    const handled = await this.#route({
       method,
       path,
       query: url.slice(path.length + 1),
@@ -137,6 +142,27 @@ export class S3Http {
       isTimedOut: result instanceof S3Error && result.code === "RequestTimeout",
       charges,
     };
+  }
+
+  #route(raw: RawRequest): Promise<S3Response | S3Error> {
+    const branch = branchOfRequest(raw.query === "" ? "" : `?${raw.query}`, raw.headers);
+    if (branch !== undefined) return this.#handleIn(branch, raw);
+    const type = raw.method === "POST" ? (raw.headers["content-type"] ?? "") : "";
+    if (!FORM_TYPE.test(type)) return this.#service.handle(raw);
+    // A form has its credentials in the body.
+    return peekFields(raw.body, type).then(([fields, body]) => this.#handleIn(branchOfForm(fields), { ...raw, body }));
+  }
+
+  async #handleIn(branch: string | undefined, raw: RawRequest): Promise<S3Response | S3Error> {
+    const { ofBranch, observer } = this.#options;
+    try {
+      return await (branch === undefined || ofBranch === undefined ? this.#service : await ofBranch(branch)).handle(
+        raw,
+      );
+    } catch (error) {
+      if (hasCode(error, "NOT_FOUND")) return new S3Error("InvalidAccessKeyId", messageOf(error));
+      return s3Failure(error, { path: raw.path, hasVersion: false, observer });
+    }
   }
 
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {

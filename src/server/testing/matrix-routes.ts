@@ -132,6 +132,8 @@ export const rows: Readonly<Record<string, Row>> = {
     "jobs/{}": ["reader", undefined, "jobs/job"],
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
+    branches: "tenant", // it omits what the principal may not see
+    "branches/{}": "reader",
     scrub: "reader",
     "events/subscriptions": "tenant", // it omits what the principal may not read
     "events/webhooks": "administrator",
@@ -168,6 +170,8 @@ export const rows: Readonly<Record<string, Row>> = {
       "set-webhook": ["administrator", { name: "hook", url: "http://127.0.0.1:1" }],
       "remove-webhook": ["administrator", { name: "hook" }],
     }),
+    ...under("branches/{}/", each("administrator", "reset delete credentials")),
+    "branches/{}/create": ["administrator", { from: "none" }],
     "scrub/run": ["administrator", {}],
     "encryption/rotate": ["administrator", {}],
     "settings/{}/set": ["administrator", { value: "3" }, "settings/replication.factor/set"],

@@ -1,0 +1,47 @@
+/** The administration of branches, as the routes, an embedded node and the clients share it. Types only. */
+import type { BranchSecrets } from "../access/branch-name.ts";
+
+/** Times are in milliseconds since 1970. */
+export interface BranchInfo {
+  readonly name: string;
+  /** It may have been deleted since. */
+  readonly parent: string;
+  /** The time of the parent's snapshot with which the branch began, at its creation or its last reset. */
+  readonly atMs: number;
+  readonly createdMs: number;
+  /** Null: it does not expire. */
+  readonly expiresMs: number | null;
+  /** The user who has created it. Null: the node's own application or token. */
+  readonly owner: string | null;
+  readonly hasFiles: boolean;
+  readonly resumesRuns: boolean;
+  readonly resumesSchedules: boolean;
+  /** The space that only this branch uses, in one copy. Null: it could not be measured now. */
+  readonly exclusiveBytes: number | null;
+}
+
+export interface NewBranch {
+  /** The parent. Default `main`, or the branch whose `branches` is called. */
+  readonly from?: string;
+  /** A past time: a duration such as `-5m`, an ISO 8601 time, or a timestamp of the cluster. Default: now. */
+  readonly at?: string | number;
+  /** The branch is deleted after this time: a duration such as `7d`, or milliseconds. Default: never. */
+  readonly ttl?: string | number;
+  /** False: the branch has no files, so `at` may be older than the setting `gc.file_history`. Default true. */
+  readonly files?: boolean;
+  /** Continues the parent's unfinished saga runs, with their idempotency keys. Default false: they are paused. */
+  readonly resumeRuns?: boolean;
+  /** Lets schedules start runs. Default false: they are paused. */
+  readonly resumeSchedules?: boolean;
+}
+
+/** What the routes do, for a node's handlers and for the application that embeds it. */
+export interface BranchAdmin {
+  list(): Promise<readonly BranchInfo[]>;
+  /** Fails with NOT_FOUND, as do the last three. */
+  show(name: string): Promise<BranchInfo>;
+  create(name: string, options: NewBranch, owner?: string): Promise<BranchInfo>;
+  reset(name: string, options: Pick<NewBranch, "at">): Promise<BranchInfo>;
+  delete(name: string): Promise<void>;
+  credentials(name: string): Promise<BranchSecrets>;
+}

@@ -1,0 +1,41 @@
+/** Branches. The credentials of a branch reach none of these routes. */
+
+import * as v from "valibot";
+import { OPERATE } from "../access/access-rule.ts";
+import type { BranchInfo } from "./branch-admin.ts";
+import { fields, flag, list, nullable, number, optional, record, type Schema, text, textUpTo } from "./fields.ts";
+import { route } from "./route.ts";
+
+const branch: Schema<BranchInfo> = record({
+  ...{ name: text, parent: text, atMs: number, createdMs: number, expiresMs: nullable(number), owner: nullable(text) },
+  ...{ hasFiles: flag, resumesRuns: flag, resumesSchedules: flag, exclusiveBytes: nullable(number) },
+});
+
+const textOrNumber = optional(v.union([textUpTo(64), v.pipe(number, v.finite())], "must be a string or a number"));
+
+export const branchRoutes = {
+  /** With `monitor` all of them, and otherwise those to which the caller may connect. */
+  list: route("GET branches", "handler", "list the branches", { response: record({ branches: list(branch) }) }),
+  show: route("GET branches/{branch}", "handler", "show the branch {branch}", { response: branch }),
+  /** A past time restores privileges that were revoked since, so it needs `operate`. */
+  create: route("POST branches/{branch}/create", OPERATE, "create the branch {branch}", {
+    actsLater: true,
+    request: fields({
+      ...{ from: optional(textUpTo(128)), at: textOrNumber, ttl: textOrNumber, files: optional(flag) },
+      ...{ resumeRuns: optional(flag), resumeSchedules: optional(flag) },
+    }),
+    response: branch,
+  }),
+  /** Replaces its contents by the parent's, and ends its sessions. */
+  reset: route("POST branches/{branch}/reset", OPERATE, "reset the branch {branch}", {
+    actsLater: true,
+    request: fields({ at: textOrNumber }),
+    response: branch,
+  }),
+  delete: route("POST branches/{branch}/delete", OPERATE, "delete the branch {branch}"),
+  /** They read a copy of all data, so the caller needs `backup` too. */
+  credentials: route("POST branches/{branch}/credentials", OPERATE, "get the credentials of the branch {branch}", {
+    ...{ effect: "read", actsLater: true },
+    response: record({ user: text, password: text, token: text, accessKey: record({ id: text, secret: text }) }),
+  }),
+};

@@ -1,0 +1,199 @@
+/** `branches` behaves the same on a node in either thread, through an attachment, and on a remote client. */
+// @slow
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import pg from "pg";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type Client, open, start } from "../althing.ts";
+import { Scope } from "../base/scope.ts";
+import { connect } from "../client.ts";
+import { openEngine, saga } from "../saga.ts";
+
+async function directory(scope: Scope): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), "althing-branches-"));
+  scope.defer(() => rm(dir, { recursive: true }));
+  return dir;
+}
+
+const kinds: Readonly<Record<string, (scope: Scope) => Promise<Client>>> = {
+  "in the caller's thread": () => start({ memory: true }),
+  "in its own thread": () => start({ memory: true, thread: true }),
+  attached: async (scope) => await open(`file:${await directory(scope)}`),
+  remote: async (scope) => await connect(scope.own(await start({ memory: true, guestAccess: "all" })).endpoints),
+};
+
+const namesIn = async ({ sql }: Client): Promise<readonly unknown[]> =>
+  (await sql`select name from items order by name`).map((row) => row["name"]);
+
+/** Larger than a file that is stored in its row. */
+const LARGE = "é".repeat(200_000);
+
+describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
+  const scope = new Scope();
+  let main: Client;
+  beforeAll(async () => {
+    main = scope.own(await (kinds[kind] ?? expect.unreachable())(scope));
+    await main.sql`create table items (id serial primary key, name text not null)`;
+    await main.sql`insert into items (name) values ('inherited')`;
+    await main.db.put("key", "inherited");
+    await main.files.createBucket("docs");
+    await main.files.write("docs/large", LARGE);
+  });
+  afterAll(() => scope.close());
+
+  test("gives a branch its parent's rows, keys and files, and keeps their later changes apart", async () => {
+    const [one, two] = [await main.branches.create("one", { ttl: "7d" }), await main.branches.create("two")];
+    await one.sql`insert into items (name) values ('one')`;
+    await one.db.put("key", "one");
+    await one.files.write("docs/large", "one");
+    await two.sql`alter table items add column extra int`;
+    await two.files.write("docs/own", LARGE);
+    expect(await Promise.all([main, one, two].map(namesIn))).toEqual([
+      ["inherited"],
+      ["inherited", "one"],
+      ["inherited"],
+    ]);
+    expect(await Promise.all([main, one, two].map(({ db }) => db.get("key")))).toEqual([
+      "inherited",
+      "one",
+      "inherited",
+    ]);
+    expect(await Promise.all([main, one, two].map(({ files }) => files.text("docs/large")))).toEqual([
+      LARGE,
+      "one",
+      LARGE,
+    ]);
+    expect(await main.files.exists("docs/own")).toBe(false);
+    await expect(one.sql`select extra from items`).rejects.toMatchObject({ code: "42703" });
+    const listed = await main.branches.list();
+    expect(listed).toMatchObject([
+      { name: "one", parent: "main" },
+      { name: "two", expiresMs: null },
+    ]);
+    expect((listed[0]?.expiresMs ?? 0) - (listed[0]?.createdMs ?? 0)).toBe(7 * 86_400_000);
+    await Promise.all([one.delete(), two.delete()]);
+    expect(await main.branches.list()).toEqual([]);
+  });
+
+  test("branches a branch, whose child outlives it", async () => {
+    const parent = await main.branches.create("parent");
+    await parent.sql`insert into items (name) values ('parent')`;
+    const child = await parent.branches.create("child");
+    await parent.delete();
+    expect(await namesIn(child)).toEqual(["inherited", "parent"]);
+    expect(await child.files.text("docs/large")).toBe(LARGE);
+    await child.delete();
+  });
+
+  test("ends the sessions at a reset, after which the same object and credentials reach the new contents", async () => {
+    const branch = await main.branches.create("again");
+    const credentials = await branch.credentials();
+    const session = new pg.Client(branch.pgConfig());
+    const ended = new Promise((resolve) => session.on("error", resolve));
+    await session.connect();
+    await session.query("insert into items (name) values ('discarded')");
+    await branch.db.put("key", "discarded");
+    await branch.files.remove("docs/large");
+    expect(await namesIn(branch)).toEqual(["discarded", "inherited"]);
+    await branch.reset();
+    expect(await ended).toMatchObject({ code: "57P01", message: expect.stringContaining('"again" was reset') });
+    expect(await branch.db.get("key")).toBe("inherited");
+    expect(await branch.files.text("docs/large")).toBe(LARGE);
+    expect(await namesIn(branch)).toEqual(["inherited"]);
+    expect(await branch.credentials()).toEqual(credentials);
+    await using other = await open(credentials.url, { client: { token: credentials.token } });
+    await other.sql`insert into items (name) values ('by URL')`;
+    expect([await namesIn(branch), await namesIn(main)]).toEqual([["by URL", "inherited"], ["inherited"]]);
+    await branch.delete();
+  });
+
+  test("runs sagas, with events, only in the branch", async () => {
+    const branch = await main.branches.create("sagas");
+    const seen = Promise.withResolvers<unknown>();
+    const greet = saga("greet", (ctx, name: string) => ctx.step("greet", () => `hello ${name}`));
+    const watch = saga("watch", { on: { table: "items" } }, async (_, event) => seen.resolve(event));
+    {
+      await using engine = await openEngine(branch, { sagas: [greet, watch] });
+      expect(await (await engine.start(greet, "branch", { id: "only-here" })).result()).toBe("hello branch");
+      await main.sql`update items set name = name`;
+      await branch.sql`insert into items (name) values ('event')`;
+      expect(JSON.stringify(await seen.promise)).toContain('"event"');
+    }
+    const runs = (client: Client) => client.sql`select id from althing.runs where id = 'only-here'`;
+    expect([(await runs(branch)).length, (await runs(main)).length]).toEqual([1, 0]);
+    await branch.delete();
+  });
+
+  test("presigns the branch's file, and not the parent's", async () => {
+    const branch = await main.branches.create("signed");
+    await branch.files.write("docs/large", "of the branch");
+    const url = await branch.files.presign("docs/large");
+    expect(await (await fetch(url)).text()).toBe("of the branch");
+    expect((await fetch(url.replace(/~signed$/, ""))).status).toBe(403);
+    await branch.delete();
+    expect((await fetch(url)).status).toBe(403);
+  });
+
+  test("rejects bad input, kv, and the use of a deleted or closed branch", async () => {
+    const branch = await main.branches.create("taken");
+    const rejected = (call: Promise<unknown>, code: string) => expect(call).rejects.toMatchObject({ code });
+    await rejected(main.branches.create("taken"), "ALREADY_EXISTS");
+    await rejected(main.branches.open("unknown"), "NOT_FOUND");
+    await rejected(main.branches.create("new", { from: "unknown" }), "NOT_FOUND");
+    await rejected(main.branches.create("new", { at: new Date(0) }), "SNAPSHOT_TOO_OLD");
+    for (const name of ["main", "", "a~b", "Upper", "..", 7])
+      await rejected(main.branches.create(name as string), "REQUEST_INVALID");
+    for (const options of [{ ttl: "soon" }, { ttl: null }, { at: new Date(Number.NaN) }, { files: 0 }, { tll: "1d" }])
+      await rejected(main.branches.create("new", options as object), "REQUEST_INVALID");
+    await rejected(branch.kv.put("a", "b"), "ACCESS_DENIED");
+    await rejected(branch.kv.watch("a"), "ACCESS_DENIED");
+    expect((await main.branches.list()).map(({ name }) => name)).toEqual(["taken"]);
+    const other = await main.branches.open("taken");
+    await branch.delete();
+    await rejected(branch.sql`select 1`, "CLOSED");
+    await rejected(other.db.get("key"), "NOT_FOUND");
+    await rejected(other.files.exists("docs/large"), "NOT_FOUND");
+    await expect(other.sql`select 1`).rejects.toThrow(/does not exist/);
+  });
+});
+
+test("open() takes the branch of a directory, which is still there after a restart", async () => {
+  await using scope = new Scope();
+  const url = `file:${await directory(scope)}`;
+  {
+    await using main = await open(url);
+    await (await main.branches.create("kept")).db.put("key", "kept");
+  }
+  await expect(open(`${url}?branch=unknown`)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await expect(open("memory:?branch=kept")).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+  await using branch = await open(`${url}?branch=kept`);
+  await using main = await open(`${url}?branch=main`);
+  expect([await branch.db.get("key"), await main.db.get("key")]).toEqual(["kept", undefined]);
+});
+
+test("a branch that has expired ends its sessions", async () => {
+  await using node = await start({ memory: true });
+  await node.sql`select 1`;
+  const session = new pg.Client((await node.branches.create("brief", { ttl: "3s" })).pgConfig());
+  const ended = new Promise((resolve) => session.on("error", resolve));
+  await session.connect();
+  expect(await ended).toMatchObject({ code: "57P01" });
+  await expect(node.branches.open("brief")).rejects.toMatchObject({ code: "NOT_FOUND" });
+});
+
+test("query threads keep the equal OIDs and catalog versions of branches apart", async () => {
+  let inThread = 0;
+  const observer = { observe: ({ type }: { type: string }) => void (inThread += Number(type === "query-in-thread")) };
+  await using node = await start({ memory: true, limits: { queryThreadsMax: 1 }, observer });
+  await node.sql`select 1`;
+  const clients = [node, await node.branches.create("a"), await node.branches.create("b")];
+  for (const [i, { sql }] of clients.entries()) await sql.exec(`create view v as select ${i} as n`);
+  for (let round = 0; inThread < 2 * clients.length; round++) {
+    expect(round).toBeLessThan(20);
+    for (const [i, { sql }] of clients.entries())
+      expect(await sql`select max(n) as n from v, generate_series(1, 400000) g where md5(g::text) > ''`).toEqual([
+        { n: i },
+      ]);
+  }
+});

@@ -1,0 +1,69 @@
+/**
+ * Creates, lists, resets and deletes branches, for the JSON API and for the application that embeds the node.
+ *
+ * branch-admin/applied-everywhere. A reset or a deletion returns when every node that responds has applied it. So a
+ *     client's next request does not reach the old contents through another node.
+ */
+import { ownCredentials } from "../access/branch-credentials.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import type { BranchAdmin, BranchInfo } from "../api/branch-admin.ts";
+import { AlthingError, isCoreError } from "../base/errors.ts";
+import type { Branch, Branches, BranchId } from "../node/branches/branch.ts";
+import type { QueryPeers } from "../sql/contract/activity.ts";
+
+type Sizes = ReadonlyMap<BranchId, number> | undefined;
+
+/** `access` and `peers` are those of `main`. */
+export function branchAdmin(branches: Branches, access: Authorizer, peers: QueryPeers): BranchAdmin {
+  // Branches are in the directory with the roles.
+  const applyEverywhere = () => peers({ type: "refresh-roles" }, new AbortController().signal);
+  return {
+    list: async () => {
+      await branches.refresh();
+      return await describeBranches(branches);
+    },
+    show: async (name) => infoOf(await branches.find(name), await measure(branches)),
+    create: async (name, { resumeRuns = false, resumeSchedules = false, ...options }, owner) => {
+      const flags = { resumesRuns: resumeRuns, resumesSchedules: resumeSchedules };
+      return infoOf(await branches.create(name, { ...options, ...flags, owner }), new Map());
+    },
+    reset: async (name, options) => {
+      const branch = await branches.reset(name, options);
+      await applyEverywhere();
+      return infoOf(branch, new Map());
+    },
+    delete: async (name) => {
+      await branches.delete(name);
+      await applyEverywhere();
+    },
+    credentials: async (name) => {
+      const inBranch = access.inBranch(await branches.find(name));
+      const own = ownCredentials(inBranch);
+      inBranch.close();
+      if (own !== undefined)
+        return { user: own.user, password: own.password, token: own.token, accessKey: own.accessKey };
+      const reason = "this node does not have the cluster secret yet; retry when it has joined";
+      throw new AlthingError("CONFLICT", `Cannot get the credentials of the branch ${name}: ${reason}`);
+    },
+  };
+}
+
+/** As far as this node knows, without the expired ones. */
+export async function describeBranches(branches: Branches): Promise<readonly BranchInfo[]> {
+  const live = branches.list().filter(({ expiresMs = Number.POSITIVE_INFINITY }) => expiresMs > Date.now());
+  const sizes = live.length === 0 ? undefined : await measure(branches);
+  return live.map((branch) => infoOf(branch, sizes));
+}
+
+const measure = (branches: Branches): Promise<Sizes> =>
+  branches.exclusiveBytes().catch((error: unknown) => {
+    if (!isCoreError(error)) throw error;
+    return undefined;
+  });
+
+function infoOf(branch: Branch, sizes: Sizes): BranchInfo {
+  const { name, parent, createdMs, expiresMs = null, owner = null, hasFiles, resumesRuns, resumesSchedules } = branch;
+  const exclusiveBytes = sizes === undefined ? null : (sizes.get(branch.id) ?? 0);
+  const atMs = Math.floor(Number(branch.at) / 1_000);
+  return { name, parent, atMs, createdMs, expiresMs, owner, hasFiles, resumesRuns, resumesSchedules, exclusiveBytes };
+}
