@@ -10,6 +10,7 @@ import { endOnClosedPipe } from "./closed-pipe.ts";
 import { exitCodes, exitCodesHelp } from "./exit-codes.ts";
 import { defineAudit } from "./grammar/audit.ts";
 import { defineBackup, defineRecover, defineRestore } from "./grammar/backup.ts";
+import { defineBranch } from "./grammar/branch.ts";
 import { defineCert, defineInit } from "./grammar/certs.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
 import { common, oneShot } from "./grammar/command.ts";
@@ -163,6 +164,7 @@ export function createProgram(): Command {
   defineJob(program);
   defineSaga(program);
   defineEvents(program);
+  defineBranch(program);
   defineRing(program);
   program.commandsGroup("Test:");
   defineSim(program);
