@@ -128,16 +128,17 @@ export interface DeferredTypes {
 export class TypeRegistry implements SqlTypes {
   static readonly builtin: TypeRegistry = new TypeRegistry();
 
-  readonly #byOid: Map<number, SqlType>;
+  /** Each DDL statement creates a registry, so these maps have only the types that `#builtin` lacks. */
+  readonly #byOid = new Map<number, SqlType>();
   /** Per schema, by all names: `int4`, `integer`, `_int4`, `int4[]`. Resolving one call does hundreds of lookups. */
   readonly #byName = new Map<string, Map<string, SqlType>>();
+  readonly #builtin: TypeRegistry | undefined;
   #deferred: DeferredTypes | undefined;
 
   /** Shares the types of `builtin`, except for `record`, whose fields may have any type of this registry. */
   constructor(builtin?: TypeRegistry) {
-    this.#byOid = new Map(builtin === undefined ? [] : builtin.#byOid);
+    this.#builtin = builtin;
     if (builtin !== undefined) {
-      this.#byName.set("pg_catalog", new Map(builtin.#byName.get("pg_catalog")));
       this.#addWithArray(recordTypeOf(this));
       return;
     }
@@ -147,7 +148,7 @@ export class TypeRegistry implements SqlTypes {
   }
 
   byOid(oid: number): SqlType | undefined {
-    const found = this.#byOid.get(oid);
+    const found = this.#byOid.get(oid) ?? (this.#builtin && this.#builtin.#byOid.get(oid));
     if (found !== undefined || oid === 0) return found;
     this.#deferred?.addByOid(oid);
     return this.#byOid.get(oid) ?? families().byOid.get(oid);
@@ -155,9 +156,8 @@ export class TypeRegistry implements SqlTypes {
 
   byName(name: string, schema = "pg_catalog"): SqlType | undefined {
     if (schema !== "pg_catalog") this.#buildNamed(name, schema);
-    const names = this.#byName.get(schema);
     // int4[][] is the same type as int4[].
-    const found = names?.get(name) ?? (schema === "pg_catalog" ? families().byName.get(name) : undefined);
+    const found = this.#named(name, schema) ?? (schema === "pg_catalog" ? families().byName.get(name) : undefined);
     if (found !== undefined) return found;
     const oid = oidInSignature(name);
     if (oid !== undefined) return this.byOid(oid);
@@ -167,11 +167,16 @@ export class TypeRegistry implements SqlTypes {
   /** Includes array types and pseudo-types. */
   all(): readonly SqlType[] {
     this.#deferred?.addAll();
-    return [...this.#byOid.values(), ...families().byOid.values()];
+    const own = new Map([...(this.#builtin === undefined ? [] : this.#builtin.#byOid), ...this.#byOid]);
+    return [...own.values(), ...families().byOid.values()];
   }
 
   defer(types: DeferredTypes): void {
     this.#deferred = types;
+  }
+
+  #named(name: string, schema: string): SqlType | undefined {
+    return this.#byName.get(schema)?.get(name) ?? (this.#builtin && this.#builtin.#named(name, schema));
   }
 
   /** Builds the deferred types that the name may stand for. */
@@ -205,7 +210,7 @@ export class TypeRegistry implements SqlTypes {
     const names = namesIn(this.#byName, type.schema);
     for (const name of namesOf(type)) {
       // The table `_a` has priority over the array type of `a`, whichever is built first.
-      if (type.kind !== "array" || (names.get(name)?.kind ?? "array") === "array") names.set(name, type);
+      if (type.kind !== "array" || (this.#named(name, type.schema)?.kind ?? "array") === "array") names.set(name, type);
     }
   }
 }
