@@ -461,7 +461,7 @@ async function objectsAt(
 
 /** Whether two descriptors are equal, although they may have been decoded separately. */
 export const isSameObject = (a: CatalogObject | undefined, b: CatalogObject | undefined): boolean =>
-  a === b || JSON.stringify(a) === JSON.stringify(b);
+  a === b || (a !== undefined && b !== undefined && JSON.stringify(a) === JSON.stringify(b));
 
 const changesTo = (catalog: CatalogVersion, objects: ReadonlyMap<Oid, CatalogObject>): readonly CatalogChange[] => [
   ...[...catalog.objects()].flatMap(({ oid }) => (objects.has(oid) ? [] : { kind: "dropped" as const, oid })),

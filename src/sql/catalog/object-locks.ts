@@ -52,8 +52,11 @@ export class ObjectLocks {
   static of(before: Catalog, after: Catalog, written: Iterable<Oid> = []): ObjectLocks {
     const locks = new ObjectLocks();
     for (const oid of written) if (before.objectOf(oid) !== undefined) locks.#add(lockNameOf(oid), "no-key-update");
-    for (const change of after.changesSince(before))
-      if (!isSameObject(...change)) locks.#addChange(change, before, after);
+    const changes = after.changesSince(before);
+    for (const change of changes) if (!isSameObject(...change)) locks.#addChange(change, before, after);
+    // No other transaction can find a new object before the commit.
+    for (const [old, now] of changes)
+      if (old === undefined && now !== undefined) locks.strengths.delete(lockNameOf(now.oid));
     return locks;
   }
 

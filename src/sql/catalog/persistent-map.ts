@@ -60,6 +60,11 @@ function addDifferences<V>(a: Trie<V>, b: Trie<V>, shift: number, found: Differe
     if (a?.value !== b?.value) found.push([a?.value, b?.value]);
     return found;
   }
+  // New keys are mostly consecutive, so a whole branch is often new.
+  if (a === undefined) {
+    for (const value of addValues(b, [])) found.push([undefined, value]);
+    return found;
+  }
   const before = slotsOf(a, shift);
   const after = slotsOf(b, shift);
   for (let slot = 0; slot < WIDTH; slot++)
