@@ -135,6 +135,27 @@ test("image/nothing-in-doubt: an open large transaction is rolled back, and a pr
   expect(await node.sql`select id from t`).toEqual([{ id: -1 }]);
 });
 
+test("an image has the branches, also one that is not forked yet", async () => {
+  await using original = await open();
+  await original.sql.exec("create table t (id serial primary key)");
+  await original.files.createBucket("uploads");
+  await original.files.write("uploads/large", contents);
+  const used = await original.branches.create("used");
+  for (let n = 0; n < 50; n++) await used.sql`insert into t default values`;
+  await original.branches.create("new");
+  await using node = await open(await original.image());
+  await node.files.remove("uploads/large");
+  for (const [name, id] of [
+    ["used", 51],
+    ["new", 1],
+  ] as const) {
+    const { sql, files } = await node.branches.open(name);
+    await sql.exec("set lock_timeout = '900ms'; alter table t add note text");
+    expect(await sql`insert into t default values returning id`).toEqual([{ id }]);
+    expect(Buffer.compare(await files.bytes("uploads/large"), contents)).toBe(0);
+  }
+});
+
 test("image/current-timestamps: a read of a past time sees the commits before it", async () => {
   await using original = await open();
   await original.sql.exec("create table t (n int); insert into t values (1)");

@@ -11,16 +11,18 @@
  *     from a new image would commit seconds in the future, and a read of a past time would miss those commits.
  */
 import { assert } from "../../base/assert.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { Scope } from "../../base/scope.ts";
 import { STATE_KEY } from "../../coordination/store/checkpoint.ts";
 import { decodeState, encodeState } from "../../coordination/store/store-state.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import type { MemoryDisk } from "../../host/memory-disk.ts";
 import { openMemoryPorts } from "../../host/node-ports.ts";
+import { type BranchKeyspace, MAIN_BRANCH } from "../../node/branches/branch.ts";
 import { AlthingNode } from "../../node/node.ts";
 import { currentPaths } from "../../node/retained-state.ts";
-import type { Keyspace } from "../../node/tablets/keyspace.ts";
+import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { withoutListening } from "../../server/without-ports.ts";
@@ -55,9 +57,7 @@ async function recover(ports: Ports, original: AlthingNode, packageVersion: stri
   const config = { ...original.config, limits: { ...original.config.limits, logRetentionBytes: 0 } };
   await using scope = new Scope();
   const copy = scope.own(await AlthingNode.open(ports, memoryEngineOpener(ports), config, { packageVersion }));
-  assert(original.keyspace !== undefined && copy.keyspace !== undefined, "a node that is embedded holds the state");
-  await endTransactions(copy.keyspace);
-  await settleSql(copy.keyspace.service, original.keyspace.service, ports.clock);
+  await settle(copy, original, ports.clock);
   const { oracle, timestamps } = copy.coordination;
   const last = oracle.takeUnproved(1);
   oracle.close();
@@ -65,12 +65,42 @@ async function recover(ports: Ports, original: AlthingNode, packageVersion: stri
   return last;
 }
 
-/** image/nothing-in-doubt. `resolve` rejects a prepared transaction, and one that has ended meanwhile. */
-async function endTransactions({ admin, service, descriptors }: Keyspace): Promise<void> {
-  // A tablet reports its transactions only when it has a leader, for which a read waits.
-  await inOwnTransaction(service, 0, (reads) =>
-    reads.get(descriptors.map(({ range }) => Uint8Array.of(...range.from, 0))),
+async function settle(
+  { keyspace, branches }: AlthingNode,
+  { branches: originals }: AlthingNode,
+  clock: Clock,
+): Promise<void> {
+  assert(
+    keyspace !== undefined && branches !== undefined && originals !== undefined,
+    "an embedded node holds the state",
   );
+  const keyspaces = [MAIN_BRANCH, ...branches.list().map(({ id }) => id)].map(
+    (id) => [id, branches.keyspaceOf(id)] as const,
+  );
+  // A tablet reports its transactions only when it has a leader, for which a read waits.
+  for (const [, one] of keyspaces) await unlessEnded([one], readEachTablet(one));
+  await endTransactions(keyspace.admin);
+  for (const [id, one] of keyspaces) {
+    if (id !== MAIN_BRANCH && originals.byId(id) === undefined) continue; // it has just been deleted or reset
+    const source = originals.keyspaceOf(id);
+    await unlessEnded([one, source], settleSql(one.service, source.service, clock));
+  }
+}
+
+/** A branch may expire, or be deleted, while the image is taken. */
+function unlessEnded(keyspaces: readonly BranchKeyspace[], work: Promise<unknown>): Promise<unknown> {
+  return work.catch((error: unknown) => {
+    if (!keyspaces.some(({ ended }) => hasCode(ended.reason, "NOT_FOUND"))) throw error;
+  });
+}
+
+function readEachTablet({ service, descriptors }: BranchKeyspace): Promise<unknown> {
+  const keys = descriptors.map(({ range }) => Uint8Array.of(...range.from, 0));
+  return inOwnTransaction(service, 0, (reads) => reads.get(keys));
+}
+
+/** image/nothing-in-doubt. `resolve` rejects a prepared transaction, and one that has ended meanwhile. */
+async function endTransactions(admin: KeyspaceAdmin): Promise<void> {
   const open = await admin.transactions({ limit: Number.MAX_SAFE_INTEGER });
   await Promise.all(open.map(({ transaction }) => admin.resolve(transaction).catch(ignoreOperatingError)));
 }
