@@ -118,7 +118,7 @@ export async function benchImages(args: readonly string[]): Promise<void> {
 function filesOf(system: System, count: number): Readonly<Record<string, string>> {
   return {
     [`${system}/seed.js`]: SEED,
-    [`${system}/vitest.config.js`]: 'export default { test: { globalSetup: "setup.js", testTimeout: 120_000 } };',
+    [`${system}/vitest.config.js`]: 'export default { test: { globalSetup: "setup.js", testTimeout: 0 } };',
     [`${system}/vitest.js`]: 'await import("../node_modules/vitest/vitest.mjs");',
     ...Object.fromEntries(Array.from({ length: count }, (_, i) => [`${system}/${i}.test.js`, TESTS])),
   };
