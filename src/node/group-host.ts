@@ -167,6 +167,11 @@ export class GroupHost {
     return this.#port.registry.replica(group)?.type === "destroyed";
   }
 
+  /** As `GroupRegistry.forgetDestroyed`. */
+  forgetDestroyed(hasEnded: (group: GroupId) => boolean): void {
+    this.#port.registry.forgetDestroyed((group) => !this.#busy.has(group) && hasEnded(group));
+  }
+
   isOpen(group: GroupId): boolean {
     return this.#open.has(group);
   }

@@ -246,7 +246,7 @@ export class AlthingNode {
       }),
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
-    let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
+    let gates: ClusterVersion | undefined; // tablets already run while the rest of the node is opened
     let branches: Branches | undefined;
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
@@ -270,7 +270,7 @@ export class AlthingNode {
       });
       const bounds = () => timeBounds(group, ports.clock);
       const registry = { ...cluster, ports, features, timestamps, timeBounds: bounds, limits: tuning.branches };
-      branches = scope.own(new BranchRegistry(registry));
+      branches = scope.own(new BranchRegistry({ ...registry, isVersionKnown: () => gates?.known !== undefined }));
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, branches, tuning: tuning.files ?? {} };

@@ -16,6 +16,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
 import { branchOf } from "../branch-ids.ts";
 import { nodeKeyNumber, segmentKey, segmentListKey, segmentListSpan } from "../stored-keys.ts";
+import { MAIN_BRANCH } from "../tablet-descriptor.ts";
 import type { TabletHead } from "../tablet-head.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Segment, type SegmentSource } from "./segment.ts";
@@ -104,6 +105,15 @@ export class SegmentStore implements SegmentSource {
   /** The segments that the durable heads of other branches list. */
   usedByOtherBranches(tablet: GroupId): ReadonlySet<number> {
     return new Set([...this.#used].flatMap(([other, ids]) => (branchOf(other) === branchOf(tablet) ? [] : ids)));
+  }
+
+  /** The size of the segments that only branches list. */
+  get branchBytes(): number {
+    const listed = (isMain: boolean): Set<number> =>
+      new Set([...this.#used].flatMap(([tablet, ids]) => ((branchOf(tablet) === MAIN_BRANCH) === isMain ? ids : [])));
+    const forked = listed(false);
+    const own = forked.size === 0 ? forked : forked.difference(listed(true));
+    return own.values().reduce((sum, id) => sum + (this.#stored.get(id) ?? 0), 0);
   }
 
   /** By tablet: the size of the segments that no other branch lists. Each segment counts for one tablet. */

@@ -21,7 +21,12 @@ import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { newSessionId } from "../../database/liveness.ts";
 import { pastTimestamp } from "../../database/past-reads.ts";
 import { branchOf } from "../../keyspace/branch-ids.ts";
-import { encodeDescriptor, type TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import {
+  type BranchId,
+  encodeDescriptor,
+  MAIN_BRANCH,
+  type TabletDescriptor,
+} from "../../keyspace/tablet-descriptor.ts";
 import { type TabletMap, tabletName } from "../../keyspace/tablet-map.ts";
 import { beginFork, branchRemoval, endFork, forkingBranches, phaseOf } from "../../keyspace/tablet-maps.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -33,32 +38,34 @@ import {
   type Branch,
   type Branches,
   type BranchFiles,
-  type BranchId,
   type BranchKeyspace,
   type BranchOptions,
   type BranchState,
-  MAIN_BRANCH,
   MAIN_NAME,
 } from "./branch.ts";
 import { checkName, parseTime, parseTtl } from "./branch-arguments.ts";
 import { BranchRecords, recordWrite, type StoredBranch } from "./branch-records.ts";
 import { BranchSweeper, type BranchSweeperOptions } from "./branch-sweeper.ts";
-import { ForkDriver, tooOld } from "./fork-driver.ts";
+import { diskFull, ForkDriver, tooOld } from "./fork-driver.ts";
 import { cutRanges } from "./inheritance.ts";
 
 export interface BranchLimits {
   readonly branchesMax: number;
   /** No branch is created that would give a node more replicas. */
   readonly tabletsPerNodeMax: number;
+  /** A fork that takes longer is ended. A hold on blobs outlives its node for longer, so no fork completes without. */
+  readonly abandonedMs: number;
 }
 
-export const defaultBranchLimits: BranchLimits = { branchesMax: 200, tabletsPerNodeMax: 10_000 };
+export const defaultBranchLimits: BranchLimits = { branchesMax: 200, tabletsPerNodeMax: 10_000, abandonedMs: 180_000 };
 
 export interface BranchRegistryOptions extends Pick<BranchSweeperOptions, "timeBounds"> {
   readonly ports: Ports;
   readonly directory: Directory;
   readonly settings: ClusterSettings;
   readonly features: FeatureGates;
+  /** False in the first moments of a new cluster. */
+  readonly isVersionKnown: () => boolean;
   readonly timestamps: Timestamps;
   readonly meta: BranchSweeperOptions["meta"] & { readonly members: readonly Member[] };
   readonly keyspace: Keyspace;
@@ -77,6 +84,8 @@ interface Fork {
 }
 
 const USAGE_MS = 2_000;
+const VERSION_MS = 5_000;
+const VERSION_POLL_MS = 5;
 const RETRY_MS = 500;
 /** How long a failed creation tries to find out whether it was published, before it reports an unknown outcome. */
 const DECIDE_MS = 15_000;
@@ -93,7 +102,7 @@ export class BranchRegistry implements Branches {
     this.#options = options;
     this.#limits = { ...defaultBranchLimits, ...options.limits };
     this.#records = new BranchRecords(options.directory);
-    this.#sweeper = new BranchSweeper({ ...options, records: this.#records });
+    this.#sweeper = new BranchSweeper({ ...options, ...this.#limits, records: this.#records });
   }
 
   async close(): Promise<void> {
@@ -158,9 +167,10 @@ export class BranchRegistry implements Branches {
       };
       const bounds = ttlMs === undefined ? undefined : await timeBounds(); // branch-sweeper/majority-clock
       const createdMs = Math.floor(bounds?.latestMs ?? ports.clock.wallMs());
+      const expiresMs = ttlMs === undefined ? undefined : createdMs + ttlMs;
       const record = {
         ...{ name, generation: newSessionId(ports.random), parent: from, parentGeneration: parent?.generation },
-        ...{ createdMs, expiresMs: ttlMs && createdMs + ttlMs, owner, resumesRuns, resumesSchedules },
+        ...{ createdMs, expiresMs, owner, resumesRuns, resumesSchedules },
       };
       return await this.#fork({ parent, at, hasFiles: files && parent?.hasFiles !== false, check, record });
     });
@@ -233,11 +243,10 @@ export class BranchRegistry implements Branches {
 
   /** branches/whole-or-absent */
   async #fork(fork: Fork): Promise<Branch> {
-    const { ports, directory, features, keyspace, timestamps, meta } = this.#options;
+    const { ports, directory, keyspace, timestamps, meta } = this.#options;
     const { parent, hasFiles } = fork;
     const micros = fork.at === undefined ? undefined : parseTime(fork.at, ports.clock.wallMs());
-    if (!features.isActive("branches"))
-      throw refusal("CONFLICT", "the cluster's upgrade is not finalized", "run `althing upgrade finalize`");
+    await this.#requireFeature();
     fork.check();
     const from = parent?.id ?? MAIN_BRANCH;
     if (this.keyspaceOf(from).service.isFull?.() === true) throw diskFull();
@@ -273,6 +282,17 @@ export class BranchRegistry implements Branches {
       if (!hasCode(error, "OUTCOME_UNKNOWN") || phaseOf(directory, id) === "forking") throw error;
       throw refusal("GROUP_NO_LEADER", "the cluster has lost its leader meanwhile", "try again");
     }
+  }
+
+  async #requireFeature(): Promise<void> {
+    const { ports, features, isVersionKnown } = this.#options;
+    for (let waitedMs = 0; !isVersionKnown(); waitedMs += VERSION_POLL_MS) {
+      if (waitedMs >= VERSION_MS) throw refusal("GROUP_NO_LEADER", "the cluster is still starting", "try again");
+      await sleep(ports.clock, VERSION_POLL_MS, this.#closing.signal);
+      this.#closing.signal.throwIfAborted();
+    }
+    if (!features.isActive("branches"))
+      throw refusal("CONFLICT", "the cluster's upgrade is not finalized", "run `althing upgrade finalize`");
   }
 
   async #pastTimestamp(micros: number, parent: Branch | undefined): Promise<Timestamp> {
@@ -353,8 +373,6 @@ function ignored(error: unknown): undefined {
 
 const refusal = (code: ConstructorParameters<typeof AlthingError>[0], reason: string, next: string): AlthingError =>
   new AlthingError(code, reason, { details: { next } });
-
-const diskFull = (): AlthingError => refusal("DISK_FULL", "the disk of a node is full", "free space on it");
 
 const quoted = (name: unknown): string => JSON.stringify(String(name).slice(0, 64));
 

@@ -20,10 +20,10 @@ export interface BranchSweeperOptions {
   readonly records: BranchRecords;
   readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
   readonly timeBounds: () => Promise<TimeBounds | undefined>;
+  /** A fork that takes longer is ended. */
+  readonly abandonedMs: number;
 }
 
-/** Shorter than a hold on blobs outlives its node, so no fork completes without its hold. */
-export const ABANDONED_MS = 180_000;
 /** The bounds of the time between two checks while anything is due later. */
 const CHECK_MS_MIN = 200;
 const CHECK_MS_MAX = 60_000;
@@ -52,13 +52,13 @@ export class BranchSweeper {
   }
 
   #schedule(): void {
-    const { ports, directory, records, meta } = this.#options;
+    const { ports, directory, records, meta, abandonedMs } = this.#options;
     if (!meta.isReadyLeader) return;
     const [nowMs, wallMs] = [ports.clock.monotonicMs(), ports.clock.wallMs() + this.#skewMs];
     this.#forksSeenMs = new Map(forkingBranches(directory).map((id) => [id, this.#forksSeenMs.get(id) ?? nowMs]));
     const delays = [
       ...records.all.flatMap(({ expiresMs }) => (expiresMs === undefined ? [] : [expiresMs - wallMs])),
-      ...this.#forksSeenMs.values().map((seenMs) => seenMs + ABANDONED_MS - nowMs),
+      ...this.#forksSeenMs.values().map((seenMs) => seenMs + abandonedMs - nowMs),
       ...(this.#leftovers().length > 0 ? [0] : []),
     ];
     if (delays.length > 0) this.#task.wake(Math.max(CHECK_MS_MIN, Math.min(CHECK_MS_MAX, ...delays)));
@@ -72,11 +72,11 @@ export class BranchSweeper {
   }
 
   async #step(signal: AbortSignal): Promise<StepResult> {
-    const { ports, directory, meta } = this.#options;
+    const { ports, directory, meta, abandonedMs } = this.#options;
     if (!meta.isReadyLeader) return "idle";
     await this.#expire(signal);
     for (const [branch, seenMs] of this.#forksSeenMs) {
-      const update = ports.clock.monotonicMs() - seenMs >= ABANDONED_MS ? endFork(directory, branch) : undefined;
+      const update = ports.clock.monotonicMs() - seenMs >= abandonedMs ? endFork(directory, branch) : undefined;
       if (update !== undefined) await directory.update(update, { signal });
     }
     const names = this.#leftovers().slice(0, DIRECTORY_CHANGES_MAX);

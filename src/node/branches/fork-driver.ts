@@ -8,7 +8,7 @@
  *     and could not elect a leader (replicas/never-empty).
  */
 import { backoffMs } from "../../base/backoff.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -85,7 +85,6 @@ export class ForkDriver {
         signal.throwIfAborted();
       }
       if (failed[0] === undefined) break;
-      if (this.#cause?.code === "DISK_FULL") throw new AlthingError("DISK_FULL", "the disk of a node is full");
       if (clock.monotonicMs() - progressMs > STALLED_MS) {
         const why = `tablet ${failed[0].parent.tablet} is unavailable, or a transaction in it has no outcome yet`;
         throw new AlthingError("GROUP_NO_LEADER", why, { cause: this.#cause, details: { next: "try again later" } });
@@ -153,17 +152,21 @@ export class ForkDriver {
     const { calls, clock } = this.#options;
     const { members } = request.configuration;
     const [needed, stop] = [majority(members.length), new AbortController()];
-    let [forked, isTooOld] = [0, false];
+    let forked = 0;
+    let refusal: AlthingError | undefined;
     let grace: ReturnType<Clock["timer"]> | undefined;
     const options = { timeoutMs: FORK_MS, signal: stop.signal };
     const ask = async ({ id }: Member): Promise<void> => {
-      const response = await forkCalls.call(calls, id, request, options).catch(this.#noteFailure);
-      isTooOld ||= response === "too-old";
+      const response = await forkCalls.call(calls, id, request, options).catch((error: unknown) => {
+        if (hasCode(error, "DISK_FULL")) refusal = diskFull();
+        this.#noteFailure(error);
+      });
+      if (response === "too-old") refusal = tooOld();
       if (response === "forked" && ++forked === needed) grace = clock.timer(STRAGGLER_MS, () => stop.abort());
     };
     await Promise.all(members.map(ask));
     grace?.cancel();
-    if (forked < needed && isTooOld) throw tooOld();
+    if (forked < needed && refusal !== undefined) throw refusal;
     return forked >= needed;
   }
 
@@ -181,9 +184,14 @@ export class ForkDriver {
 
   readonly #noteFailure = (error: unknown): undefined => {
     if (!(error instanceof AlthingError)) throw error;
-    if (this.#cause?.code !== "DISK_FULL") this.#cause = error;
+    this.#cause = error;
   };
 }
+
+export const diskFull = (): AlthingError =>
+  new AlthingError("DISK_FULL", "the disk of a node is full", {
+    details: { next: "free space, for example by deleting branches" },
+  });
 
 export const tooOld = (): AlthingError =>
   new AlthingError("SNAPSHOT_TOO_OLD", "the time is older than the history of the parent", {

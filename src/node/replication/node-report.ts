@@ -50,16 +50,14 @@ const VERSION = 1;
 export function reportReplicas(
   services: readonly TabletService[],
   incarnation: Incarnation,
-): Pick<NodeReport, "intact" | "led" | "dataBytes"> {
+): Pick<NodeReport, "intact" | "led"> {
   const intact: GroupId[] = [];
   const led: LeaderReport[] = [];
-  let dataBytes = 0;
   for (const { replica, load } of services) {
     const { tablet, group, store } = replica;
     if (!store.isReady) continue;
     const { configuration, damaged, commit, term, peers, nodeId: self } = group.status();
     const bytes = Math.max(0, Math.round(store.sizeBytes));
-    dataBytes += bytes;
     const own = configuration.members.find(({ id }) => id === self);
     if (!damaged && own?.role === "voter" && own.incarnation === incarnation) intact.push(tablet);
     if (!group.isReadyLeader) continue;
@@ -71,7 +69,7 @@ export function reportReplicas(
     });
     led.push({ tablet, term, bytes, work: Math.round(load.work.sustained), members });
   }
-  return { intact, led, dataBytes };
+  return { intact, led };
 }
 
 const leaderReport = c.struct<LeaderReport>({

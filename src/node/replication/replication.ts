@@ -175,12 +175,12 @@ export class Replication {
       files.slotCopies(),
       files.state(),
     ]);
-    const { intact, led, dataBytes } = reportReplicas(keyspace.services, runtime.identity.incarnation);
+    const { intact, led } = reportReplicas(keyspace.services, runtime.identity.incarnation);
     const { disks } = files.local;
     const { relayed } = runtime.peers;
     return {
       freeBytes: Math.min(Math.floor(diskBytes + keyspace.reusableBytes), Number.MAX_SAFE_INTEGER),
-      dataBytes: dataBytes + (disks[0]?.blobBytes ?? bytes),
+      dataBytes: keyspace.rowBytes + (disks[0]?.blobBytes ?? bytes),
       reserveBytes: runtime.config.limits.diskReserveBytes,
       ...{ condition: this.#condition, blobBytes: bytes, garbageBytes },
       ...{ intact, led, blobs, disks },

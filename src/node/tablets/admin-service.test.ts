@@ -21,6 +21,7 @@ import {
   placeTablet,
   TabletMap,
 } from "../../keyspace/tablet-map.ts";
+import { TabletMaps } from "../../keyspace/tablet-maps.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { nodeRecord } from "../placement/node-records.ts";
@@ -83,7 +84,7 @@ class Cluster {
     };
     this.admin = new AdminService({
       directory: this.directory,
-      map: () => this.map,
+      maps: () => TabletMaps.from(this.directory),
       nodes: () => this.members,
       calls: new TabletCallClient({ calls, clock, leaderOf: () => undefined }),
       clock,

@@ -247,6 +247,7 @@ export class Keyspace {
       compaction: compactionLimitsFor(config.limits.dirtyBytesMax),
       map: maps,
       isMergedAway: (tablet) => this.#isMergedAway(tablet),
+      isBranchGone: (tablet) => phaseOf(directory, branchOf(tablet)) === "gone",
       serve: (replica) => {
         const own = this.runtimeOf(branchOf(replica.tablet)); // branch-runtime/own-tablets
         return new TabletService(replica, { ...shared, map: own.map, link: own.link, recoveries: own.recoveries });
@@ -438,6 +439,14 @@ export class Keyspace {
   /** Free space inside the tablets' file. */
   get reusableBytes(): number {
     return this.#engine.readable?.reusableBytes() ?? 0;
+  }
+
+  /** An estimate of the size of the rows on this node. What branches share counts once. */
+  get rowBytes(): number {
+    let bytes = this.#engine.readable?.segments.branchBytes ?? 0;
+    for (const { tablet, store } of this.#replicas.open)
+      if (store.isReady) bytes += branchOf(tablet) === MAIN_BRANCH ? store.sizeBytes : store.memtableBytes;
+    return Math.round(bytes);
   }
 
   /** Of main, as are `descriptors`, `replicasAt` and `tabletCount`. */

@@ -91,6 +91,7 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
   readonly map: () => KnownTablets;
   /** Whether the tablet was merged away or its branch is gone, according to the directory as this node knows it. */
   readonly isMergedAway: (tablet: GroupId) => boolean;
+  readonly isBranchGone: (tablet: GroupId) => boolean;
   readonly serve: (replica: TabletReplica) => Service;
   /** replicas/other-verified. Calls with equal `check` share one reading. Undefined: that node cannot tell. */
   readonly verify: (node: NodeId, tablet: GroupId, check: number) => Promise<CopyState | undefined>;
@@ -312,6 +313,9 @@ export class TabletReplicas<Service extends ReplicaService> {
       if ((known.descriptorOf(tablet) ?? known.parentOf(tablet))?.change !== undefined) replica?.group.hurry();
       else if (this.#isSettled(tablet)) this.#unsettled.delete(tablet);
     }
+    const { isBranchGone } = this.#options;
+    if (unsettled.some(isBranchGone))
+      host.forgetDestroyed((tablet) => isBranchGone(tablet) && !this.#leftovers.has(tablet));
   }
 
   /** replicas/one-at-a-time: together they need one write of the list of groups. */
