@@ -16,6 +16,7 @@ import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
+import { forkMutants } from "./forks.ts";
 import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
@@ -59,10 +60,10 @@ import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { sqlSagaMutants } from "./sql-sagas.ts";
-import { tmHttpMutants } from "./tm-http.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { tmMutants } from "./tm.ts";
+import { tmHttpMutants } from "./tm-http.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
 import { upgradeMutants } from "./upgrades.ts";
@@ -94,6 +95,7 @@ export const mutants: readonly Mutant[] = [
   ...livenessMutants,
   ...nodeMutants,
   ...scaleMutants,
+  ...forkMutants,
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,

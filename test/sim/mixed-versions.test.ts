@@ -3,10 +3,11 @@
  * processes: `upgrade.test.ts`.
  */
 import { describe, expect, test, vi } from "vitest";
-import { hasCode } from "../../src/base/errors.ts";
+import { hasCode, messageOf } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";
 import { AlarmType } from "../../src/coordination/messages.ts";
 import { StoreSpace } from "../../src/group/snapshots/store-space.ts";
+import { branchesOf } from "./lib/branch-stories.ts";
 import { MixedCluster, OLD_VERSION } from "./lib/mixed-builds.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
@@ -84,6 +85,22 @@ test("a cluster that was held at version 1 opens with the new build, and is fina
     expect(await finalize(cluster, 1)).toEqual({ from: 1, to: NEWEST });
     expect(await cluster.writeNewFormat(1)).toBe(true);
     expect(Number(await query(cluster, 2, "select n from t"))).toBe(7);
+  });
+});
+
+test("a branch needs the finalized upgrade, and has the rows that the old build wrote", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const create = () =>
+      cluster.at(3, async ({ node }) => {
+        const branches = branchesOf(node);
+        return await branches.create("one").then(({ id }) => branches.keyspaceOf(id).database.get("a"), messageOf);
+      });
+    await cluster.at(1, async ({ node }) => await node.keyspace?.database.put("a", 7));
+    expect(await create()).toMatch("the cluster's upgrade is not finalized; nothing was changed");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    expect(await create()).toBe(7);
   });
 });
 

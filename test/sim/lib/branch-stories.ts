@@ -2,7 +2,8 @@
 import { assert } from "../../../src/base/assert.ts";
 import type { Database } from "../../../src/database/database.ts";
 import { branchOf } from "../../../src/keyspace/branch-ids.ts";
-import { type Branches, MAIN_BRANCH, MAIN_NAME } from "../../../src/node/branches/branch.ts";
+import { MAIN_BRANCH } from "../../../src/keyspace/tablet-descriptor.ts";
+import { type Branches, MAIN_NAME } from "../../../src/node/branches/branch.ts";
 import type { AlthingNode } from "../../../src/node/node.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { KeyspaceNode } from "./keyspace-scenario.ts";

@@ -26,7 +26,7 @@ import { encodeKey } from "../../../src/database/database-key.ts";
 import { decodeValue, jsonValues } from "../../../src/database/value-codec.ts";
 import { rangesOverlap } from "../../../src/keyspace/key-range.ts";
 import { AlthingNode } from "../../../src/node/node.ts";
-import type { Keyspace, KeyspaceTuning } from "../../../src/node/tablets/keyspace.ts";
+import type { Keyspace } from "../../../src/node/tablets/keyspace.ts";
 import type { TabletReplica } from "../../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../../src/ports/ports.ts";
 import { deposingFaultKinds, type FaultKind } from "../../../src/sim/faults/faults.ts";
@@ -81,7 +81,7 @@ export interface KeyspaceRunOptions
   /** Operations in random order, or an operator with a plan. */
   readonly operations?: readonly Operation[] | ((client: SimClient<KeyspaceNode>) => Promise<void>);
   readonly faults?: Scenario<KeyspaceNode>["faults"] | readonly FaultKind[];
-  readonly tuning?: KeyspaceTuning;
+  readonly tuning?: Parameters<typeof AlthingNode.open>[3];
   readonly awakeGroupsMax?: number;
   readonly writeBufferRowsMax?: number;
   /** Leaders have leases, and clients read what a node can serve immediately. */
@@ -249,7 +249,7 @@ export function keyspaceScenario(
         .map((group) => group.status().configuration)
         .flatMap((configuration) => [incomingVoters(configuration), configuration.outgoing])
         .filter((voters) => voters.length > 0),
-      ...running.flatMap(({ keyspace }) => keyspace.descriptors.map(({ replicas }) => replicas)),
+      ...running.flatMap(({ keyspace }) => keyspace.maps.descriptors.map(({ replicas }) => replicas)),
     ],
     faults: isKinds(options.faults)
       ? {
@@ -601,7 +601,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
 /** The replicas that the directory wants on this node; undefined for each one that is missing. */
 function declaredHere(keyspace: Keyspace, number: number): readonly (TabletReplica | undefined)[] {
   const here = new Map([...keyspace.replicas].map((replica) => [replica.tablet, replica]));
-  return keyspace.descriptors
+  return keyspace.maps.descriptors
     .filter(({ replicas }) => replicas.includes(nodeId(number)))
     .map(({ tablet }) => here.get(tablet));
 }
