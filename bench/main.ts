@@ -61,6 +61,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchStart } = await import("./start.ts");
     await benchStart(args);
   },
+  branches: async (args) => {
+    const { benchBranches } = await import("./branches.ts");
+    await benchBranches(args);
+  },
   images: async (args) => {
     const { benchImages } = await import("./images.ts");
     await benchImages(args);

@@ -84,7 +84,7 @@ async function isReady(output: Readable): Promise<boolean> {
   return false;
 }
 
-function allocatedBytes(directory: string): number {
+export function allocatedBytes(directory: string): number {
   const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
   return names.reduce((sum, name) => sum + statSync(join(directory, name)).blocks * 512, 0);
 }
