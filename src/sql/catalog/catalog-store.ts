@@ -34,16 +34,16 @@ import { type FeatureGates, featureVersions, supportedVersions } from "../../con
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
+import { readAtOnce } from "../storage/read-at-once.ts";
 import { CATALOG_STORAGE, CHUNK_STORAGES, storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
-import { readAtOnce } from "../storage/read-at-once.ts";
 import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
-import { FIRST_OID, partsOf, PUBLIC_SCHEMA } from "./descriptor-parts.ts";
+import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
 import { changedOids } from "./version-log.ts";
 
