@@ -430,7 +430,7 @@ type Pages = AsyncIterable<readonly Row[]>;
 
 /** Loads a catalog without a session. `scan` must read one snapshot. undefined: the database does not exist. */
 export async function catalogIn(scan: (range: KeyRange) => Pages, name: string): Promise<CatalogVersion | undefined> {
-  const database = (await databasesIn(scan(databaseRange(CLUSTER)))).find((one) => one.name === name);
+  const database = (await databasesAt(scan)).find((one) => one.name === name);
   return database && new CatalogVersion(0, await objectsIn(scan(databaseRange(database.oid))));
 }
 
@@ -492,3 +492,6 @@ export function storageIdsOf(object: CatalogObject): ReadonlySet<number> {
 function ignoreConflict(error: unknown): undefined {
   if (!hasState(error, "40001")) throw error;
 }
+
+export const databasesAt = (scan: (range: KeyRange) => Pages): Promise<readonly SqlDatabase[]> =>
+  databasesIn(scan(databaseRange(CLUSTER)));

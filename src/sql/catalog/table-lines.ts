@@ -12,7 +12,7 @@ import { Budget, ESCAPES_PER_CHARACTER, LONG_WORK } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
-import { RowLoader } from "../storage/large-values.ts";
+import { type ChunkSource, RowLoader } from "../storage/large-values.ts";
 import { storageOfKey, tableRange } from "../storage/row-keys.ts";
 import type { StoredValues } from "../storage/statement-reads.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
@@ -24,7 +24,7 @@ import { defaultValueSettings } from "../values/value-environment.ts";
 import { sizeOf } from "../values/value-size.ts";
 import { catalogIn } from "./catalog-store.ts";
 import { descendantsOf } from "./partitions.ts";
-import type { Table } from "./relation.ts";
+import type { Column, Table } from "./relation.ts";
 
 /** Added to the size of a row, in which values of a fixed size count as 0. */
 const SMALL_ROW_BYTES = 4_096;
@@ -50,9 +50,9 @@ export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" 
  * `name`: `orders`, `shop.orders` or `database.shop.orders`, unquoted. Undefined: it is a view, which has no stored
  * rows. Fails with NOT_FOUND or REQUEST_INVALID.
  */
-export async function tableLines({ scan, ...ports }: TablePorts, name: string): Promise<TableLines | undefined> {
+export async function tableLines(ports: TablePorts, name: string): Promise<TableLines | undefined> {
   const [own = "", schema = "public", database = "althing", ...more] = name.split(".").reverse();
-  const catalog = more.length > 0 ? undefined : await catalogIn(scan, database);
+  const catalog = more.length > 0 ? undefined : await catalogIn(ports.scan, database);
   const table = catalog?.relation(own, [schema]);
   if (catalog === undefined || table === undefined) {
     const reason = `the database ${database} has no table ${schema}.${own}`;
@@ -74,8 +74,26 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     );
   const { types } = catalog;
   const tables = [table, ...descendantsOf(catalog, table)];
+  const source = storedRowSource(ports, types);
+  const formatters = new Map<number, Formatter>();
+  const formatterOf = (storage: number): Formatter => {
+    const stored = tables.find(({ rows }) => rows.storage === storage) ?? table;
+    const formatter = newFormatter(columnsOf(table, stored, types), source);
+    formatters.set(storage, formatter);
+    return formatter;
+  };
+  return {
+    ranges: tables.map(({ rows }) => tableRange(rows.storage)),
+    lineOf: (stored, key) => (formatters.get(storageOfKey(key)) ?? formatterOf(storageOfKey(key)))(stored),
+  };
+}
+
+type RowSource = ChunkSource & { readonly environment: SqlEnvironment };
+
+/** For decoding and formatting stored rows, in UTC. */
+export function storedRowSource({ scan, timeZones, random, kernels }: TablePorts, types: SqlTypes): RowSource {
   const environment: SqlEnvironment = {
-    ...ports,
+    ...{ timeZones, random, kernels },
     types,
     budget: new Budget(),
     settings: defaultValueSettings,
@@ -92,18 +110,13 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     for await (const page of scan(range)) chunks.push(...page.map(([, chunk]) => chunk));
     return chunks;
   };
-  const source = { reads: { get }, environment };
-  const formatters = new Map<number, Formatter>();
-  const formatterOf = (storage: number): Formatter => {
-    const stored = tables.find(({ rows }) => rows.storage === storage) ?? table;
-    const formatter = newFormatter(columnsOf(table, stored, types), source);
-    formatters.set(storage, formatter);
-    return formatter;
-  };
-  return {
-    ranges: tables.map(({ rows }) => tableRange(rows.storage)),
-    lineOf: (stored, key) => (formatters.get(storageOfKey(key)) ?? formatterOf(storageOfKey(key)))(stored),
-  };
+  return { reads: { get }, environment };
+}
+
+export function storedColumnOf(column: Column, types: SqlTypes): StoredColumn {
+  const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
+  const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
+  return { id: column.number, type, missing };
 }
 
 type Formatter = (stored: Uint8Array) => MaybePromise<string>;
@@ -117,17 +130,12 @@ interface LineColumn extends StoredColumn {
 /** A partition may have the columns of its parent in another order. */
 function columnsOf(named: Table, stored: Table, types: SqlTypes): readonly LineColumn[] {
   return stored.columns.map((column) => {
-    const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
-    const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
     const position = named.columns.findIndex(({ name }) => name === column.name);
-    return { id: column.number, type, missing, prefix: `${JSON.stringify(column.name)}:`, position };
+    return { ...storedColumnOf(column, types), prefix: `${JSON.stringify(column.name)}:`, position };
   });
 }
 
-function newFormatter(
-  columns: readonly LineColumn[],
-  source: Parameters<RowLoader["values"]>[1] & { readonly environment: SqlEnvironment },
-): Formatter {
+function newFormatter(columns: readonly LineColumn[], source: RowSource): Formatter {
   const { environment } = source;
   const loader = new RowLoader(columns, environment.types);
   const format = (values: readonly SqlValue[]): string => {

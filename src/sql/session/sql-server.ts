@@ -21,6 +21,7 @@ import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
+import type { DiffSource } from "../diff/database-diff.ts";
 import { LogLanes } from "../dml/rewrite-log.ts";
 import { refreshSessions, respond } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
@@ -145,6 +146,12 @@ export class LocalSqlServer implements SqlServer {
 
   open(options: SqlSessionOptions): Promise<SqlSession> {
     return this.#open(options);
+  }
+
+  /** For `diff/database-diff.ts`. */
+  async diffSource(): Promise<DiffSource> {
+    await this.#whenReady();
+    return { transactions: this.#services.transactions, open: (options) => this.#open(options) };
   }
 
   async openForJob(options: SqlSessionOptions): Promise<JobSession> {

@@ -14,7 +14,7 @@ const CODES: Readonly<Record<string, string>> = { ndistinct: "d", dependencies: 
 const statisticsOf = (catalog: Catalog): readonly ExtendedStatistics[] =>
   catalog.tables().flatMap(({ extendedStatistics = [] }) => extendedStatistics);
 
-function definition({ catalog, execution }: SystemCall, oid: Oid, isWhole: boolean): string | null {
+export function statisticsDefinition({ catalog, execution }: SystemCall, oid: Oid, isWhole: boolean): string | null {
   const statistics = statisticsOf(catalog).find((it) => it.oid === oid);
   const table = catalog.tableOf(statistics?.table ?? 0);
   if (statistics === undefined || table === undefined) return null;
@@ -41,7 +41,9 @@ export const extendedStatisticsPart: SystemPart = {
     pg_description: (catalog) => statisticsOf(catalog).flatMap((it) => descriptionRows("pg_statistic_ext", it)),
   },
   functions: [
-    systemFunction("pg_get_statisticsobjdef(oid) text", (call, oid: Oid) => definition(call, oid, true)),
-    systemFunction("pg_get_statisticsobjdef_columns(oid) text", (call, oid: Oid) => definition(call, oid, false)),
+    systemFunction("pg_get_statisticsobjdef(oid) text", (call, oid: Oid) => statisticsDefinition(call, oid, true)),
+    systemFunction("pg_get_statisticsobjdef_columns(oid) text", (call, oid: Oid) =>
+      statisticsDefinition(call, oid, false),
+    ),
   ],
 };

@@ -97,6 +97,11 @@ function routineOf({ catalog }: SystemCall, oid: Oid): Routine | undefined {
   return object?.kind === "routine" ? object : undefined;
 }
 
+export function settingText(name: string, value: string): string {
+  const items = name === "search_path" ? (value === '""' ? [""] : schemasOf(value)) : [value];
+  return `SET ${quoteIdentifier(name)} TO ${items.map(stringLiteral).join(", ")}`;
+}
+
 function attributesText(routine: Routine): string {
   const words = [
     routine.volatility !== "volatile" && routine.volatility.toUpperCase(),
@@ -107,14 +112,11 @@ function attributesText(routine: Routine): string {
     routine.cost !== 100 && `COST ${routine.cost}`,
     routine.rows > 0 && routine.rows !== 1000 && `ROWS ${routine.rows}`,
   ].filter((word) => word !== false);
-  const settings = routine.settings.map(([name, value]) => {
-    const items = name === "search_path" ? (value === '""' ? [""] : schemasOf(value)) : [value];
-    return ` SET ${quoteIdentifier(name)} TO ${items.map(stringLiteral).join(", ")}\n`;
-  });
+  const settings = routine.settings.map(([name, value]) => ` ${settingText(name, value)}\n`);
   return (words.length === 0 ? "" : ` ${words.join(" ")}\n`) + settings.join("");
 }
 
-function definitionText(call: SystemCall, oid: Oid): string | undefined {
+export function routineDefinition(call: SystemCall, oid: Oid): string | undefined {
   const [routine, row] = [routineOf(call, oid), call.first("pg_proc", "oid", oid)];
   if (routine === undefined || row === undefined) return undefined;
   const { routineKind, source, name } = routine;
@@ -209,7 +211,7 @@ export const routinePart: SystemPart = {
   },
   filters: { "information_schema.routines": isListed, "information_schema.parameters": isListed },
   functions: [
-    systemFunction("pg_get_functiondef(oid) text", definitionText),
+    systemFunction("pg_get_functiondef(oid) text", routineDefinition),
     systemFunction("pg_get_function_sqlbody(oid) text", (call, oid: Oid) => {
       const routine = routineOf(call, oid);
       return routine && standardBodyText(definitionOptions(call.execution), routine, planBodyStatement);

@@ -88,7 +88,7 @@ class StatementRows implements SystemCall {
 
 const statements = new WeakMap<SessionExecution, StatementRows>();
 
-function callOf(execution: SessionExecution): StatementRows {
+export function callOf(execution: SessionExecution): StatementRows {
   return statements.getOrInsertComputed(execution, () => new StatementRows(execution));
 }
 

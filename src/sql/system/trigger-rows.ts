@@ -89,7 +89,7 @@ function actionText({ plan }: DefinitionOptions, { routine, arguments: given }: 
   return `EXECUTE FUNCTION ${name}(${given.map(stringLiteral).join(", ")})`;
 }
 
-function triggerText(options: DefinitionOptions, placed: PlacedTrigger): string {
+export function triggerText(options: DefinitionOptions, placed: PlacedTrigger): string {
   const { relation, trigger } = placed;
   const { constraint, oldTable, newTable } = trigger;
   const { plan, isPretty } = options;

@@ -56,7 +56,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["feed"],
     ["system"],
     ["utility"],
-    ["routines"],
+    ["routines", "diff"],
     ["session"],
   ],
   node: [
