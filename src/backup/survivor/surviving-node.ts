@@ -30,9 +30,11 @@ import { findDamage } from "../../group/recovery.ts";
 import { GroupReplica } from "../../group/replica.ts";
 import { hasCompleteSnapshot } from "../../group/snapshots/snapshot-transfer.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
+import { branchOf } from "../../keyspace/branch-ids.ts";
 import { openWithoutConversion } from "../../keyspace/format-14.ts";
 import { EVERY_KEY, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
+import { MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
 import { TabletMap } from "../../keyspace/tablet-map.ts";
 import { type Identity, openStoppedDirectory } from "../../node/data-directory.ts";
 import { NO_PROMISES, type ReplicaRecord, readReplicas } from "../../node/group-registry.ts";
@@ -115,6 +117,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
     usedBytes += engine.size().usedBytes;
     const share = new SharedEngine(engine);
     for (const { tablet } of share.tablets()) {
+      if (branchOf(tablet) !== MAIN_BRANCH) continue; // a recovery has no branches, like a restore
       const replica = replicas?.get(tablet);
       if (replica?.type === "destroyed") continue; // only its rows are left
       const isOutdated = sources[0]?.replicas?.get(tablet)?.type === "destroyed";
