@@ -57,7 +57,10 @@ export function branchContents(shared: EncodingStore, main: Database, branch: Da
     },
     discard: (contents) => shared.discard(contents),
     pendingBytes: () => new Map(),
-    settle: (contents, outcome) => shared.settle(contents, outcome),
+    settle: (contents, outcome) => {
+      shared.settle(contents, outcome);
+      if (contents.some(({ type }) => type === "blobs")) shared.requestAudit(); // it measures the branch's space
+    },
     requestAudit: () => shared.requestAudit(),
   };
 }

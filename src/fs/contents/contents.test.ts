@@ -15,6 +15,7 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import { EncryptedContents } from "../encryption/encrypted-contents.ts";
 import { BLOBS_PER_REQUEST, type BlobNodes, type BlobPlacement } from "./blob-nodes.ts";
+import { BRANCH_HOLD } from "../upkeep/holds.ts";
 import { BodyBuffers } from "./body-buffers.ts";
 import { FIRST_RUN, holeOf, partsOf, RUN_BLOBS } from "./content-blobs.ts";
 import type { Content, ContentWriter } from "./content-store.ts";
@@ -108,9 +109,11 @@ let nodes: MemoryNodes;
 let clock: ManualClock;
 let contents: ReplicatedContents;
 let holds: () => Promise<readonly string[]>;
+const branches = { hasBranches: false, holdsBeforeDeletion: (): Promise<readonly string[]> => holds() };
 
 beforeEach(() => {
   holds = async () => [];
+  branches.hasBranches = false;
   owners = ids.slice(0, 3);
   nodes = new MemoryNodes();
   clock = new ManualClock();
@@ -134,6 +137,7 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
     bodies,
     uploadBytesMax,
     holds: () => holds(),
+    branches,
     blobBytes: BLOB_BYTES,
   });
 }
@@ -475,6 +479,23 @@ describe("ContentStore.release()", () => {
     holds = async () => ["tuesday"];
     await clock.advance(60_000);
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
+  });
+
+  it("blob-hold/new-branch: a branch of a past time keeps the blobs that an earlier hold has retained", async () => {
+    const content = await written(20_000);
+    holds = async () => ["monday"];
+    contents.release([content]);
+    await clock.advance(60_000);
+    holds = async () => [`${BRANCH_HOLD}1`];
+    await clock.advance(60_000);
+    // branch-blob/listed-after-holds: this node learns of the branch only now
+    holds = async () => {
+      branches.hasBranches = true;
+      return [];
+    };
+    await clock.advance(60_000);
+    expect(nodes.counts).toEqual([3, 3, 3, 0]);
+    expect([contents.releases.bytes, contents.releases.takeMissed(() => false)]).toEqual([0, true]);
   });
 
   it("counts pending bytes by bucket and age until they are deleted", async () => {

@@ -5,7 +5,14 @@ import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { BlobIds, SESSION_MS } from "./blob-ids.ts";
 import { FIRST_RUN, RUN_BLOBS } from "./content-blobs.ts";
-import { beginSession, liveSessions, requireSession, sessionCount } from "./sessions.ts";
+import {
+  beginSession,
+  endJoinedSessions,
+  joinSession,
+  liveSessions,
+  requireSession,
+  sessionCount,
+} from "./sessions.ts";
 
 let cluster: MemoryCluster;
 let nowMs: number;
@@ -31,6 +38,22 @@ describe("sessions", () => {
     expect(await live()).toEqual(new Set([b, next]));
     expect(a).not.toBe(next);
     expect(await cluster.until(sessionCount(cluster.db))).toBe(3);
+  });
+
+  it("blob-session/joined: a branch commits blobs of a live session, and none after an audit has found it ended", async () => {
+    const branch = new MemoryCluster();
+    const both = async <T>(work: Promise<T>): Promise<T> =>
+      (await Promise.all([cluster.until(work), branch.until(work)]))[0];
+    const commit = (session: number): Promise<void> =>
+      both(branch.db.transaction((tx) => requireSession(tx, [session])));
+    const [joined, late] = [await begin(1), await begin(2)];
+    await both(joinSession(branch.db, cluster.db, joined));
+    await both(endJoinedSessions(branch.db, cluster.db));
+    await commit(joined);
+    for (const node of [1, 2]) await begin(node);
+    await both(endJoinedSessions(branch.db, cluster.db));
+    await expect(commit(joined)).rejects.toMatchObject({ code: "SESSION_EXPIRED" });
+    await expect(both(joinSession(branch.db, cluster.db, late))).rejects.toMatchObject({ code: "SESSION_EXPIRED" });
   });
 
   it("blob-session/read-by-commit: a transaction that names blobs of an ended session fails, also if it has begun before the end", async () => {

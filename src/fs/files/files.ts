@@ -391,7 +391,7 @@ export class Files {
       await this.stat(path, options);
       return true;
     } catch (error) {
-      if (hasCode(error, "NOT_FOUND")) return false;
+      if (hasCode(error, "NOT_FOUND") && error.details["reason"] !== "no-such-branch") return false;
       throw error;
     }
   }

@@ -9,6 +9,7 @@ import { FIRST_RUN, RUN_BLOBS } from "../contents/content-blobs.ts";
 import { CopyFetcher, QUEUE_MAX } from "../contents/copy-fetcher.ts";
 import { audit } from "./audit.ts";
 import { BYTES, blob, ids, UpkeepWorld, WRITER } from "./testing/upkeep-world.ts";
+import { BRANCH_HOLD } from "./holds.ts";
 
 let world: UpkeepWorld;
 
@@ -492,4 +493,31 @@ it("blob-upkeep/lost: a damaged blob is not lost while a node with a copy does n
   world.silent.add(2);
   for (let i = 0; i < 2; i++) await world.untilAudited();
   expect(await world.site(1).upkeep.state()).toMatchObject({ damaged: 1, lost: 0 });
+});
+
+it("blob-hold/new-branch: deletes no garbage while a branch is created, however long it has waited", async () => {
+  await world.put(1, blob(2));
+  world.holds = ["monday"];
+  await world.untilAudited();
+  world.holds = [`${BRANCH_HOLD}1`];
+  await world.untilAudited();
+  expect(world.placesOf(blob(2))).toEqual([1]);
+});
+
+it("branch-blob/revival: a new branch voids the scan, and the wait of earlier garbage", async () => {
+  await world.put(1, blob(2));
+  world.branches.isScanCurrent = false;
+  await world.untilAudited();
+  expect(world.placesOf(blob(2))).toEqual([1]);
+  world.branches.isScanCurrent = true;
+  world.holds = ["monday"];
+  await world.untilAudited();
+  // The branch had the blob for a while, and Tuesday's hold is for its snapshots of that time.
+  world.branches.revivals++;
+  world.holds = ["tuesday"];
+  await world.untilAudited();
+  expect(world.placesOf(blob(2))).toEqual([1]);
+  world.holds = [];
+  await world.untilAudited();
+  expect(world.placesOf(blob(2))).toEqual([]);
 });

@@ -85,8 +85,9 @@ export async function dropSlots(
     const names: string[] = [];
     const query = "SELECT slot_name::text FROM pg_catalog.pg_replication_slots WHERE database = current_database()";
     for await (const result of session.query(query)) {
-      while (result.type === "rows" && result.end === undefined)
-        for (const [name] of (await result.next()) ?? []) names.push(name as string); // the column is text
+      if (result.type !== "rows") continue;
+      for (let rows = await result.next(); rows !== undefined; rows = await result.next())
+        for (const [name] of rows) names.push(name as string); // the column is text
     }
     for (const name of names) {
       if (!(await isWanted())) return;

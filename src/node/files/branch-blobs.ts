@@ -23,10 +23,12 @@ import type { PlannedBucket } from "../../fs/erasure/erasure-plan.ts";
 import type { BucketPolicy } from "../../fs/erasure/shard-nodes.ts";
 import { codedBuckets } from "../../fs/objects/bucket-references.ts";
 import { references } from "../../fs/objects/references.ts";
+import { ExclusiveBlobs } from "../../fs/upkeep/exclusive-blobs.ts";
 import { type FileHistory, newTimestamp } from "../../fs/upkeep/file-history.ts";
 import type { AuditedBranches } from "../../fs/upkeep/upkeep.ts";
+import type { BranchId } from "../../keyspace/tablet-descriptor.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { type BranchId, type Branches, type BranchKeyspace, MAIN_NAME } from "../branches/branch.ts";
+import { type Branches, type BranchKeyspace, MAIN_NAME } from "../branches/branch.ts";
 
 export interface BranchBlobsOptions {
   readonly branches: Pick<Branches, "list" | "byId" | "refresh" | "onChange" | "keyspaceOf">;
@@ -35,12 +37,15 @@ export interface BranchBlobsOptions {
   /** That of `main`. */
   readonly database: Database;
   readonly ports: Pick<Ports, "clock" | "random">;
+  readonly blobBytes: number;
 }
 
 /** Methods fail as transactions do. */
 export class BranchBlobs implements SharedWithBranches, AuditedBranches {
   deletions = 0;
   revivals = 0;
+  /** As of the last complete scan. */
+  exclusiveBytes: ReadonlyMap<BranchId, number> = new Map();
   readonly close: () => void;
   readonly #options: BranchBlobsOptions;
   #known: ReadonlySet<BranchId> = new Set();
@@ -88,10 +93,12 @@ export class BranchBlobs implements SharedWithBranches, AuditedBranches {
   async *references(): AsyncGenerator<readonly Extent[], void, undefined> {
     const { database, branches, ports } = this.#options;
     const failures: unknown[] = [];
+    const exclusive = this.hasBranches ? new ExclusiveBlobs<BranchId>(this.#options.blobBytes) : undefined;
     let scannedAt: number | undefined;
     try {
       for await (const page of references(forLongReads(database, ports), ports.clock)) {
         this.#mainScannedAt = scannedAt ??= await newTimestamp(database);
+        exclusive?.add(undefined, page);
         yield page;
       }
     } catch (error) {
@@ -103,12 +110,16 @@ export class BranchBlobs implements SharedWithBranches, AuditedBranches {
       try {
         const branch = this.#databaseOf(id);
         await endJoinedSessions(branch, database);
-        yield* references(forLongReads(branch, ports), ports.clock);
+        for await (const page of references(forLongReads(branch, ports), ports.clock)) {
+          exclusive?.add(id, page);
+          yield page;
+        }
       } catch (error) {
         if (branches.byId(id) !== undefined) failures.push(error);
       }
     }
     if (failures.length > 0) throw failures[0];
+    this.exclusiveBytes = exclusive?.bytesByBranch() ?? new Map();
   }
 
   /** blob-session/fence, in every keyspace. */

@@ -34,6 +34,7 @@ import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
 import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
+import type { BranchId } from "../../keyspace/tablet-descriptor.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -43,7 +44,7 @@ import type { NodeRuntime } from "../node-runtime.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
-import { BranchBlobs, type BranchBlobsOptions, fileRows } from "./branch-blobs.ts";
+import { BranchBlobs, fileRows } from "./branch-blobs.ts";
 import type { BlobDirectories } from "./disks/blob-disk.ts";
 import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
@@ -62,16 +63,6 @@ export interface FilesTuning extends ObjectStoreTuning {
   readonly sessions?: SessionTuning;
 }
 
-const NO_BRANCHES: BranchBlobsOptions["branches"] = {
-  list: () => [],
-  byId: () => undefined,
-  refresh: () => Promise.resolve(),
-  onChange: () => () => undefined,
-  keyspaceOf: () => {
-    throw new Error("there are no branches");
-  },
-};
-
 /** A disk of 10 TB takes two weeks. */
 const SCRUB_BYTES_PER_SECOND: number = 8 * 1024 * 1024;
 
@@ -85,7 +76,7 @@ export interface NodeFilesOptions {
   readonly calls: PeerCalls;
   readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
-  readonly branches: Branches | undefined;
+  readonly branches: Branches;
   readonly tuning: FilesTuning;
   /** The size and the free space of the cluster. */
   readonly capacity: () => Promise<Capacity>;
@@ -108,6 +99,7 @@ export class NodeFiles implements BlobExport, KeyspaceFiles {
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
   readonly #options: NodeFilesOptions;
+  readonly #branches: BranchBlobs;
   readonly #upkeep: Upkeep;
   readonly #erasure: NodeErasure;
   readonly #reporter: FilesReporter;
@@ -170,8 +162,9 @@ export class NodeFiles implements BlobExport, KeyspaceFiles {
     const isReachable = (node: NodeId): boolean => node === self || isConnected(node);
     const history = this.#openHistory(() => placement.allNodes.find(isReachable) === self);
     const branches = scope.own(
-      new BranchBlobs({ branches: options.branches ?? NO_BRANCHES, database, ports, history, holds: holdIds }),
+      new BranchBlobs({ branches: options.branches, blobBytes, database, ports, history, holds: holdIds }),
     );
+    this.#branches = branches;
     const parts = { ports, database, branches, local, nodes, placement, blobBytes };
     const erasure = nodeErasure({ ...tuning.erasure, ...parts, contents: (): ReplicatedContents => contents });
     this.#erasure = erasure;
@@ -266,7 +259,7 @@ export class NodeFiles implements BlobExport, KeyspaceFiles {
       knownMs = historyMs();
     };
     this.#scope.defer(directory.onChange(onChange));
-    branches?.useFiles({ hold: (_parent, past) => history.holdForBranch(past) });
+    branches.useFiles({ hold: (_parent, past) => history.holdForBranch(past) });
     return this.#scope.own(history);
   }
 
@@ -295,6 +288,11 @@ export class NodeFiles implements BlobExport, KeyspaceFiles {
     files.objects.removeGarbage();
     files.inodes.sessions.watch(); // frees the locks and the open files of the parent's mounts
     return files;
+  }
+
+  /** The file contents that only one branch references, in one copy, as of this node's last audit. */
+  get exclusiveBytes(): ReadonlyMap<BranchId, number> {
+    return this.#branches.exclusiveBytes;
   }
 
   /** The state of the replicas on this node. */

@@ -14,9 +14,11 @@ import { type ErasureLayout, shardCount } from "../../../src/fs/erasure/shard-la
 import { erasureOf } from "../../../src/fs/files/bucket-erasure.ts";
 import { storedRows } from "../../../src/fs/namespace/transaction-rows.ts";
 import { REFERENCING, UPLOADS } from "../../../src/fs/objects/object-keys.ts";
+import type { ObjectStore } from "../../../src/fs/objects/object-store.ts";
 import { RowReferences } from "../../../src/fs/objects/row-references.ts";
 import type { Tuple } from "../../../src/keyspace/tuple.ts";
-import type { FilesTuning } from "../../../src/node/files/node-files.ts";
+import type { BranchKeyspace } from "../../../src/node/branches/branch.ts";
+import type { FilesTuning, KeyspaceFiles } from "../../../src/node/files/node-files.ts";
 import type { ObservedEvent } from "../../../src/ports/observer.ts";
 import type { Fault } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
@@ -26,6 +28,7 @@ import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import { type BlobId, blobIdText } from "../../../src/storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../../src/storage/blobs/blob-index.ts";
 import type { StoredBlobs } from "../../../src/storage/blobs/blob-store.ts";
+import { branchesOf } from "./branch-stories.ts";
 import { type FilesNode, startNode } from "./files-scenario.ts";
 
 export const BUCKET = "coded";
@@ -61,10 +64,25 @@ async function partsIn(bytes: AsyncIterable<Uint8Array>): Promise<readonly Uint8
   return parts;
 }
 
+const branchFiles = new WeakMap<BranchKeyspace, KeyspaceFiles>();
+
+export async function objectsOf({ node, files }: FilesNode, branch: string | undefined): Promise<ObjectStore> {
+  if (branch === undefined) return files.objects;
+  const branches = branchesOf(node);
+  const keyspace = branches.keyspaceOf((await branches.find(branch)).id);
+  return branchFiles.getOrInsertComputed(keyspace, () => {
+    const opened = files.ofBranch(keyspace);
+    keyspace.ended.addEventListener("abort", () => void opened.close(), { once: true });
+    return opened;
+  }).objects;
+}
+
 export class ErasureCluster {
   readonly client: SimClient<FilesNode>;
   /** The number of further losses that every watched blob must survive at every moment. */
   promised = 0;
+  /** The branch in which files are stored, read and removed. Undefined: main. */
+  branch: string | undefined;
   /** Nodes whose disks do not count for `survives`. */
   readonly gone: Set<number> = new Set();
   /** The number of restarts of all nodes so far. */
@@ -185,7 +203,8 @@ export class ErasureCluster {
       let blobs: readonly BlobId[] = [];
       await this.until(
         "a file is stored",
-        async ({ objects }) => {
+        async (node) => {
+          const objects = await objectsOf(node, this.branch);
           const writer = objects.contents.write();
           await writer.write(bytesOf(size));
           const content = await writer.finish();
@@ -205,14 +224,15 @@ export class ErasureCluster {
     const sizes = [...this.#files.keys()];
     if (!isHeld) this.#files.clear();
     for (const size of sizes)
-      await this.until("a file is deleted", async ({ objects }) => {
-        await objects.delete({ bucket: BUCKET, key: `größe/${size}` });
+      await this.until("a file is deleted", async (node) => {
+        await (await objectsOf(node, this.branch)).delete({ bucket: BUCKET, key: `größe/${size}` });
       });
   }
 
   /** Reads all watched files, also as a backup does. Only an unreachable node may delay that. */
   readAll(at?: number): Promise<void> {
-    const read = async ({ objects, files }: FilesNode): Promise<void> => {
+    const read = async (node: FilesNode): Promise<void> => {
+      const [objects, { files }] = [await objectsOf(node, this.branch), node];
       for (const size of this.#files.keys()) {
         const { content } = await objects.get({ bucket: BUCKET, key: `größe/${size}` });
         const whole = await partsIn(objects.contents.read(content, 0, size));
@@ -259,10 +279,16 @@ export class ErasureCluster {
 }
 
 /** `node blob tag`. From a scan of all rows, so it does not share the walk through the folders of a bucket. */
-async function wantedPieces({ database, files }: FilesNode, layout: ErasureLayout | null): Promise<Set<string>> {
+async function wantedPieces({ node, database, files }: FilesNode, layout: ErasureLayout | null): Promise<Set<string>> {
   const blobs = new Map<string, { readonly id: BlobId; readonly isCoded: boolean }>();
   const references = new RowReferences();
-  for await (const [key, value] of database.withValues(storedRows).scan<Tuple>(REFERENCING)) {
+  const branches = branchesOf(node);
+  await branches.refresh();
+  const databases = [database, ...branches.list().map(({ id }) => branches.keyspaceOf(id).database)];
+  const scans = databases.map((one) =>
+    Array.fromAsync(one.withValues(storedRows, "reserved").scan<Tuple>(REFERENCING)),
+  );
+  for (const [key, value] of (await Promise.all(scans)).flat()) {
     for (const { id, to } of blobsIn(references.of(key, value).extents)) {
       const isCoded = key[1] !== UPLOADS[1] && to >= CODED_BYTES_MIN;
       if (isHole(id)) continue;

@@ -49,6 +49,10 @@ export class UpkeepWorld {
   lagging = new Set<number>();
   reading: readonly number[] = [];
   holds: readonly string[] = [];
+  readonly branches = {
+    ...{ deletions: 0, revivals: 0, isScanCurrent: true },
+    holdsBeforeDeletion: (): Promise<readonly string[]> => Promise.resolve(this.holds),
+  };
   duringScan: () => Promise<void> = async () => undefined;
   duringSessionCount: () => Promise<void> = async () => undefined;
   duringSweep: () => Promise<unknown> = async () => undefined;
@@ -150,6 +154,7 @@ function start(world: UpkeepWorld, self: NodeId, one: Site): void {
     },
     isConnected: (node) => !world.silent.has(node),
     losses: () => 0,
+    branches: world.branches,
     store: async () => one.blobs.store,
     absentDisks: () => one.absentDisks,
     fetcher: one.fetcher,
