@@ -34,6 +34,7 @@ import { NodeRandom } from "./host/node-random.ts";
 import { type WaitOptions, withDeadline } from "./ports/deadline.ts";
 
 export type { BranchInfo } from "./api/branch-admin.ts";
+export type { BranchDiff, DiffProgress } from "./api/branch-diff.ts";
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";

@@ -1,5 +1,6 @@
 /** The administration of branches, as the routes, an embedded node and the clients share it. Types only. */
 import type { BranchSecrets } from "../access/branch-name.ts";
+import type { DiffRequest, DiffState } from "./branch-diff.ts";
 
 /** Times are in milliseconds since 1970. */
 export interface BranchInfo {
@@ -38,10 +39,11 @@ export interface NewBranch {
 /** What the routes do, for a node's handlers and for the application that embeds it. */
 export interface BranchAdmin {
   list(): Promise<readonly BranchInfo[]>;
-  /** Fails with NOT_FOUND, as do the last three. */
+  /** Fails with NOT_FOUND, as do the last four. */
   show(name: string): Promise<BranchInfo>;
   create(name: string, options: NewBranch, owner?: string): Promise<BranchInfo>;
   reset(name: string, options: Pick<NewBranch, "at">): Promise<BranchInfo>;
   delete(name: string): Promise<void>;
   credentials(name: string): Promise<BranchSecrets>;
+  diff(request: DiffRequest): Promise<DiffState>;
 }

@@ -2,6 +2,7 @@
 
 import { auditRoutes } from "./audit.ts";
 import { backupRoutes } from "./backups.ts";
+import { branchDiffRoutes } from "./branch-diff.ts";
 import { branchRoutes } from "./branches.ts";
 import { clusterRoutes } from "./cluster.ts";
 import {
@@ -44,6 +45,7 @@ export const apiRoutes = {
   events: eventRoutes,
   backups: backupRoutes,
   branches: branchRoutes,
+  branchDiff: branchDiffRoutes,
   audit: auditRoutes,
   users: userRoutes,
   roles: roleRoutes,

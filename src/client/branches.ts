@@ -4,6 +4,7 @@ import type { BranchAdmin, NewBranch } from "../api/branch-admin.ts";
 import { AlthingError } from "../base/errors.ts";
 import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "../ports/deadline.ts";
+import { awaitDiff } from "./branch-diff.ts";
 import type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client-api.ts";
 import { clock } from "./clock.ts";
 import { KvClient } from "./etcd/key-value.ts";
@@ -55,6 +56,13 @@ export class ClientBranches {
       list: async (options = {}) => {
         checkKnownOptions("list the branches", options, waitOptionNames);
         return await this.#call("list the branches", options, (admin) => admin.list());
+      },
+      diff: async (from, to, options = {}) => {
+        for (const name of [from, to]) if (name !== "main") actionOn("compare", name);
+        const action = `compare ${from} with ${to}`;
+        checkKnownOptions(action, options, ["onProgress", ...waitOptionNames]);
+        const { onProgress } = options;
+        return await this.#call(action, options, (admin, signal) => awaitDiff(admin, from, to, { onProgress, signal }));
       },
     };
   }

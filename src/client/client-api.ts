@@ -1,5 +1,6 @@
 /** The object that `open()` and `connect()` return, and its branches. Types only. */
 import type { BranchInfo, NewBranch } from "../api/branch-admin.ts";
+import type { BranchDiff, DiffProgress } from "../api/branch-diff.ts";
 import type { Database } from "../database/database-api.ts";
 import type { Sql } from "../database/sql-api.ts";
 import type { FileApi } from "../fs/files/files.ts";
@@ -47,6 +48,15 @@ export interface Branches {
   open(name: string, options?: WaitOptions): Promise<Branch>;
   /** Sorted by name, without `main`. */
   list(options?: WaitOptions): Promise<readonly BranchInfo[]>;
+  /**
+   * What turns `from` into `to`, either of which may be `main`. It reads all their rows, and calls `onProgress` about
+   * once a second. Fails with NOT_FOUND. On a cluster it needs the permission `backup`.
+   */
+  diff(
+    from: string,
+    to: string,
+    options?: WaitOptions & { readonly onProgress?: (progress: DiffProgress) => void },
+  ): Promise<BranchDiff>;
 }
 
 /**

@@ -25,5 +25,7 @@ export function remoteBranchAdmin(
     reset: (branch, options) => call((api, routes) => api.call(routes.reset, { ...options, branch })),
     delete: async (branch) => void (await call((api, routes) => api.call(routes.delete, { branch }))),
     credentials: (branch) => call((api, routes) => api.call(routes.credentials, { branch })),
+    diff: (request) =>
+      call(async (api) => await api.call((await import("../api/branch-diff.ts")).branchDiffRoutes.diff, request)),
   };
 }

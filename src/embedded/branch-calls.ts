@@ -39,7 +39,7 @@ export function adminOver(send: SendAdminCall, signal: AbortSignal | undefined):
       send({ name, args }, signal === undefined ? {} : { signal }) as ReturnType<BranchAdmin[Name]>; // `callBranchAdmin` returns it
   return {
     ...{ list: method("list"), show: method("show"), create: method("create") },
-    ...{ reset: method("reset"), delete: method("delete"), credentials: method("credentials") },
+    ...{ reset: method("reset"), delete: method("delete"), credentials: method("credentials"), diff: method("diff") },
   };
 }
 

@@ -14,7 +14,7 @@ import type { QueryPeers } from "../sql/contract/activity.ts";
 type Sizes = ReadonlyMap<BranchId, number> | undefined;
 
 /** `access` and `peers` are those of `main`. */
-export function branchAdmin(branches: Branches, access: Authorizer, peers: QueryPeers): BranchAdmin {
+export function branchAdmin(branches: Branches, access: Authorizer, peers: QueryPeers): Omit<BranchAdmin, "diff"> {
   // Branches are in the directory with the roles.
   const applyEverywhere = () => peers({ type: "refresh-roles" }, new AbortController().signal);
   return {

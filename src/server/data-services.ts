@@ -23,6 +23,7 @@ import type { QueryPeers } from "../sql/contract/activity.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import { activityCalls } from "./activity-calls.ts";
 import { branchAdmin } from "./branch-admin.ts";
+import { BranchDiffs } from "./branch-diffs.ts";
 import { type BranchServices, openSql, type SharedParts, startServices, stopServices } from "./branch-services.ts";
 import { OpenBranches } from "./open-branches.ts";
 import { engineSizes, sqlBudget } from "./sql-budget.ts";
@@ -112,11 +113,12 @@ export function dataServices(scope: Scope, node: AlthingNode, options: DataOptio
   const main = startServices(shared, parts, sql);
   scope.defer(() => stopServices(main));
   const open = scope.own(new OpenBranches({ shared, main, branches, files, calls, peersOf }));
+  const diffs = scope.own(new BranchDiffs(open, ports));
   const destinations = { sql: () => sql.restorer(), buckets: files.objects };
   return {
     ...{ ...main, keyspace, replication, scrub, store, sqlCounts, catalogLeaseCounts },
     branches: open,
-    branchAdmin: branchAdmin(branches, access, queryPeers),
+    branchAdmin: { ...branchAdmin(branches, access, queryPeers), diff: (request) => diffs.poll(request) },
     runWaiters: new RunWaiters(),
     auditLogs: new ClusterAudit({ audit: node.audit, calls, nodes }),
     settings: node.coordination.settings,

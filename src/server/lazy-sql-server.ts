@@ -5,6 +5,7 @@ import type { RelationOutline } from "../sql/contract/outline.ts";
 import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
+import type { DiffSource } from "../sql/diff/database-diff.ts";
 import type { LocalSqlServer } from "../sql/session/sql-server.ts";
 import type { SqlError } from "../sql/sql-error.ts";
 
@@ -56,6 +57,10 @@ export class LazySqlServer implements SqlServer {
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {
     return await (await this.#load()).open(options);
+  }
+
+  async diffSource(): Promise<DiffSource> {
+    return await (await this.#load()).diffSource();
   }
 
   async openForJob(options: SqlSessionOptions): Promise<JobSession> {

@@ -16,6 +16,7 @@ import type { NodeEvents } from "../node/events/node-events.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { tabletHandlers } from "../protocols/api/admin-routes.ts";
 import { type ApiHandlers, JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
+import { branchDiffHandlers } from "../protocols/api/branch-diff-routes.ts";
 import { branchHandlers } from "../protocols/api/branch-routes.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import {
@@ -202,6 +203,7 @@ type DataFamily =
   | "sessions"
   | "backups"
   | "branches"
+  | "branchDiff"
   | "events"
   | "jobSql"
   | "keyPage"
@@ -293,6 +295,7 @@ function keyspaceApi(port: Port, services: DataServices, parts: ApiParts): Proto
     sessions: sessionHandlers(sessions),
     backups: backupHandlers(services.backups, access),
     branches: branchHandlers(services.branchAdmin, access),
+    branchDiff: branchDiffHandlers(services.branchAdmin),
     jobSql: jobSql.handlers(),
     keyPage: keyPageHandlers(services.store, access),
   };

@@ -17,7 +17,11 @@ type CreateFlags = ClientOptions & Omit<NewBranch, "at" | "ttl"> & { readonly at
 const TIMEOUT_MS = 30_000;
 
 /** `?branch=` in the endpoints selects the data of other commands. Branches belong to the cluster. */
-function adminClient(context: CommandContext, options: ClientOptions, endpoints = endpointsOf(context, options)) {
+export function adminClient(
+  context: CommandContext,
+  options: ClientOptions,
+  endpoints: Endpoints = endpointsOf(context, options),
+): ApiClient {
   const credentials = { ...endpoints.credentials, branch: undefined };
   const timeoutMs = options.timeout ?? TIMEOUT_MS;
   return new ApiClient(endpoints.urls, { timeoutMs, signal: context.signal, credentials });

@@ -30,6 +30,13 @@ export function defineBranch(program: Command): void {
     .argument("<name>", NAME)
     .addHelpText("after", "\nFor example: env $(althing branch env pr-142) node app.js")
     .action(oneShot(async () => (await commands()).env));
+  clientCommand(branch.command("diff"))
+    .description(
+      "print the SQL that turns one branch's schema into another's, and count the rows and files that differ",
+    )
+    .argument("<from>", "a branch, or main")
+    .argument("<to>", "a branch, or main")
+    .action(oneShot(async () => (await import("../commands/branch-diff.ts")).diff));
   clientCommand(branch.command("reset"))
     .description("discard the branch's changes, and copy its parent again; its credentials stay valid")
     .argument("<name>", NAME)

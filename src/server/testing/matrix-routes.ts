@@ -134,6 +134,7 @@ export const rows: Readonly<Record<string, Row>> = {
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     branches: "tenant", // it omits what the principal may not see
     "branches/{}": "reader",
+    "branch-diff": ["administrator", undefined, "branch-diff?from=none&to=main&id=1"],
     scrub: "reader",
     "events/subscriptions": "tenant", // it omits what the principal may not read
     "events/webhooks": "administrator",

@@ -114,7 +114,9 @@ function typeItem(p: ItemPrinter, type: UserType): SchemaItem {
   const alter = ({ parts: before }: SchemaItem): readonly string[] | undefined =>
     before === undefined || listed(before).some((field, i) => field !== listed(parts)[i])
       ? undefined
-      : listed(parts).slice(before.size).map((field) => `ALTER TYPE ${name} ADD ATTRIBUTE ${field}`);
+      : listed(parts)
+          .slice(before.size)
+          .map((field) => `ALTER TYPE ${name} ADD ATTRIBUTE ${field}`);
   return { ...item(`(${listed(parts).join(", ")})`, JSON.stringify(fields)), parts, alter };
 }
 

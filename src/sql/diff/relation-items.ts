@@ -16,6 +16,7 @@ import { constraintText, indexText } from "../definitions/table-definitions.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { statisticsDefinition } from "../system/extended-statistics-rows.ts";
 import { triggerText } from "../system/trigger-rows.ts";
+import { isComposite } from "../values/record-type.ts";
 import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import { commentOn, flag, type ItemPrinter, idOf, parametersOf, roleName, setting, shapeOf } from "./item-printer.ts";
 import type { ItemId, SchemaItem } from "./schema-item.ts";
@@ -146,9 +147,11 @@ function conversion(column: string, from: SqlType, to: SqlType, target: string):
   const [source, base] = [baseTypeOf(from), baseTypeOf(to)];
   const isSame = source.oid === base.oid && base.schema === "pg_catalog";
   if (isSame || base.category === "S" || areRelatedTypes(source, base)) return "";
-  if (source.fields !== undefined && base.fields !== undefined) {
+  if (isComposite(source) && isComposite(base)) {
     const old = new Set(source.fields.map(({ name }) => name));
-    const values = base.fields.map(({ name }) => (old.has(name) ? `(${column}).${quoteIdentifier(name)}::text` : "NULL"));
+    const values = base.fields.map(({ name }) =>
+      old.has(name) ? `(${column}).${quoteIdentifier(name)}::text` : "NULL",
+    );
     return ` USING CASE WHEN ${column}::text IS NOT NULL THEN ROW(${values.join(", ")})::${target} END`;
   }
   const isDirect = source.category === "S" || [source.category, base.category].sort().join("") === "BN";

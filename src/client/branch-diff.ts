@@ -1,0 +1,23 @@
+/** The client's side of branch-diff/polled. */
+import type { BranchAdmin } from "../api/branch-admin.ts";
+import type { BranchDiff, DiffProgress } from "../api/branch-diff.ts";
+
+export interface DiffOptions {
+  /** Called about once a second. */
+  readonly onProgress?: ((progress: DiffProgress) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export async function awaitDiff(
+  admin: Pick<BranchAdmin, "diff">,
+  from: string,
+  to: string,
+  { onProgress, signal }: DiffOptions,
+): Promise<BranchDiff> {
+  for (const id = crypto.randomUUID(); ;) {
+    signal?.throwIfAborted();
+    const { progress, result } = await admin.diff({ from, to, id });
+    onProgress?.(progress);
+    if (result !== null) return result;
+  }
+}
