@@ -124,7 +124,7 @@ export class GroupRegistry {
     await this.#change(group, { ...replica, promises: NO_PROMISES });
   }
 
-  /** Drops the promises to groups that have ended on all nodes, so that the file does not grow. The next write saves that. */
+  /** Drops the promises to groups that have ended on all nodes. The next write saves that. */
   forgetDestroyed(hasEnded: (group: GroupId) => boolean): void {
     for (const [group, { type }] of this.#replicas)
       if (type === "destroyed" && hasEnded(group)) this.#replicas.delete(group);

@@ -46,6 +46,7 @@ const FORK_MS = 15_000;
 const STRAGGLER_MS = 2_000;
 const LEADERS_MS = 3_000;
 const CONCURRENT_MAX = 64;
+const LEADER_POLLS = { initialDelayMs: 1, maxDelayMs: 20 };
 const BACKOFF = { initialDelayMs: 20, maxDelayMs: 500 };
 
 interface Piece {
@@ -175,9 +176,9 @@ export class ForkDriver {
     const { clock, tabletCalls } = this.#options;
     const untilMs = clock.monotonicMs() + LEADERS_MS;
     for (const { tablet, replicas } of forks) {
-      for (let pauseMs = 1; clock.monotonicMs() < untilMs && !signal.aborted; pauseMs = Math.min(2 * pauseMs, 20)) {
+      for (let polls = 1; clock.monotonicMs() < untilMs && !signal.aborted; polls++) {
         if ((await tabletCalls.call(replicas, { type: "info", tablet }, LEADERS_MS / 6)) !== undefined) break;
-        await sleep(clock, pauseMs, signal);
+        await sleep(clock, backoffMs(LEADER_POLLS, polls), signal);
       }
     }
   }

@@ -7,8 +7,8 @@
  * fork/settled-first. The leader waits for every undecided write at or below the timestamp, and accepts no more
  *     (closed-timestamp/settled). So a transaction is in all tablets of the branch or in none.
  * fork/caught-up. A replica forks only after it has applied and saved all that was committed by then.
- * fork/same-past. A replica refuses if a range was cleared or merged in since the leader settled it, or if its horizon
- *     has passed the timestamp. Its snapshot could then differ from that of the other replicas.
+ * fork/same-past. A replica rejects the fork if a range was cleared or merged in since the leader settled it, or if its
+ *     horizon has passed the timestamp. Its snapshot could then differ from that of the other replicas.
  * fork/first-state-only. A node writes a fork only while it knows nothing else of the new tablet. Once it has the
  *     descriptor, a leader may send it the state instead.
  */

@@ -424,7 +424,8 @@ export class Keyspace {
         name: "row-garbage",
         hasReason: () => space.hasGarbage,
         whileRaised: (members) => {
-          if (!members.some((id) => this.#main.fullNodes.isReachable(Number(id)))) return; // a stopped node frees nothing
+          // A stopped node frees nothing.
+          if (!members.some((id) => this.#main.fullNodes.isReachable(Number(id)))) return;
           for (const { gc } of this.#runtimes.values()) gc.expedite();
           this.#gcWorker.expedite();
         },
