@@ -1,8 +1,9 @@
-/** The Data page: etcd keys, leases and locks, tablets, and transactions that are blocked or in doubt. */
+/** The Data page: etcd keys, leases and locks, tablets, branches, and transactions that are blocked or in doubt. */
 import type { JSX } from "preact";
 import { Tabs } from "../components/basics.tsx";
 import { useObservable } from "../data/observable.ts";
 import { hrefOf, route } from "../data/route.ts";
+import { Branches } from "./branches.tsx";
 import { InDoubt } from "./in-doubt.tsx";
 import { Keys } from "./keys.tsx";
 import { Leases } from "./leases.tsx";
@@ -19,6 +20,7 @@ const views: readonly {
   { name: "leases", title: "Leases and locks", render: () => <Leases /> },
   { name: "tablets", title: "Tablets", render: () => <Tablets /> },
   { name: "replication", title: "Replication", render: () => <Replication /> },
+  { name: "branches", title: "Branches", render: () => <Branches /> },
   { name: "transactions", title: "Transactions", render: () => <Transactions /> },
   { name: "in-doubt", title: "In doubt", render: (rest) => <InDoubt rest={rest} /> },
 ];
