@@ -369,8 +369,11 @@ export class Authenticator {
     const key = users?.accessKey(stored);
     const serial = users?.keySerial(stored);
     if (key === undefined || serial === undefined) return undefined;
-    const derived = branch && ports.kernels.hmacSha256(utf8(key.secret), utf8(branchSecretText(branch))).toHex();
-    this.checkSignature(derived === undefined ? key : { ...key, id, secret: derived }, origin, verify);
+    if (branch === undefined) this.checkSignature(key, origin, verify);
+    else {
+      const secret = ports.kernels.hmacSha256(utf8(key.secret), utf8(branchSecretText(branch))).toHex();
+      this.checkSignature({ ...key, id, secret }, origin, verify);
+    }
     return userPrincipal(key.user, { type: "access-key", id: stored, serial }, origin.address);
   }
 

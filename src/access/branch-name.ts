@@ -20,7 +20,7 @@ export function withoutBranch(credential: string): string {
   return at < 0 ? credential : credential.slice(0, at);
 }
 
-/** A credential that names a branch already is unchanged. The empty token selects a branch, and identifies nobody. */
+/** A credential that names a branch already is unchanged. A token of only the suffix just selects the branch. */
 export const inBranch = (credential: string, branch: string | undefined): string =>
   branch === undefined || credential.includes("~") ? credential : `${credential}~${branch}`;
 

@@ -12,7 +12,7 @@
  * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
  *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.
  * branch-access/own-keys. A branch signs with a key of its own, which is derived from the cluster's and from the
- *     branch's generation. So nothing that it issues is valid in `main`, in another branch, or in a later one of its name.
+ *     branch's generation. So nothing that it issues is valid in `main`, another branch, or a later one of its name.
  */
 import { fromBase64 } from "../base/base64.ts";
 import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/bytes.ts";

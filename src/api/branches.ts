@@ -11,7 +11,7 @@ const branch: Schema<BranchInfo> = record({
   ...{ hasFiles: flag, resumesRuns: flag, resumesSchedules: flag, exclusiveBytes: nullable(number) },
 });
 
-const textOrNumber = optional(v.union([textUpTo(64), v.pipe(number, v.finite())], "must be a string or a number"));
+const textOrNumber = optional(v.union([textUpTo(64), number], "must be a string or a number"));
 
 export const branchRoutes = {
   /** With `monitor` all of them, and otherwise those to which the caller may connect. */

@@ -6,6 +6,7 @@
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
+import { branchIn } from "../access/branch-name.ts";
 import { redactedUrl } from "../base/redacted-url.ts";
 import { type FoundProfile, findDevProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
@@ -111,8 +112,10 @@ function accessKeyFor(
   const s3Endpoint = [env["AWS_ENDPOINT_URL_S3"], env["AWS_ENDPOINT_URL"]].find(
     (url) => url !== undefined && url !== "",
   );
-  const isForeign = !/^AL\w{18}$|~/.test(id) || namesOtherServer(s3Endpoint, [...urls, ...(profile?.endpoints ?? [])]);
-  if (isLocal && (isForeign || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
+  const isForeign = !/^AL\w{18}$/.test(id) || namesOtherServer(s3Endpoint, [...urls, ...(profile?.endpoints ?? [])]);
+  // If a branch's key were ignored, the command would change `main`.
+  const mayIgnore = isLocal && branchIn(id) === undefined;
+  if (mayIgnore && (isForeign || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
   if (secret !== "") return { id, secret };
   throw new CliFailure("usage", "Cannot use AWS_ACCESS_KEY_ID: set AWS_SECRET_ACCESS_KEY too, or unset both");
 }

@@ -40,8 +40,8 @@ export interface BranchOptions extends Omit<NewBranch, "at">, WaitOptions {
 /** The guide is `docs/guide/branches.md`. A cancelled call stops waiting; its change may still happen. */
 export interface Branches {
   /**
-   * Fails with AlthingError ALREADY_EXISTS, NOT_FOUND (the parent), REQUEST_INVALID, SNAPSHOT_TOO_OLD, QUOTA_EXCEEDED or
-   * DISK_FULL, and then changes nothing. On a cluster it needs the permission `operate`.
+   * Fails with AlthingError ALREADY_EXISTS, NOT_FOUND (the parent), REQUEST_INVALID, SNAPSHOT_TOO_OLD, QUOTA_EXCEEDED
+   * or DISK_FULL, and then changes nothing. On a cluster it needs the permission `operate`.
    */
   create(name: string, options?: BranchOptions): Promise<Branch>;
   /** Fails with NOT_FOUND for an unknown or expired name. */

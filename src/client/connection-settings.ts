@@ -9,8 +9,8 @@
  * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if
  *     a token, a signature or a password would otherwise cross a network in plaintext. Only an explicit `http://`
  *     declines it. A signature does not cover the body, so an attacker could reuse it for another request.
- * credentials/one-branch. If any of the URL, the token, the access key and the SQL user names a branch, all services use
- *     that branch. Otherwise an application could write its rows to a branch, and its files to `main`.
+ * credentials/one-branch. If any of the URL, the token, the access key and the SQL user names a branch, all services
+ *     use that branch. Otherwise an application could write its rows to a branch, and its files to `main`.
  */
 import { BRANCH_NAME_RULE, branchIn, isBranchName } from "../access/branch-name.ts";
 import { AlthingError } from "../base/errors.ts";

@@ -23,7 +23,7 @@ export function remoteBranchAdmin(
     show: (branch) => call((api, routes) => api.call(routes.show, { branch })),
     create: (branch, options) => call((api, routes) => api.call(routes.create, { ...options, branch })),
     reset: (branch, options) => call((api, routes) => api.call(routes.reset, { ...options, branch })),
-    delete: async (branch) => void (await call((api, routes) => api.call(routes.delete, { branch }))),
+    delete: (branch) => call((api, routes) => api.call(routes.delete, { branch })),
     credentials: (branch) => call((api, routes) => api.call(routes.credentials, { branch })),
     diff: (request) =>
       call(async (api) => await api.call((await import("../api/branch-diff.ts")).branchDiffRoutes.diff, request)),

@@ -36,7 +36,7 @@ export function adminOver(send: SendAdminCall, signal: AbortSignal | undefined):
   const method =
     <Name extends keyof BranchAdmin>(name: Name) =>
     (...args: Parameters<BranchAdmin[Name]>) =>
-      send({ name, args }, signal === undefined ? {} : { signal }) as ReturnType<BranchAdmin[Name]>; // `callBranchAdmin` returns it
+      send({ name, args }, signal === undefined ? {} : { signal }) as ReturnType<BranchAdmin[Name]>; // by its name
   return {
     ...{ list: method("list"), show: method("show"), create: method("create") },
     ...{ reset: method("reset"), delete: method("delete"), credentials: method("credentials"), diff: method("diff") },
@@ -92,8 +92,9 @@ export function serveBranches(
   serve: (branch: string) => ServedCalls<string>,
 ): ServedCalls<BranchCallName> {
   const handles = new Map<number, ServedCalls<string>>();
-  const each = (method: "end" | "abandon") => async (): Promise<void> =>
-    void (await Promise.all([...handles.values()].map((served) => served[method]())));
+  const each = (method: "end" | "abandon") => async (): Promise<void> => {
+    await Promise.all([...handles.values()].map((served) => served[method]()));
+  };
   const handlers: CallHandlers<BranchCallName> = {
     branchAdmin: dataHandler((call: AdminCall) => callBranchAdmin(admin, call)),
     inBranch: (bytes, served) => {

@@ -52,7 +52,9 @@ export function serveCalls(server: Server, observer: Observer): NodeHandlers {
     keyspace: dataHandler((call: KeyspaceCall) => callAdmin(keyspace.admin, call)),
     status: (_, call) => call.respond(encodeData(node.status())),
   };
-  const end = async (): Promise<void> => void (await Promise.all([main.end(), branches.end()]));
+  const end = async (): Promise<void> => {
+    await Promise.all([main.end(), branches.end()]);
+  };
   const abandon = async (): Promise<void> => {
     abandoned.abort();
     await Promise.all([main.abandon(), branches.abandon()]);

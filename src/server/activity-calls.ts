@@ -3,7 +3,7 @@ import * as c from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
 import { defineCall } from "../group/peers/typed-call.ts";
-import { type BranchId, MAIN_BRANCH } from "../node/branches/branch.ts";
+import { type BranchId, MAIN_BRANCH } from "../keyspace/tablet-descriptor.ts";
 import type { ActivityRequest, QueryPeers } from "../sql/contract/activity.ts";
 import { isSessionOf } from "../sql/session/session-id.ts";
 

@@ -8,7 +8,8 @@ import { ownCredentials } from "../access/branch-credentials.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import type { BranchAdmin, BranchInfo } from "../api/branch-admin.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
-import type { Branch, Branches, BranchId } from "../node/branches/branch.ts";
+import type { BranchId } from "../keyspace/tablet-descriptor.ts";
+import type { Branch, Branches } from "../node/branches/branch.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
 
 type Sizes = ReadonlyMap<BranchId, number> | undefined;

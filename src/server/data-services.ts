@@ -8,7 +8,7 @@ import type { Store } from "../coordination/store/store.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
-import { MAIN_BRANCH } from "../node/branches/branch.ts";
+import { MAIN_BRANCH } from "../keyspace/tablet-descriptor.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
 import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
 import { MasterKeyRotation } from "../node/master-key-rotation.ts";

@@ -2,8 +2,8 @@
  * The branches whose services are open on this node.
  * Leaves  the services to `branch-services.ts`, and the records and tablets of branches to `node/branches/`.
  *
- * open-branches/on-demand. A branch that nobody uses has no services. They open at the first request, and close, with
- *     all sessions, when the branch is reset, deleted or has expired.
+ * open-branches/on-demand. A branch that no client uses has no services. They open at the first request, and close,
+ *     with all sessions, when the branch is reset, deleted or has expired.
  * open-branches/also-on-leader. The leader of the meta group delivers events. So it opens every branch that another
  *     node has open.
  */
@@ -13,7 +13,8 @@ import { AlthingError, hasCode } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
 import { defineCall } from "../group/peers/typed-call.ts";
-import { type Branch, type Branches, type BranchId, MAIN_BRANCH, MAIN_NAME } from "../node/branches/branch.ts";
+import { type BranchId, MAIN_BRANCH } from "../keyspace/tablet-descriptor.ts";
+import { type Branch, type Branches, MAIN_NAME } from "../node/branches/branch.ts";
 import type { NodeFiles } from "../node/files/node-files.ts";
 import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
@@ -52,7 +53,9 @@ export class OpenBranches {
   constructor(options: OpenBranchesOptions) {
     this.#options = options;
     const { group } = options.shared.node;
-    openCall.handle(options.calls, async (name) => void (await this.open(name)));
+    openCall.handle(options.calls, async (name) => {
+      await this.open(name);
+    });
     this.#stopWatching = group.onChange(() => {
       if (this.#entries.size > 0 && group.leader !== undefined && group.term !== this.#announced.term)
         this.#announcer?.wake();
@@ -120,7 +123,9 @@ export class OpenBranches {
     const { objects, inodes } = scope.own(files.ofBranch(keyspace));
     const roles = new BranchRoles(main.roles, {
       read: () => branches.byId(id)?.roles ?? NO_ROLES,
-      update: async (change) => void (await branches.update(id, (now) => ({ roles: change(now.roles) }))),
+      update: async (change) => {
+        await branches.update(id, (now) => ({ roles: change(now.roles) }));
+      },
     });
     const parts = { keyspace, objects, inodes, access, roles };
     const beforeSagas = async (): Promise<void> => await (await preparing).runsPaused();

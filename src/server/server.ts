@@ -337,7 +337,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
-    metrics.addSource(() => branchMetrics(node));
+    metrics.addSource(() => branchMetrics(node.branches, node.group.leader === node.group.nodeId));
   }
   const { guestPassword } = entrance;
   return new Server({ node, data, guestPassword }, server, scope.move());
@@ -440,7 +440,7 @@ function reportOf(
     clusterVersion,
     keys: () => store.keyCount,
     // Not the size of the storage engine, which lags until the next checkpoint.
-    rowBytes: () => [...(keyspace?.replicas ?? [])].reduce((sum, replica) => sum + replica.store.sizeBytes, 0),
+    rowBytes: () => keyspace?.rowBytes ?? 0,
     fileBytes: async () => (await files?.state())?.bytes ?? 0,
   };
 }

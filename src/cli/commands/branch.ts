@@ -109,7 +109,7 @@ function caFileOf(
 ): string | undefined {
   const given = [options.caFile, variables["ALTHING_CA_FILE"], profile?.isDev === true ? undefined : profile?.caFile];
   const file = given.find((one) => one !== undefined && one !== "");
-  return file && path.resolve(file);
+  return file === undefined ? undefined : path.resolve(file);
 }
 
 export async function reset(

@@ -23,7 +23,7 @@ import { chargeConnectionTo } from "../client-connections.ts";
 import { httpClientOf } from "../request-credentials.ts";
 
 /** A token in this query parameter authorizes the download of a file, for links in a browser. */
-const TOKEN_PARAMETER = /[?&]access_token=([\w-]+)/;
+const TOKEN_PARAMETER = /[?&]access_token=([\w-]+(?:~[\w.-]+)?)/;
 
 export class HttpAccess {
   readonly authenticator: Authenticator;

@@ -28,6 +28,6 @@ export async function openAdminToken(file: string): Promise<string> {
 /** Fails with CONFIG_INVALID. */
 export async function readAdminToken(file: string): Promise<string> {
   const token = (await loadPrivateFile(WHAT, file, CREATE_HINT)).trim();
-  if (/^[\w.~+/=-]{32,256}$/.test(token)) return token;
+  if (/^[\w.+/=-]{32,256}$/.test(token)) return token;
   throw fileError(WHAT, file, "it must be 32 to 256 letters and digits", CREATE_HINT);
 }

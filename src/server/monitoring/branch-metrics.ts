@@ -1,11 +1,11 @@
 /** The metrics of branches. Only the leader of the meta group reports each one, because it must ask all nodes. */
 import type { BranchInfo } from "../../api/branch-admin.ts";
 import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
-import type { AlthingNode } from "../../node/node.ts";
+import type { Branches } from "../../node/branches/branch.ts";
 import { describeBranches } from "../branch-admin.ts";
 
-export async function branchMetrics({ branches: all, group }: AlthingNode): Promise<readonly SampledMetric[]> {
-  const branches = all !== undefined && group.leader === group.nodeId ? await describeBranches(all) : [];
+export async function branchMetrics(all: Branches | undefined, isLeader: boolean): Promise<readonly SampledMetric[]> {
+  const branches = all !== undefined && isLeader ? await describeBranches(all) : [];
   const [count, nowMs] = [all?.list().length ?? 0, Date.now()];
   const gauge = (name: string, help: string, valueOf: (branch: BranchInfo) => number | null): SampledMetric => ({
     ...{ name, type: "gauge", help },

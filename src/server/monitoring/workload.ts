@@ -60,10 +60,9 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
 
 function tabletsOf(keyspace: Keyspace): Workload["tablets"] {
   const tablets = { replicas: 0, leaders: 0, bytes: 0 };
-  for (const { group, store } of keyspace.replicas) {
+  for (const { group } of keyspace.replicas) {
     tablets.replicas++;
     if (group.leader === group.nodeId) tablets.leaders++;
-    tablets.bytes += store.sizeBytes;
   }
-  return tablets;
+  return { ...tablets, bytes: keyspace.rowBytes };
 }
