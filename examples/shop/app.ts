@@ -1,21 +1,19 @@
 // A shop with an HTTP API, whose rows, files and workflows commit together. The tutorial is docs/guide/shop.md.
 // Run it:  npx node examples/shop/app.ts
-// With ALTHING_ENDPOINTS it uses that cluster, and otherwise an embedded node.
+// With ALTHING_URL or ALTHING_ENDPOINTS it uses that cluster or branch, and otherwise an embedded node.
 import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
-import { AlthingError, start } from "althing";
-import { connect } from "althing/client";
+import { AlthingError, open, start } from "althing";
 import { openEngine } from "althing/saga";
 import { DrizzleQueryError, eq } from "drizzle-orm";
 import * as v from "valibot";
 import { orderSaga, report, restock } from "./sagas.ts";
 import { createTables, db, invoices, orders, products } from "./schema.ts";
 
-const { ALTHING_ENDPOINTS, ALTHING_LISTEN = "127.0.0.1:7400", PORT = "3000" } = process.env;
+const { ALTHING_URL, ALTHING_ENDPOINTS, ALTHING_LISTEN = "127.0.0.1:7400", PORT = "3000" } = process.env;
+const url = ALTHING_URL ?? ALTHING_ENDPOINTS;
 const althing =
-  ALTHING_ENDPOINTS !== undefined
-    ? await connect(ALTHING_ENDPOINTS)
-    : await start({ dir: "shop-data", listen: ALTHING_LISTEN, jobSlots: 1 });
+  url !== undefined ? await open(url) : await start({ dir: "shop-data", listen: ALTHING_LISTEN, jobSlots: 1 });
 const { sql, files } = althing;
 
 await sql.exec(createTables);

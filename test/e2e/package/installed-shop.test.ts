@@ -8,7 +8,9 @@ import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
 import { freePorts } from "../lib/free-ports.ts";
 import { InstalledProject } from "../lib/installed-project.ts";
+import { pageBlocks } from "../lib/page-blocks.ts";
 import { codeBlocks } from "../lib/page-code.ts";
+import { runTool } from "../lib/s3/tools.ts";
 
 let project: InstalledProject;
 
@@ -19,10 +21,10 @@ beforeAll(async () => {
 afterAll(() => project.close());
 
 /** Starts the application. `call` sends it a request such as "GET /products". */
-async function openShop(env: Readonly<Record<string, string>>) {
+async function openShop(env: Readonly<Record<string, string>>, command: readonly string[] = ["app.ts"]) {
+  const [script = "", ...args] = command;
   const [port] = await freePorts(1);
-  const script = join(project.directory, "app.ts");
-  const app = startCli([], { script, cwd: project.directory, env: { ...env, PORT: String(port) } });
+  const app = startCli(args, { script, cwd: project.directory, env: { ...env, PORT: String(port) } });
   onTestFinished(async () => {
     app.child.kill("SIGKILL");
     await app.done;
@@ -37,6 +39,7 @@ async function openShop(env: Readonly<Record<string, string>>) {
   };
   return {
     app,
+    port,
     call,
     order: async (id: string, item: string, quantity: number) =>
       (await call("POST /orders", JSON.stringify({ id, item, quantity }))).status,
@@ -89,6 +92,53 @@ test("the shop runs on an embedded node, and its orders survive kill -9", async 
     await shop.app.done;
     return await openShop(env);
   });
+});
+
+/** Runs commands of the tutorial in the shop's directory, and returns their output. */
+const shell = (script: string): Promise<string> =>
+  runTool("bash", ["--norc", "-euo", "pipefail", "-c", script], {
+    cwd: project.directory,
+    env: { npm_config_offline: "true" },
+  });
+
+test("the tutorial's preview runs a migration and an order in a branch, and leaves the shop unchanged", async () => {
+  await shell(
+    "rm -rf shop-data; mkdir -p node_modules/.bin; ln -s ../althing/bin/althing.js node_modules/.bin/althing",
+  );
+  const shop = await openShop({ ALTHING_LISTEN: "127.0.0.1:0" });
+  expect([await shop.order("paid", "chair", 1), await shop.order("unpaid", "table", 1)]).toEqual([200, 200]);
+  await shop.call("POST /orders/paid/pay");
+  await shop.shows("/orders/paid", { run: "completed" });
+  await shop.shows("/products", stock(4, 0));
+  const queries = ["* from products", "* from orders", "* from invoices", "id, status from althing.runs"];
+  const stateOf = (): Promise<string> =>
+    shell(
+      `npx althing sql -q -c "${queries.map((one) => `select ${one} order by 1`).join(";")}"; npx althing fs ls -q -r shop`,
+    );
+  const before = await stateOf();
+  expect(before).toMatch(/order-unpaid.*running[^]*invoices\/paid\.txt/);
+
+  const page = await readFile(join(root, "docs/guide/shop.md"), "utf8");
+  const section = /^## Preview a change\n(.*?)^## /ms.exec(page)?.[1] ?? "";
+  const [setUp = "", testOrder = ""] = pageBlocks(section).map(({ script }) => script);
+  const [commands = "", start = ""] = setUp.split("PORT=3001 node ");
+  await shell(commands);
+  const preview = await openShop({}, start.trim().split(" "));
+  await shell(testOrder.replaceAll("localhost:3001", `127.0.0.1:${preview.port}`));
+  await preview.shows("/orders/test", { state: "paid", run: "completed", note: "gift" });
+  expect(section).toContain((await preview.call("GET /invoices/test")).body);
+  expect((await preview.call("GET /invoices/paid")).body).toBe("Invoice paid: 1 x chair, 99 EUR\n");
+  await preview.shows("/orders/unpaid", { state: "unpaid", run: "paused" });
+  expect((await preview.call("PUT /deliveries/monday", "item,quantity\ntable,4\n")).status).toBe(200);
+  await preview.shows("/products", stock(3, 4));
+  expect(await stateOf()).toBe(before);
+
+  preview.app.child.kill("SIGTERM");
+  expect(await preview.app.done).toMatchObject({ code: 0, stderr: "" });
+  await shell(/`(npx althing branch delete .*?)`/.exec(section)?.[1] ?? "false");
+  expect(await stateOf()).toBe(before);
+  await shop.call("POST /orders/unpaid/pay");
+  await shop.shows("/orders/unpaid", { state: "paid", run: "completed" });
 });
 
 if (process.env["ALTHING_LONG"] === "1") {

@@ -75,9 +75,18 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
     before: "cp $PACKAGE/examples/shop/* .; serve . node app.ts",
     edits: {
       "curl localhost:3000/invoices/1": "retry $&",
+      "curl localhost:3001/invoices/test": "retry $&",
+      "env $(cat preview.env) npx": "ALTHING_TOKEN=$(sed -n s/^ALTHING_TOKEN=//p preview.env) npx", // it is a function
+      "PORT=3001 node": "PORT=3001 serve . node",
       "ALTHING_ENDPOINTS=127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420 node":
         "ALTHING_ENDPOINTS=127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420 serve . node",
       "npx althing dev": "stop; $&",
+    },
+  },
+  "branches.md": {
+    edits: {
+      "env $(cat preview.env) npx althing fs mkdir uploads":
+        "(export $(cat preview.env); npx althing fs mkdir uploads)",
     },
   },
   "simulate.md": { nodes: 0 },
