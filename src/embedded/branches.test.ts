@@ -3,6 +3,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { drizzle } from "drizzle-orm/node-postgres";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Client, open, start } from "../althing.ts";
@@ -105,6 +106,10 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await using other = await open(credentials.url, { client: { token: credentials.token } });
     await other.sql`insert into items (name) values ('by URL')`;
     expect([await namesIn(branch), await namesIn(main)]).toEqual([["by URL", "inherited"], ["inherited"]]);
+    const orm = drizzle(credentials.connectionString);
+    const { rows } = await orm.execute("select name from items order by name");
+    await orm.$client.end();
+    expect(rows).toEqual([{ name: "by URL" }, { name: "inherited" }]);
     await branch.delete();
   });
 

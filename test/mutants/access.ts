@@ -4,9 +4,46 @@ import type { Mutant } from "./mutant.ts";
 const users = "src/access/stored-users.ts";
 const ofUsers = "src/access/stored-users.test.ts";
 const ofAuthorizer = "src/access/authorizer.test.ts";
+const ofBranches = "src/server/branch-access.test.ts";
 const ofLimits = "src/server/access-limits.test.ts";
 
 export const accessMutants: readonly Mutant[] = [
+  {
+    name: "branch-key-ignores-generation",
+    engine: "unit",
+    invariant: "branch-access/own-keys",
+    test: ofBranches,
+    edits: [{ file: "src/access/token-signer.ts", find: "\\0${branch.generation}", replace: "" }],
+    why: "the credentials of a deleted branch work in the next one of its name",
+  },
+  {
+    name: "branch-admits-every-user",
+    engine: "unit",
+    invariant: "branch-access/connect-first",
+    test: ofBranches,
+    edits: [
+      {
+        file: "src/access/authorizer.ts",
+        find: "name === undefined || grants?.covers",
+        replace: "true || grants?.covers",
+      },
+    ],
+    why: "a user reads a branch of a past time, in which a revoked privilege still holds",
+  },
+  {
+    name: "branch-shows-verifiers",
+    engine: "unit",
+    invariant: "branch-roles/no-passwords",
+    test: ofBranches,
+    edits: [
+      {
+        file: "src/access/branch-roles.ts",
+        find: "...role, verifier: undefined, grantedIn",
+        replace: "...role, grantedIn",
+      },
+    ],
+    why: "a preview's credentials read the password verifiers of the cluster",
+  },
   {
     name: "keys-outlive-their-user",
     engine: "unit",

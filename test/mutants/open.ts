@@ -46,7 +46,7 @@ export const openMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "cluster-pg/named-user",
     test: "src/client/sql/cluster-pg.test.ts",
-    edits: [{ file: "src/client/sql/cluster-pg.ts", find: ' || read.parameters.get("user") !== user', replace: "" }],
+    edits: [{ file: "src/client/sql/cluster-pg.ts", find: 'read.parameters.get("user") === user', replace: "true" }],
     why: "a pool for a restricted role has the permissions of the client's token",
   },
   {

@@ -84,9 +84,7 @@ export const removalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "token/current-key",
     test: ofAuthorizer,
-    edits: [
-      { file: "src/access/token-signer.ts", find: 'utf8("althing tokens"), salt]', replace: 'utf8("althing tokens")]' },
-    ],
+    edits: [{ file: "src/access/token-signer.ts", find: "utf8(purpose), salt]", replace: "utf8(purpose)]" }],
     why: "the disk of a removed node can still sign an administrator's token after a rotation",
   },
   {
@@ -94,7 +92,7 @@ export const removalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "token/current-key",
     test: ofAuthorizer,
-    edits: [{ file: "src/access/authorizer.ts", find: "tokenKey !== this.#options.signer.version", replace: "false" }],
+    edits: [{ file: "src/access/authorizer.ts", find: "tokenKey !== this.signer.version", replace: "false" }],
     why: "a forged token that a node has seen before the rotation stays valid",
   },
   {

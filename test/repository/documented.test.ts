@@ -17,6 +17,7 @@ import type { Setting } from "../../src/config/setting-types.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
+import { branchMetrics } from "../../src/server/monitoring/branch-metrics.ts";
 import { changeLogMetrics } from "../../src/server/monitoring/change-log-upkeep.ts";
 import {
   backupMetrics,
@@ -76,7 +77,7 @@ it("the page of cluster settings has each setting with its default", () => {
   );
 });
 
-describe("undocumentedMetrics()", () => {
+describe("undocumentedMetrics()", async () => {
   const catalogue = new Map<string, string>();
   for (const { name } of Object.values(counters)) catalogue.set(name, "counter");
   for (const { name } of Object.values(gauges)) catalogue.set(name, "gauge");
@@ -94,6 +95,7 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...(await branchMetrics(undefined, false)),
     ...diskMetrics([]),
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
