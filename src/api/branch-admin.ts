@@ -17,7 +17,7 @@ export interface BranchInfo {
   readonly hasFiles: boolean;
   readonly resumesRuns: boolean;
   readonly resumesSchedules: boolean;
-  /** The space that only this branch uses, in one copy. Null: it could not be measured now. */
+  /** The rows and file contents that only this branch uses, in one copy. Null: it could not be measured now. */
   readonly exclusiveBytes: number | null;
 }
 

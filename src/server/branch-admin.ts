@@ -10,20 +10,27 @@ import type { BranchAdmin, BranchInfo } from "../api/branch-admin.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { BranchId } from "../keyspace/tablet-descriptor.ts";
 import type { Branch, Branches } from "../node/branches/branch.ts";
+import type { NodeFiles } from "../node/files/node-files.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
 
 type Sizes = ReadonlyMap<BranchId, number> | undefined;
 
+export interface BranchSources {
+  readonly branches: Branches;
+  readonly files: Pick<NodeFiles, "exclusiveBytes">;
+}
+
 /** `access` and `peers` are those of `main`. */
-export function branchAdmin(branches: Branches, access: Authorizer, peers: QueryPeers): Omit<BranchAdmin, "diff"> {
+export function branchAdmin(sources: BranchSources, access: Authorizer, peers: QueryPeers): Omit<BranchAdmin, "diff"> {
+  const { branches } = sources;
   // Branches are in the directory with the roles.
   const applyEverywhere = () => peers({ type: "refresh-roles" }, new AbortController().signal);
   return {
     list: async () => {
       await branches.refresh();
-      return await describeBranches(branches);
+      return await describeBranches(sources);
     },
-    show: async (name) => infoOf(await branches.find(name), await measure(branches)),
+    show: async (name) => infoOf(await branches.find(name), await measure(sources)),
     create: async (name, { resumeRuns = false, resumeSchedules = false, ...options }, owner) => {
       const flags = { resumesRuns: resumeRuns, resumesSchedules: resumeSchedules };
       return infoOf(await branches.create(name, { ...options, ...flags, owner }), new Map());
@@ -50,17 +57,21 @@ export function branchAdmin(branches: Branches, access: Authorizer, peers: Query
 }
 
 /** As far as this node knows, without the expired ones. */
-export async function describeBranches(branches: Branches): Promise<readonly BranchInfo[]> {
-  const live = branches.list().filter(({ expiresMs = Number.POSITIVE_INFINITY }) => expiresMs > Date.now());
-  const sizes = live.length === 0 ? undefined : await measure(branches);
+export async function describeBranches(sources: BranchSources): Promise<readonly BranchInfo[]> {
+  const live = sources.branches.list().filter(({ expiresMs = Number.POSITIVE_INFINITY }) => expiresMs > Date.now());
+  const sizes = live.length === 0 ? undefined : await measure(sources);
   return live.map((branch) => infoOf(branch, sizes));
 }
 
-const measure = (branches: Branches): Promise<Sizes> =>
-  branches.exclusiveBytes().catch((error: unknown) => {
+async function measure({ branches, files }: BranchSources): Promise<Sizes> {
+  try {
+    const rows = await branches.exclusiveBytes();
+    return new Map(rows.entries().map(([id, bytes]) => [id, bytes + (files.exclusiveBytes.get(id) ?? 0)]));
+  } catch (error) {
     if (!isCoreError(error)) throw error;
     return undefined;
-  });
+  }
+}
 
 function infoOf(branch: Branch, sizes: Sizes): BranchInfo {
   const { name, parent, createdMs, expiresMs = null, owner = null, hasFiles, resumesRuns, resumesSchedules } = branch;

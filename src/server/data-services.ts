@@ -118,7 +118,7 @@ export function dataServices(scope: Scope, node: AlthingNode, options: DataOptio
   return {
     ...{ ...main, keyspace, replication, scrub, store, sqlCounts, catalogLeaseCounts },
     branches: open,
-    branchAdmin: { ...branchAdmin(branches, access, queryPeers), diff: (request) => diffs.poll(request) },
+    branchAdmin: { ...branchAdmin({ branches, files }, access, queryPeers), diff: (request) => diffs.poll(request) },
     runWaiters: new RunWaiters(),
     auditLogs: new ClusterAudit({ audit: node.audit, calls, nodes }),
     settings: node.coordination.settings,

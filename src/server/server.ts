@@ -337,7 +337,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
-    metrics.addSource(() => branchMetrics(node.branches, node.group.leader === node.group.nodeId));
+    metrics.addSource(() => branchMetrics(node, node.group.leader === node.group.nodeId));
   }
   const { guestPassword } = entrance;
   return new Server({ node, data, guestPassword }, server, scope.move());

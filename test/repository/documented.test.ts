@@ -95,7 +95,7 @@ describe("undocumentedMetrics()", async () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
-    ...(await branchMetrics(undefined, false)),
+    ...(await branchMetrics({}, false)),
     ...diskMetrics([]),
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),

@@ -1,11 +1,14 @@
 /** The metrics of branches. Only the leader of the meta group reports each one, because it must ask all nodes. */
 import type { BranchInfo } from "../../api/branch-admin.ts";
 import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
-import type { Branches } from "../../node/branches/branch.ts";
-import { describeBranches } from "../branch-admin.ts";
+import { type BranchSources, describeBranches } from "../branch-admin.ts";
 
-export async function branchMetrics(all: Branches | undefined, isLeader: boolean): Promise<readonly SampledMetric[]> {
-  const branches = all !== undefined && isLeader ? await describeBranches(all) : [];
+export async function branchMetrics(
+  { branches: all, files }: { readonly [K in keyof BranchSources]?: BranchSources[K] | undefined },
+  isLeader: boolean,
+): Promise<readonly SampledMetric[]> {
+  const branches =
+    all !== undefined && files !== undefined && isLeader ? await describeBranches({ branches: all, files }) : [];
   const [count, nowMs] = [all?.list().length ?? 0, Date.now()];
   const gauge = (name: string, help: string, valueOf: (branch: BranchInfo) => number | null): SampledMetric => ({
     ...{ name, type: "gauge", help },
