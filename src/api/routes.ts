@@ -2,6 +2,8 @@
 
 import { auditRoutes } from "./audit.ts";
 import { backupRoutes } from "./backups.ts";
+import { branchDiffRoutes } from "./branch-diff.ts";
+import { branchRoutes } from "./branches.ts";
 import { clusterRoutes } from "./cluster.ts";
 import {
   devRoutes,
@@ -42,6 +44,8 @@ export const apiRoutes = {
   twoPhaseCommit: twoPhaseCommitRoutes,
   events: eventRoutes,
   backups: backupRoutes,
+  branches: branchRoutes,
+  branchDiff: branchDiffRoutes,
   audit: auditRoutes,
   users: userRoutes,
   roles: roleRoutes,

@@ -29,10 +29,12 @@ import { noMajorityText } from "../group/members/majority.ts";
 import { isUnbound } from "../group/members/membership.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
 import { startOfMeta } from "../group/replica.ts";
-import { TabletMap } from "../keyspace/tablet-map.ts";
+import { TabletMaps } from "../keyspace/tablet-maps.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
+import type { Branches } from "./branches/branch.ts";
+import { type BranchLimits, BranchRegistry } from "./branches/branch-registry.ts";
 import { COPY_ADVICE } from "./directory-origin.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { ShuffleService } from "./jobs/shuffle-service.ts";
@@ -89,6 +91,8 @@ export class AlthingNode {
   readonly store: Store;
   /** The database of tablets and transactions. Undefined on an acceptor, which has no state. */
   readonly keyspace: Keyspace | undefined;
+  /** Writable copies of the keyspace. Undefined on an acceptor. */
+  readonly branches: Branches | undefined;
   /** Undefined on an acceptor, which does not know them. */
   readonly users: Users | undefined;
   /** Decides what a principal may do. */
@@ -124,6 +128,7 @@ export class AlthingNode {
     group: MetaGroup;
     coordination: Coordination;
     keyspace: Keyspace | undefined;
+    branches: Branches | undefined;
     access: NodeAccess;
     files: NodeFiles | undefined;
     replication: Replication | undefined;
@@ -143,6 +148,7 @@ export class AlthingNode {
     this.group = parts.group;
     this.coordination = parts.coordination;
     this.keyspace = parts.keyspace;
+    this.branches = parts.branches;
     this.#access = parts.access;
     this.users = parts.access.users;
     this.access = parts.access.access;
@@ -168,6 +174,7 @@ export class AlthingNode {
     config: NodeConfig,
     tuning: KeyspaceTuning & {
       readonly files?: FilesTuning;
+      readonly branches?: Partial<BranchLimits>;
       readonly packageVersion?: string;
       readonly masterKeys?: MasterKeys | undefined;
     } = {},
@@ -235,10 +242,12 @@ export class AlthingNode {
         ports,
         audit,
         clusterSecret: () => runtime.identity.key?.secret,
+        features: { isActive: (feature) => gates?.isActive(feature) === true },
       }),
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
-    let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
+    let gates: ClusterVersion | undefined; // tablets already run while the rest of the node is opened
+    let branches: Branches | undefined;
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
     let scrub: TabletScrub | undefined;
@@ -259,15 +268,18 @@ export class AlthingNode {
         full: () => alarmed(RowAlarm.full),
         isExhausted: () => opened.space.isExhausted,
       });
+      const bounds = () => timeBounds(group, ports.clock);
+      const registry = { ...cluster, ports, features, timestamps, timeBounds: bounds, limits: tuning.branches };
+      branches = scope.own(new BranchRegistry({ ...registry, isVersionKnown: () => gates?.known !== undefined }));
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
-      const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
+      const shared = { runtime, directory, members, calls, database, branches, tuning: tuning.files ?? {} };
       files = scope.own(
         await NodeFiles.open({
           ...shared,
           features: { isActive: (feature): boolean => version.isActive(feature) },
           masterKeys: tuning.masterKeys,
-          timeBounds: () => timeBounds(group, ports.clock),
+          timeBounds: bounds,
           capacity: clusterCapacity(ports.clock, () => replication?.report()),
           isDiskFull: () => opened.service.isFull?.() === true,
         }),
@@ -304,7 +316,7 @@ export class AlthingNode {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, replication, scrub, readiness, version, scope: scope.move() });
+    return new AlthingNode({ ...parts, branches, replication, scrub, readiness, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */
@@ -466,7 +478,7 @@ async function hasAllLeaders(meta: MetaGroup, directory: Directory, replication:
 /** retained-state/until-confirmed */
 function hasAllTablets({ nodeId }: NodeRuntime, keyspace: Keyspace): boolean {
   const received = new Set([...keyspace.replicas].flatMap(({ tablet, group }) => (group.applied > 0 ? [tablet] : [])));
-  return keyspace.descriptors.every(({ tablet, replicas }) => received.has(tablet) || !replicas.includes(nodeId));
+  return keyspace.maps.descriptors.every(({ tablet, replicas }) => received.has(tablet) || !replicas.includes(nodeId));
 }
 
 /** According to the meta group's last checkpoint, because the log is lost. False if that is lost, too. */
@@ -477,7 +489,7 @@ async function hasOnlyReplica(ports: Ports, engines: EngineOpener, config: NodeC
     const engine = scope.own(await engines.open(ENGINE_DIRECTORY));
     const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock });
     await store.durable.load();
-    return TabletMap.from(store.directory).hasOnlyReplica(nodeIdOf(config.id));
+    return TabletMaps.from(store.directory).hasOnlyReplica(nodeIdOf(config.id));
   } catch (error) {
     if (!hasCode(error, "DATA_CORRUPT")) throw error;
     return false;

@@ -40,6 +40,7 @@ export const CallService = {
   sessionCancels: 6,
   sqlActivity: 7,
   clock: 8,
+  openBranches: 9,
   freshReads: 20,
   terms: 21,
   audit: 30,
@@ -48,6 +49,7 @@ export const CallService = {
   backups: 40,
   versions: 60,
   scrub: 50,
+  forks: 70,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

@@ -34,16 +34,16 @@ import { type FeatureGates, featureVersions, supportedVersions } from "../../con
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
+import { readAtOnce } from "../storage/read-at-once.ts";
 import { CATALOG_STORAGE, CHUNK_STORAGES, storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
-import { readAtOnce } from "../storage/read-at-once.ts";
 import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
-import { FIRST_OID, partsOf, PUBLIC_SCHEMA } from "./descriptor-parts.ts";
+import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
 import { changedOids } from "./version-log.ts";
 
@@ -430,7 +430,7 @@ type Pages = AsyncIterable<readonly Row[]>;
 
 /** Loads a catalog without a session. `scan` must read one snapshot. undefined: the database does not exist. */
 export async function catalogIn(scan: (range: KeyRange) => Pages, name: string): Promise<CatalogVersion | undefined> {
-  const database = (await databasesIn(scan(databaseRange(CLUSTER)))).find((one) => one.name === name);
+  const database = (await databasesAt(scan)).find((one) => one.name === name);
   return database && new CatalogVersion(0, await objectsIn(scan(databaseRange(database.oid))));
 }
 
@@ -461,7 +461,7 @@ async function objectsAt(
 
 /** Whether two descriptors are equal, although they may have been decoded separately. */
 export const isSameObject = (a: CatalogObject | undefined, b: CatalogObject | undefined): boolean =>
-  a === b || JSON.stringify(a) === JSON.stringify(b);
+  a === b || (a !== undefined && b !== undefined && JSON.stringify(a) === JSON.stringify(b));
 
 const changesTo = (catalog: CatalogVersion, objects: ReadonlyMap<Oid, CatalogObject>): readonly CatalogChange[] => [
   ...[...catalog.objects()].flatMap(({ oid }) => (objects.has(oid) ? [] : { kind: "dropped" as const, oid })),
@@ -492,3 +492,6 @@ export function storageIdsOf(object: CatalogObject): ReadonlySet<number> {
 function ignoreConflict(error: unknown): undefined {
   if (!hasState(error, "40001")) throw error;
 }
+
+export const databasesAt = (scan: (range: KeyRange) => Pages): Promise<readonly SqlDatabase[]> =>
+  databasesIn(scan(databaseRange(CLUSTER)));
