@@ -16,6 +16,8 @@ export const featureVersions = {
   "safe-defaults": 3,
   /** The tablets, directory entries and calls of branches. */
   branches: 3,
+  /** The locales of databases, those of the C library, nondeterministic collations, and keys in their order. */
+  collations: 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

@@ -104,6 +104,26 @@ test("a branch needs the finalized upgrade, and has the rows that the old build 
   });
 });
 
+test("a locale needs the finalized upgrade, and an index from before it keeps its bytewise keys", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const outcome = (sql: string): Promise<unknown> => query(cluster, 3, sql).catch(messageOf);
+    const gated = [
+      "create database shop locale 'en_US.UTF-8'",
+      "create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+      'create table named (v text collate "en_US")',
+    ];
+    for (const sql of gated) expect(await outcome(sql)).toMatch("requires cluster version 3");
+    await query(cluster, 3, 'create table t (v text collate "en-x-icu" primary key)');
+    await query(cluster, 1, "insert into t values ('B'), ('a')");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    for (const sql of gated) expect(await outcome(sql)).toBeUndefined();
+    expect(await outcome("select v from t where v < 'C' order by v limit 1")).toBe("a");
+    expect(await outcome("insert into t values ('a')")).toMatch("duplicate key");
+  });
+});
+
 test("sequence/in-order begins with the finalized upgrade, and repeats no value of the nodes' own blocks", async () => {
   await MixedCluster.run({ builds: ["old", "old", "old"] }, async (cluster) => {
     const values = async (): Promise<readonly number[]> => {

@@ -66,7 +66,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no },
     { name: "domains", sql: "create domain positive as int check (value > 0)", cockroachdb: no },
-    { name: "ICU collations", sql: `select 'a' < 'B' collate "en-x-icu"` },
+    { name: "Collations of ICU and glibc", sql: `select 'a' < 'B' collate "en-x-icu"` },
     { name: "text search", sql: "select to_tsvector('a cat') @@ to_tsquery('cat')", cockroachdb: yes },
   ],
   Queries: [

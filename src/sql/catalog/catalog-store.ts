@@ -43,8 +43,10 @@ import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
+import { DEFAULT_COLLATION, databaseLocaleIn } from "./collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
-import type { CatalogObject, Oid, Schema } from "./relation.ts";
+import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
+import { PG_CATALOG } from "./system-relations.ts";
 import { changedOids } from "./version-log.ts";
 
 export interface CatalogHeader {
@@ -61,6 +63,8 @@ export interface SqlDatabase {
   /** ALTER DATABASE … SET */
   readonly settings?: readonly (readonly [name: string, value: string])[] | undefined;
   readonly comment?: string;
+  /** A copy of its default collation, for those who do not load its catalog. Absent: "C". */
+  readonly locale?: DatabaseLocale | undefined;
 }
 
 export { FIRST_OID };
@@ -120,7 +124,16 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 /** catalog/known-formats */
 export function encodeObject(object: CatalogObject): Uint8Array {
   const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
-  return encodeCatalogValue(hasBindings ? { ...object, clusterVersion: featureVersions["safe-defaults"] } : object);
+  const text = JSON.stringify(object);
+  if (usesCollations(object, text))
+    return encodeCatalogValue({ ...object, clusterVersion: featureVersions.collations });
+  return hasBindings ? encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] }) : utf8(text);
+}
+
+/** `text`: the object as JSON, where quotes within strings are escaped. */
+function usesCollations(object: CatalogObject, text: string): boolean {
+  if (object.kind !== "collation") return /"order":"(icu|libc) |"collation":"([a-z]+_[A-Z]{2}|C\.utf8)/.test(text);
+  return object.ctype !== undefined || object.isNondeterministic === true;
 }
 
 /** catalog/known-formats. Fails with 55000. */
@@ -202,6 +215,11 @@ export class CatalogStore {
   /** False while the cluster may have a node that knows only the lock of the whole catalog, and no version log. */
   get isUpgraded(): boolean {
     return this.#features?.isActive("safe-defaults") !== false;
+  }
+
+  /** False while the cluster may have a node that knows neither locales of the C library nor keys in their order. */
+  get hasCollations(): boolean {
+    return this.#features?.isActive("collations") !== false;
   }
 
   /** Returns the last loaded version. It may be stale, which `load` detects. */
@@ -323,8 +341,10 @@ export class CatalogStore {
   }
 
   /** Returns false if one of the databases already exists. */
-  async createDatabases(names: readonly string[], owner: string): Promise<boolean> {
-    const contents = { header: FIRST_HEADER, objects: [publicSchema] };
+  async createDatabases(names: readonly string[], owner: string, locale?: DatabaseLocale): Promise<boolean> {
+    const collation = { oid: DEFAULT_COLLATION, kind: "collation", schema: PG_CATALOG, name: "default" } as const;
+    const own = locale === undefined ? [] : [{ ...collation, owner: DATABASE_OWNER, ...locale }];
+    const contents = { header: FIRST_HEADER, objects: [...own, publicSchema] };
     return await this.transaction((transaction) => this.addDatabases(transaction, names, owner, contents));
   }
 
@@ -344,11 +364,12 @@ export class CatalogStore {
     const header = bytes === undefined ? FIRST_HEADER : decodeHeader(bytes);
     if ((await listDatabases(transaction)).some((database) => names.includes(database.name))) return false;
     statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
+    const locale = databaseLocaleIn(contents.objects.find(({ oid }) => oid === DEFAULT_COLLATION));
     for (const [i, name] of names.entries()) {
       const oid = header.nextOid + i;
       statement.update(
         objectKey(CLUSTER, oid),
-        encodeCatalogValue({ ...contents.attributes, oid, name, owner } satisfies SqlDatabase),
+        encodeCatalogValue({ ...contents.attributes, oid, name, owner, locale } satisfies SqlDatabase),
       );
       statement.update(headerKey(oid), encodeCatalogValue(contents.header));
       for (const object of contents.objects) statement.update(objectKey(oid, object.oid), encodeObject(object));

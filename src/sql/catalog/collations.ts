@@ -1,12 +1,15 @@
 /**
- * Collations by name and by OID: those that compare bytes, one for each ICU locale, and those of CREATE COLLATION.
+ * Collations by name and by OID: those that compare bytes, one for each locale, and those of CREATE COLLATION.
  * Source  the locale identifiers of the Unicode Common Locale Data Repository, version 42.
  */
-import { collatedType, icuCollation, isCollatable } from "../values/collation.ts";
+import { featureVersions } from "../../config/cluster-version.ts";
+import { SqlError } from "../sql-error.ts";
+import { type Locale, tablesOf } from "../values/collation/locales.ts";
+import { collatedType, collationWith, isCollatable } from "../values/collation.ts";
 import type { Collation, SqlType } from "../values/sql-type.ts";
 import type { Catalog } from "./catalog.ts";
 import { objectsOfKind } from "./catalog-indexes.ts";
-import type { CatalogObject, CollationId, Oid, UserCollation } from "./relation.ts";
+import type { CatalogObject, CollationId, DatabaseLocale, Oid, UserCollation } from "./relation.ts";
 
 /** Each language, followed by its scripts and regions. The position of a locale determines its OID, so only append. */
 const LOCALES = `und
@@ -38,7 +41,10 @@ tk:TM to:TO tr:CY,TR tt:RU twq:NE tzm:MA ug:CN uk:UA ur:IN,PK uz:Arab,Arab-AF,Cy
 ,Hant-HK zgh:MA zh:Hans,Hans-CN,Hans-HK,Hans-MO,Hans-SG,Hant,Hant-HK,Hant-MO,Hant-TW zu:ZA`;
 
 const FIRST_ICU_OID = 12_342;
-const BYTEWISE: Readonly<Record<string, Oid>> = { default: 100, C: 950, POSIX: 951, ucs_basic: 12_340 };
+const FIRST_LIBC_OID = 14_000;
+/** A database with a locale has a `UserCollation` with this OID, so that its copies and backups keep the locale. */
+export const DEFAULT_COLLATION: Oid = 100;
+const BYTEWISE: Readonly<Record<string, Oid>> = { default: DEFAULT_COLLATION, C: 950, POSIX: 951, ucs_basic: 12_340 };
 
 let icuOids: ReadonlyMap<string, Oid> | undefined;
 
@@ -55,15 +61,36 @@ export function icuCollations(): ReadonlyMap<string, Oid> {
   return icuOids;
 }
 
-export const localeOfName = (name: string): string => name.slice(0, -"-x-icu".length);
+let libcOids: ReadonlyMap<string, Oid> | undefined;
+
+/** By the name of the collation, such as `de_AT.utf8`. The position determines the OID (collation/frozen-tables). */
+export function libcCollations(): ReadonlyMap<string, Oid> {
+  libcOids ??= new Map(
+    [
+      "C.utf8",
+      ...tablesOf("libc")
+        .keys()
+        .flatMap((locale) => [locale, `${locale}.utf8`]),
+    ].map((name, i) => [name, FIRST_LIBC_OID + i]),
+  );
+  return libcOids;
+}
+
+/** For a built-in collation other than "default". */
+export function localeOfName(name: string): Locale {
+  if (name.endsWith("-x-icu")) return { provider: "icu", locale: name.slice(0, -"-x-icu".length) };
+  if (Object.hasOwn(BYTEWISE, name)) return { provider: "libc", locale: name === "POSIX" ? name : "C" };
+  return { provider: "libc", locale: name.replace(/(\.utf8)?$/, ".utf8") };
+}
 
 /** 0 if there is no such collation. */
 export function oidOfCollation(id: CollationId): Oid {
   if (typeof id === "number") return id;
-  return (Object.hasOwn(BYTEWISE, id) ? BYTEWISE[id] : icuCollations().get(id)) ?? 0;
+  return (Object.hasOwn(BYTEWISE, id) ? BYTEWISE[id] : (icuCollations().get(id) ?? libcCollations().get(id))) ?? 0;
 }
 
-export const userCollations = (catalog: Catalog): readonly UserCollation[] => objectsOfKind(catalog, "collation");
+export const userCollations = (catalog: Catalog): readonly UserCollation[] =>
+  objectsOfKind(catalog, "collation").filter(({ oid }) => oid !== DEFAULT_COLLATION);
 
 export function findCollation(
   catalog: Catalog,
@@ -80,16 +107,42 @@ export function findCollation(
 
 type Objects = { objectOf(oid: Oid): CatalogObject | undefined };
 
+const builtIn = new Map<string, Collation>();
+const defined = new WeakMap<UserCollation, Collation>();
+
+/** "default" has no order here, so that types without a collation need no variant (collation/default-on-ordering). */
 export function collationById(catalog: Objects, id: CollationId): Collation {
+  if (typeof id === "string" && Object.hasOwn(BYTEWISE, id)) return { id, name: id };
   if (typeof id === "string")
-    return Object.hasOwn(BYTEWISE, id) ? { id, name: id } : icuCollation(id, id, localeOfName(id));
+    return builtIn.getOrInsertComputed(id, () => collationWith({ id, name: id }, localeOfName(id)));
   const object = catalog.objectOf(id);
   if (object?.kind !== "collation") return { id: "default", name: "default" }; // DROP … CASCADE is removing its users
-  const { name, provider, locale } = object;
-  return {
-    ...(provider === "icu" ? icuCollation(id, name, locale) : { id, name }),
-    schema: catalog.objectOf(object.schema)?.name,
-  };
+  const own = defined.getOrInsertComputed(object, () => collationWith({ id, name: object.name }, object));
+  return { ...own, schema: catalog.objectOf(object.schema)?.name };
+}
+
+/** What "default" means in this database. Undefined: it has no locale. */
+export function databaseCollation(catalog: Objects): Collation | undefined {
+  const object = catalog.objectOf(DEFAULT_COLLATION);
+  if (object?.kind !== "collation") return undefined;
+  return defined.getOrInsertComputed(object, () => collationWith({ id: "default", name: "default" }, object));
+}
+
+/** That of a database that has asked for none. */
+export const PLAIN_LOCALE: DatabaseLocale = { provider: "libc", locale: "C", collate: "C", ctype: "C.UTF-8" };
+
+export function databaseLocaleIn(object: CatalogObject | undefined): DatabaseLocale | undefined {
+  if (object?.kind !== "collation" || object.oid !== DEFAULT_COLLATION) return undefined;
+  const { provider, locale, collate = locale, ctype = locale } = object;
+  return { provider, locale, collate, ctype };
+}
+
+/** Fails with 55000 until all nodes know the collations of cluster version 3. */
+export function requireCollations(store: { readonly hasCollations: boolean }, what: string): void {
+  if (store.hasCollations) return;
+  throw new SqlError("55000", `${what} requires cluster version ${featureVersions.collations}`, {
+    hint: "Upgrade all nodes, and finalize the upgrade.",
+  });
 }
 
 /** The type of a column, a field or a domain that is declared with this collation. */

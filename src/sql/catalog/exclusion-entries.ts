@@ -6,10 +6,14 @@
  * The value has all parts. Only rows of one group, whose `=` parts are equal, can conflict. The range is in the key if
  * it is the only other part. A network counts as the range of its addresses.
  */
+
 import { concatBytes } from "../../base/bytes.ts";
 import { resolveOperator } from "../functions/function-resolution.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { columnsOf, storagePrefix } from "../storage/row-keys.ts";
+import type { TextOrder } from "../values/collation/locale-order.ts";
+import { orderNamed } from "../values/collation/locales.ts";
+import { comparedText } from "../values/collation.ts";
 import { encodeKey } from "../values/key-codec.ts";
 import { Range } from "../values/range.ts";
 import { encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
@@ -34,10 +38,12 @@ export class ExclusionLayout {
   readonly #equal: readonly number[];
   readonly #others: readonly { readonly position: number; readonly holds: Evaluate }[];
   readonly #reader: RowReader;
+  readonly #orders: readonly (TextOrder | undefined)[];
 
   constructor({ key, storage, exclusionOperators: operators = [] }: Index, types: SqlTypes) {
     this.storage = storage;
     this.#types = types;
+    this.#orders = key.map(({ order }) => orderNamed(order));
     this.#columns = key.map(({ type }, i) => ({
       id: i + 1,
       type: baseTypeOf(requireType(types, type)),
@@ -46,6 +52,14 @@ export class ExclusionLayout {
     this.#equal = operators.flatMap((name, position) => (name === "=" ? position : []));
     this.#others = this.#columns.flatMap(({ type }, position) => {
       const name = operators[position] ?? "=";
+      const order = this.#orders[position];
+      // Only `<>` reaches this with a nondeterministic collation.
+      if (name !== "=" && order !== undefined)
+        return {
+          position,
+          holds: (_: unknown, a: SqlValue, b: SqlValue) =>
+            order.compare(comparedText(type, a), comparedText(type, b)) !== 0,
+        };
       return name === "=" ? [] : { position, holds: resolveOperator(name, type, type, types).evaluate };
     });
     const only = this.#others.length === 1 ? (this.#others[0]?.position ?? -1) : -1;
@@ -59,6 +73,7 @@ export class ExclusionLayout {
       type: (this.#columns[at] as StoredColumn).type, // in bounds
       isDescending: false,
       areNullsFirst: false,
+      order: this.#orders[at],
     }));
     return encodeKey(
       positions.map((at) => values[at] ?? null),

@@ -4,8 +4,10 @@
  *
  * partition/row-in-bounds. Each row of a partition is one that its parent would route to it.
  */
+
 import { compareBytes, concatBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
+import { orderNamed } from "../values/collation/locales.ts";
 import { afterColumns, encodeKey, type KeyColumn } from "../values/key-codec.ts";
 import { partitionHash } from "../values/partition-hash.ts";
 import { decodeConstant } from "../values/row-codec.ts";
@@ -133,7 +135,12 @@ export class PartitionMap {
     this.strategy = strategy;
     this.#types = types;
     this.keyTypes = key.map(({ type }) => requireType(types, type));
-    this.#columns = this.keyTypes.map(ascending);
+    this.#columns = this.keyTypes.map((type, i) => ({
+      type,
+      isDescending: false,
+      areNullsFirst: false,
+      order: orderNamed(key[i]?.order),
+    }));
     for (const table of children) this.#add(table, table.partitionOf?.bound ?? { type: "default" });
     this.#ranges.sort((a, b) => compareBytes(a.from, b.from));
     this.#hashed.sort((a, b) => Number(a.modulus === b.modulus ? a.remainder - b.remainder : a.modulus - b.modulus));
@@ -180,10 +187,14 @@ export class PartitionMap {
       const hash = partitionHash(values, types, environment);
       return this.#hashed.find(({ modulus, remainder }) => hash % modulus === remainder)?.table;
     }
-    const key = encodeKey(values, types === this.keyTypes ? this.#columns : types.map(ascending), this.#types);
+    const key = encodeKey(values, types === this.keyTypes ? this.#columns : this.#typedAs(types), this.#types);
     if (this.strategy === "list") return this.#listed.get(keyName(key)) ?? this.fallback;
     const range = values.includes(null) ? undefined : this.#ranges[this.#firstEndingAfter(key)];
     return range !== undefined && compareBytes(range.from, key) <= 0 ? range.table : this.fallback;
+  }
+
+  #typedAs(types: readonly SqlType[]): readonly KeyColumn[] {
+    return types.map((type, i) => ({ ...(this.#columns[i] as KeyColumn), type })); // a prefix of the key
   }
 
   #firstEndingAfter(key: Uint8Array): number {
@@ -213,13 +224,7 @@ export class PartitionMap {
   /** The first key that begins with the values, or with `isAfter` the first key after all those. */
   boundaryOf(prefix: readonly TypedValue[], isAfter: boolean): Uint8Array {
     const values = prefix.map(({ value }) => value);
-    const key = encodeKey(
-      values,
-      prefix.map(({ type }) => ascending(type)),
-      this.#types,
-    );
+    const key = encodeKey(values, this.#typedAs(prefix.map(({ type }) => type)), this.#types);
     return isAfter ? afterColumns(key) : key;
   }
 }
-
-const ascending = (type: SqlType): KeyColumn => ({ type, isDescending: false, areNullsFirst: false });

@@ -6,6 +6,7 @@
  * Expressions are stored as SQL text, with what its names meant at that time (`bindings.ts`).
  */
 
+import type { Locale } from "../values/collation/locales.ts";
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl, Ownership } from "./acl.ts";
 import type { StoredExpression } from "./bindings.ts";
@@ -47,15 +48,22 @@ export interface SearchDictionary extends Omit<SearchConfiguration, "kind" | "ma
 /** The name of a built-in collation, or the OID of a `UserCollation`. */
 export type CollationId = string | Oid;
 
-/** From CREATE COLLATION. The C library's locales are only C and POSIX. */
-export interface UserCollation {
+/** As in `pg_database`. `locale` is that of the provider, and determines the order. */
+export interface DatabaseLocale extends Locale {
+  readonly collate: string;
+  readonly ctype: string;
+}
+
+/** From CREATE COLLATION, or the default collation of a database with a locale (`DEFAULT_COLLATION`). */
+export interface UserCollation extends Locale {
   readonly oid: Oid;
   readonly kind: "collation";
   readonly schema: Oid;
   readonly name: string;
   readonly owner: string;
-  readonly provider: "icu" | "libc";
-  readonly locale: string;
+  /** LC_COLLATE and LC_CTYPE. Absent: `locale`. */
+  readonly collate?: string | undefined;
+  readonly ctype?: string | undefined;
   readonly comment?: string;
 }
 
@@ -213,7 +221,7 @@ export const definitionOf = (object: CatalogObject): Pick<View, "query" | "reads
 
 export interface Partitioning {
   readonly strategy: "range" | "list" | "hash";
-  readonly key: readonly Pick<IndexPart, "column" | "expression" | "type" | "collation" | "operatorClass">[];
+  readonly key: readonly Pick<IndexPart, "column" | "expression" | "type" | "collation" | "order" | "operatorClass">[];
 }
 
 /** Values come from `encodeConstant` of `values/row-codec.ts`, and have the types of the parent's partition key. */
@@ -291,8 +299,10 @@ export interface IndexPart {
   readonly type: Oid;
   readonly isDescending: boolean;
   readonly nullsFirst: boolean;
-  /** Only recorded in the catalog (collation/keys-are-bytewise). */
+  /** Absent: that of its column or expression. */
   readonly collation?: CollationId | undefined;
+  /** The name of the order of its keys (collation/frozen-tables). Absent: by code points, whatever its collation. */
+  readonly order?: string | undefined;
   /** undefined: the default class of the type for the index's access method. */
   readonly operatorClass?: string | undefined;
   /** `gist_trgm_ops (siglen = 32)`. Only recorded in the catalog. */

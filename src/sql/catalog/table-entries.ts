@@ -10,8 +10,10 @@
  * An entry of a unique index that contains a null equals no other entry, so its key has the non-unique form (unless the
  * index is NULLS NOT DISTINCT).
  */
+
 import { concatBytes } from "../../base/bytes.ts";
 import { columnsOf, entryKey, PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
+import { orderNamed } from "../values/collation/locales.ts";
 import { encodeKey, type KeyColumn } from "../values/key-codec.ts";
 import { requireType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -33,10 +35,11 @@ const layouts = new WeakMap<StoredIndex, KeyLayout>();
 function layoutOf(index: StoredIndex, types: SqlTypes): KeyLayout {
   const cached = layouts.get(index);
   if (cached?.types === types) return cached;
-  const columns = index.key.map(({ type, isDescending, nullsFirst }) => ({
+  const columns = index.key.map(({ type, isDescending, nullsFirst, order }) => ({
     type: requireType(types, type),
     isDescending,
     areNullsFirst: nullsFirst,
+    order: orderNamed(order),
   }));
   const layout = { types, prefix: storagePrefix(index.storage), columns };
   layouts.set(index, layout);

@@ -10,6 +10,7 @@ import { inOidOrder, referencingTables } from "../catalog/catalog-indexes.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import { possibleUsers } from "../catalog/name-mentions.ts";
 import {
+  accessMethodOf,
   type Column,
   type Constraint,
   definitionOf,
@@ -35,8 +36,8 @@ import {
   checkStorableType,
   defineColumn,
   storedDefault,
-  withOldDefault,
   withDimensions,
+  withOldDefault,
 } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
@@ -44,6 +45,7 @@ import { objectsWithin } from "./dependency-graph.ts";
 import { dropPart } from "./drop-objects.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
 import { checkRetyped } from "./index-methods.ts";
+import { withOrder } from "./key-orders.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
 import { attachOrDetach } from "./partitions/attach.ts";
@@ -58,7 +60,7 @@ import {
 } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
-import { withoutBindings, withOwnNames } from "./stored-bindings.ts";
+import { withOwnNames, withoutBindings } from "./stored-bindings.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
 import { mapStoredSql } from "./stored-sql.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
@@ -395,8 +397,14 @@ async function changeType(
   if (!isPlain || !isWider(column, target)) checkOwnRowUnused(ddl, table);
   const isComputedFrom = ({ key, where }: Index): boolean =>
     [where, ...key.map((part) => part.expression)].some((it) => it !== undefined && usesIt(it));
+  const isReordered =
+    collation !== old?.collation && table.indexes.some(({ key }) => key.some((it) => it.column === column.number));
   const keepsRows =
-    isPlain && isWider(column, target) && !work.values.has(column.number) && !table.indexes.some(isComputedFrom);
+    isPlain &&
+    !isReordered &&
+    isWider(column, target) &&
+    !work.values.has(column.number) &&
+    !table.indexes.some(isComputedFrom);
   if (!keepsRows) work.values.set(column.number, expression);
   const { missing: _, ...plain } = column;
   const changed = withOldDefault(ddl, table, column.type, { ...(keepsRows ? column : plain), type: type.oid, typmod });
@@ -469,7 +477,10 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
       : planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
     return { ...part, type: type.oid };
   };
-  const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) }));
+  // New values rebuild all indexes. Otherwise their keys keep the order in which they are stored.
+  const ordered = (index: Index, part: IndexPart): IndexPart =>
+    work.values.size === 0 ? part : withOrder(ddl, table, accessMethodOf(index), part);
+  const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map((it) => ordered(index, retyped(it))) }));
   for (const index of indexes) {
     checkRetyped(ddl, index);
     if (index.where !== undefined && isAffected(index.where)) checkIndexPredicate(ddl.plan, table, index.where);

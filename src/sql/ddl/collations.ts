@@ -1,17 +1,24 @@
 /** CREATE COLLATION, and collations as a kind of object (`object-kind.ts`). */
+
 import type { DefineStmt, Node } from "@pgsql/types";
-import { findCollation, icuCollations, localeOfName, userCollations } from "../catalog/collations.ts";
+import {
+  DEFAULT_COLLATION,
+  findCollation,
+  localeOfName,
+  requireCollations,
+  userCollations,
+} from "../catalog/collations.ts";
 import type { Oid, UserCollation } from "../catalog/relation.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { optionText } from "../syntax/option-value.ts";
-import { icuCollation } from "../values/collation.ts";
+import { type Locale, orderNameOf } from "../values/collation/locales.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
 
 const OPTIONS = ["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];
 
-type Definition = Pick<UserCollation, "provider" | "locale">;
+type Definition = Pick<UserCollation, "provider" | "locale" | "ctype" | "isNondeterministic">;
 
 const namesIn = (node: Node | undefined): readonly string[] =>
   namesOf(as(node, "List")?.items ?? as(node, "TypeName")?.names ?? (node && [node]));
@@ -19,15 +26,22 @@ const namesIn = (node: Node | undefined): readonly string[] =>
 const missing = (names: readonly string[]): SqlError =>
   new SqlError("42704", `collation "${names.join(".")}" for encoding "UTF8" does not exist`);
 
+/** Older nodes know only C and POSIX, and such a collation has no `ctype` (catalog/known-formats). */
+function withCtype(own: Locale, ctype: string = own.locale): Definition {
+  const isOld = own.provider === "icu" || [own.locale, ctype].every((it) => it === "C" || it === "POSIX");
+  return isOld ? own : { ...own, ctype };
+}
+
 function copied(ddl: DdlContext, names: readonly string[]): Definition {
   const id = findCollation(ddl.change.catalog, names, ddl.pathFor(names.at(-2)));
   const object = typeof id === "number" ? ddl.change.catalog.objectOf(id) : undefined;
-  if (object?.kind === "collation") return { provider: object.provider, locale: object.locale };
+  if (object?.kind === "collation") {
+    const { provider, locale, ctype, isNondeterministic } = object;
+    return { provider, locale, ctype, isNondeterministic };
+  }
   if (typeof id !== "string") throw missing(names);
   if (id === "default") throw new SqlError("42P17", 'collation "default" cannot be copied');
-  return icuCollations().has(id)
-    ? { provider: "icu", locale: localeOfName(id) }
-    : { provider: "libc", locale: id === "POSIX" ? id : "C" };
+  return withCtype(localeOfName(id));
 }
 
 function defined(options: ReadonlyMap<string, Node | undefined>): Definition {
@@ -41,19 +55,12 @@ function defined(options: ReadonlyMap<string, Node | undefined>): Definition {
     return value;
   };
   const locales = (provider === "icu" ? ["locale"] : ["lc_collate", "lc_ctype"]).map(required);
-  if (/^(f|false|off|n|no|0)$/i.test(text("deterministic") ?? "")) {
-    if (provider === "libc")
-      throw new SqlError("0A000", "nondeterministic collations not supported with this provider");
-    throw notSupported("a nondeterministic collation", {
-      hint: "For case-insensitive comparisons, use citext or lower().",
-    });
-  }
-  const [locale = ""] = locales;
-  if (provider === "icu")
-    icuCollation(0, "", locale); // checks its options
-  else if (!locales.every((it) => it === "C" || it === "POSIX"))
-    throw notSupported("a locale of the C library other than C and POSIX", { hint: "Use provider = icu." });
-  return { provider, locale };
+  const isNondeterministic = /^(f|false|off|n|no|0)$/i.test(text("deterministic") ?? "");
+  if (isNondeterministic && provider === "libc")
+    throw new SqlError("0A000", "nondeterministic collations not supported with this provider");
+  for (const locale of locales) orderNameOf({ provider, locale }); // checks it
+  const [locale = "", ctype] = locales;
+  return withCtype({ provider, locale, ...(isNondeterministic ? { isNondeterministic } : {}) }, ctype);
 }
 
 const isTaken = (ddl: DdlContext, schema: Oid, name: string): boolean =>
@@ -79,6 +86,7 @@ export function createCollation(
   )
     throw new SqlError("42601", "conflicting or redundant options");
   const own = options.has("from") ? copied(ddl, namesIn(options.get("from"))) : defined(options);
+  if ((own.ctype ?? own.isNondeterministic) !== undefined) requireCollations(ddl.change.store, "this collation");
   if (isTaken(ddl, schema, name)) ddl.skip(isOptional, new SqlError("42710", `collation "${name}" already exists`));
   else ddl.change.put({ oid: ddl.change.newOid(), kind: "collation", schema, name, owner: ddl.user, ...own });
   return "CREATE COLLATION";
@@ -94,7 +102,7 @@ function move(ddl: DdlContext, collation: UserCollation): void {
 
 export const collationKind: ObjectKind<UserCollation> & NamedKind<UserCollation> = {
   catalog: "pg_collation",
-  within: (holder) => (holder.kind === "collation" ? [holder] : []),
+  within: (holder) => (holder.kind === "collation" && holder.oid !== DEFAULT_COLLATION ? [holder] : []),
   describe: (collation, context) => `collation ${visibleName(context, collation)}`,
   dependencies: ({ schema }) => [{ oid: schema }],
   find(ddl, node, { isOptional }) {

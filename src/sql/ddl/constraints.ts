@@ -25,6 +25,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import { hasDomainParts } from "../values/domain-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { withOrder } from "./key-orders.ts";
 import { columnNames, namingWork, uniqueName } from "./object-names.ts";
 import { checkTablespace, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
@@ -139,7 +140,7 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
     oid: ddl.change.newOid(),
     name,
     storage: await ddl.change.newStorage(),
-    key: columns.map(plainPart),
+    key: columns.map((column) => withOrder(ddl, table, "btree", plainPart(column))),
     ...uniqueness(node),
     isPrimary,
     nullsAreEqual: node.nulls_not_distinct === true,

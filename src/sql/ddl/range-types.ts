@@ -6,9 +6,10 @@ import { withDeclaredCollation } from "../catalog/collations.ts";
 import { defaultClassOf } from "../catalog/operator-classes.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
+import { orderedType } from "../query/bind/collations.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
-import { hasIcuOrder } from "../values/collation.ts";
+import { hasLocaleOrder } from "../values/collation.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
@@ -57,8 +58,8 @@ export function createRange(ddl: DdlContext, { typeName, params }: CreateRangeSt
     throw notSupported("a range type with an operator class other than the default");
   if (options.has("canonical")) throw notSupported("a range type with a canonical function");
   const collation = collationOf(ddl, nameNodes(options.get("collation")), subtype);
-  if (hasIcuOrder(withDeclaredCollation(ddl.change.catalog, subtype, collation)))
-    throw notSupported("a range type with an ICU collation");
+  if (hasLocaleOrder(orderedType(ddl.binding(), withDeclaredCollation(ddl.change.catalog, subtype, collation))))
+    throw notSupported("a range type with the order of a locale", { hint: 'Use COLLATION = "C".' });
   const difference = options.has("subtype_diff")
     ? differenceFunction(ddl, namesFor("subtype_diff"), subtype)
     : undefined;

@@ -9,6 +9,7 @@
 
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import { inOidOrder, ownedSequences, referencingTables } from "../catalog/catalog-indexes.ts";
+import { libcCollations, requireCollations } from "../catalog/collations.ts";
 import type { OperatorClass } from "../catalog/operator-classes.ts";
 import { publicationsOf } from "../catalog/publications.ts";
 import type { AccessMethod, CollationId, Column, StorageParameters, Table } from "../catalog/relation.ts";
@@ -177,6 +178,7 @@ export function collationOf(
 ): CollationId | undefined {
   if (names === undefined) return undefined;
   const id = collationFor(ddl.binding(), namesOf(names), type, location);
+  if (typeof id === "string" && libcCollations().has(id)) requireCollations(ddl.change.store, `collation "${id}"`);
   return id === "default" && type.collationUse === undefined ? undefined : id;
 }
 

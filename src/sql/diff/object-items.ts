@@ -1,6 +1,8 @@
 /** The items of databases, schemas, types, routines and the other objects that are no relations. */
+
 import { ownedDatabase } from "../catalog/acl.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import { DEFAULT_COLLATION } from "../catalog/collations.ts";
 import type { Publication } from "../catalog/publication.ts";
 import {
   type CatalogObject,
@@ -59,7 +61,13 @@ export function itemsOf(p: ItemPrinter, object: CatalogObject): Iterable<SchemaI
       return [{ ...common, kind: "extension", ...defined(`CREATE EXTENSION ${name} SCHEMA ${schema}`), alter }];
     }
     case "collation": {
-      const definition = `(provider = ${object.provider}, locale = ${stringLiteral(object.locale)})`;
+      if (object.oid === DEFAULT_COLLATION) return []; // no statement changes it
+      const { provider, locale, ctype = locale, isNondeterministic } = object;
+      const locales =
+        ctype === locale
+          ? `locale = ${stringLiteral(locale)}`
+          : `lc_collate = ${stringLiteral(locale)}, lc_ctype = ${stringLiteral(ctype)}`;
+      const definition = `(provider = ${provider}, ${locales}${isNondeterministic === true ? ", deterministic = false" : ""})`;
       const create = () => [`CREATE COLLATION ${p.name(object)} ${definition}`];
       const own = { kind: "collation", keyword: "COLLATION", definition, shape: definition, create } as const;
       return [{ ...p.common(object, "COLLATION", p.name(object)), ...own }];

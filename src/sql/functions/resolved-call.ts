@@ -50,6 +50,14 @@ export interface ResolvedCall {
   readonly origin?: CallOrigin | undefined;
   /** Tells `f(days => x)` from `f(hours => x)`, and `f(VARIADIC x)` from `f(x)`. Absent for arguments in order. */
   readonly passing?: string | undefined;
+  readonly collated?: CollatedOperation | undefined;
+}
+
+/** A comparison, `min` or `max` that follows the order of a locale. The call itself has another name. */
+export interface CollatedOperation {
+  readonly name: string;
+  /** The variant of the first argument's type that has this order. */
+  readonly type: SqlType;
 }
 
 /** Where a cast applies: everywhere, also in assignments, or only when written explicitly. */
@@ -88,6 +96,7 @@ export interface ResolvedAggregate {
   readonly oid?: number | undefined;
   readonly name: string;
   readonly origin?: CallOrigin | undefined;
+  readonly collated?: CollatedOperation | undefined;
   readonly casts: readonly (ResolvedCast | undefined)[];
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;

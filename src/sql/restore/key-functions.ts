@@ -4,8 +4,10 @@
  * Example: a backup has an index on `f(n)`, with `f(n) = n + 1`. If `f(n)` is `n + 100` now, the restored entries would
  * answer `WHERE f(n) = 105` with the row 104.
  */
+
 import { usedOids } from "../catalog/bindings.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { DEFAULT_COLLATION, databaseLocaleIn, PLAIN_LOCALE } from "../catalog/collations.ts";
 import type { Oid, SearchObject, Table } from "../catalog/relation.ts";
 import { bodyTexts, inputTypesOf, type Routine } from "../catalog/routine.ts";
 import { isSearchObject, searchObjectOf } from "../catalog/text-search.ts";
@@ -13,6 +15,7 @@ import { dependenciesOf, withoutBindings } from "../ddl/stored-bindings.ts";
 import { mapStoredSql } from "../ddl/stored-sql.ts";
 import { nounOf } from "../ddl/text-search-kinds.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { orderNameOf } from "../values/collation/locales.ts";
 
 export interface KeyFunction {
   /** Such as `function "public.f"`. */
@@ -34,6 +37,10 @@ export function keyObjects(context: PlanContext, table: Table): KeyObjects {
   for (const stored of [...parts.map((it) => it.expression), ...table.indexes.map((it) => it.where)])
     for (const { oid } of dependenciesOf(context, stored, { table })) used.add(oid);
   const functions: KeyFunction[] = [];
+  // Expressions and predicates compare by it, and the keys of the other parts have its order.
+  const { provider, locale } = databaseLocaleIn(catalog.objectOf(DEFAULT_COLLATION)) ?? PLAIN_LOCALE;
+  if (parts.length > 0)
+    functions.push({ what: "collation of the database", definition: orderNameOf({ provider, locale }) ?? "C" });
   for (const oid of used) {
     const object = catalog.objectOf(oid);
     if (object === undefined || object.kind === "schema") continue;
@@ -46,7 +53,10 @@ export function keyObjects(context: PlanContext, table: Table): KeyObjects {
       for (const it of [...namedBy(catalog, object), ...bound, object.resultType, ...inputTypesOf(object)])
         used.add(it);
     } else if (object.kind === "collation")
-      functions.push({ what: `collation ${name}`, definition: `${object.provider} ${object.locale}` });
+      functions.push({
+        what: `collation ${name}`,
+        definition: `${object.provider} ${object.locale} ${object.isNondeterministic === true}`,
+      });
     else if (isSearchObject(object))
       functions.push({ what: `${nounOf(object.kind)} ${name}`, definition: searchDefinitionOf(catalog, object) });
   }

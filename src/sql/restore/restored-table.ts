@@ -260,7 +260,12 @@ class OutsideObjects {
     const id = this.#found(findCollation(current, name, []), what);
     const now = typeof id === "number" ? current.objectOf(id) : undefined;
     // restored-table/same-keys
-    if (now?.kind === "collation" && (now.provider !== before.provider || now.locale !== before.locale))
+    if (
+      now?.kind === "collation" &&
+      (now.provider !== before.provider ||
+        now.locale !== before.locale ||
+        now.isNondeterministic !== before.isNondeterministic)
+    )
       throw this.unusable(`the ${what} has changed`);
     return id;
   }

@@ -1,5 +1,5 @@
 /**
- * An ICU collation gives the same results on every execution path (collation/never-ignored). The reference is a table
+ * A collation gives the same results on every execution path (collation/never-ignored). The reference is a table
  * of integers whose order is that of the strings, and which differs from the order of their bytes.
  */
 // @slow
@@ -58,10 +58,18 @@ const variants: Readonly<Record<string, readonly [string, ExecutionPath, Partial
   "in small batches, with temporary files": ["set work_mem = 64", "general", withBatchesOf(7)],
 };
 
-it.each(Object.entries(variants))("%s", async (_, [prepare, path, options]) => {
+const CREATE = "create database numbers locale_provider icu icu_locale 'en-u-kn'";
+const cases = ["althing", "numbers"].flatMap((database) =>
+  Object.entries(variants).map(([name, variant]) => [name, database, variant] as const),
+);
+
+it.each(cases)("%s, in the database %s", async (_, database, [prepare, path, options]) => {
   const server = new MemoryServer(eightTablets);
-  const session = await server.connect(server.newServer(2, options, path));
-  expect((await session.run(SETUP)).at(-1)).toBe("INSERT 0 200");
+  await (await server.connect()).run(CREATE);
+  const session = await server.connect(server.newServer(2, options, path), database);
+  // There the same order is the default one.
+  const setup = database === "numbers" ? SETUP.replaceAll(" collate numbers", "") : SETUP;
+  expect((await session.run(setup)).at(-1)).toBe("INSERT 0 200");
   await session.run(prepare);
   for (const query of QUERIES) {
     const expected = await session.rows(query.replaceAll("$t", "reference"));
@@ -75,13 +83,58 @@ it.each([
   ["a merge join", "select b.k from a left join b on a.id = b.id and a.k = b.k"],
   ["the bound of an OR", `select k from c where k = 'a' collate "en-x-icu" or k < 'B'`],
   ["the bound of an OR, with a domain", "select k from c where k = 'a'::english or k < 'B'"],
-])("collation/keys-are-bytewise: %s with one collated operand", async (_, query) => {
+])("collation/never-ignored: %s with one collated operand", async (_, query) => {
   const session = await new MemoryServer().connect();
   await session.run(`create domain english as text collate "en-x-icu";
     create table a (id int primary key, k text collate "en-x-icu"); insert into a values (1, 'a');
     create table b (id int, k text, primary key (id, k)); insert into b values (1, 'B'), (1, 'a');
     create table c (k text primary key); insert into c values ('a')`);
   expect(await session.run(query)).toEqual(["a"]);
+});
+
+it("indexes serve the order and the ranges of their own collation, and no other", async () => {
+  const server = new MemoryServer();
+  await (await server.connect()).run("create database shop locale 'en_US.UTF-8'");
+  const session = await server.connect(server.server, "shop");
+  await session.run(`create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+    create table t (k text primary key, u varchar(9) unique, d text collate "de-x-icu", m text collate any_case unique);
+    create index on t (d desc); create index patterns on t (u text_pattern_ops); create index lowered on t (lower(k))`);
+  const plan = async (sql: string): Promise<string> => String(await session.run(`explain (costs off) ${sql}`));
+  for (const [sql, index] of [
+    ["select * from t order by k limit 9", "t_pkey"],
+    ["select * from t where k > 'a' and k < 'B'", "t_pkey"],
+    ["select max(k) from t", "t_pkey"],
+    ["select * from t where u >= 'a' order by u desc limit 9", "t_u_key"],
+    ["select * from t order by d limit 9", "t_d_idx"],
+    ["select * from t where m = 'A'", "t_m_key"],
+    ["select * from t order by lower(k) limit 9", "lowered"],
+    ["select * from t where u like 'a%'", "patterns"],
+    [`select * from t order by u collate "C" limit 9`, "patterns"],
+  ] as const) {
+    expect.soft(await plan(sql), sql).toContain(`using ${index}`);
+    expect.soft(await plan(sql), sql).not.toContain("Sort");
+  }
+  for (const where of [`k collate "C" > 'a'`, "k like 'a%'", `m collate "C" = 'a'`, `d collate "sv-x-icu" > 'a'`])
+    expect.soft(await plan(`select * from t where ${where}`), where).toContain("Seq Scan");
+  // About as long as PostgreSQL allows without compression.
+  expect(
+    await session.run("create table long (v text unique); insert into long values (repeat('ab', 1350))"),
+  ).toContain("INSERT 0 1");
+});
+
+it("a copy of a database keeps its locale, and no statement changes or drops it", async () => {
+  const server = new MemoryServer();
+  const first = await server.connect();
+  await first.run("create database shop locale 'sv_SE.utf8'");
+  await first.run("create database copy template shop");
+  expect(await first.rows("create database other template shop locale 'C'")).toMatch(/^22023 new collation/);
+  expect(await first.rows("create database other locale 'xx_XX.UTF-8'")).toMatch(/^0A000 /);
+  expect(await first.run("select 'z' < 'ä' collate \"en_US\", 'a' < 'B'")).toEqual(["f|f"]);
+  const session = await server.connect(server.server, "copy");
+  expect(await session.rows('drop collation "default"')).toMatch(/^42501 /);
+  await session.run("drop owned by althing; drop schema public cascade");
+  expect(await session.run("select 'z' < 'ä', 'a' < 'B', current_setting('lc_collate')")).toEqual(["t|t|sv_SE.utf8"]);
+  expect(await session.run("select count(*) from pg_collation where collname = 'default'")).toEqual(["1"]);
 });
 
 it("a function of an ICU column may involve citext, and still matches an index when it is inlined", async () => {

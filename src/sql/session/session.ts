@@ -134,7 +134,14 @@ export class Session implements SqlSession, SessionContext {
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
     const hasTls = options.connection?.tls !== undefined;
-    this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings, this.roles, hasTls);
+    this.#settings = SessionSettings.begin(
+      options.user,
+      services.timeZones,
+      options.settings,
+      this.roles,
+      hasTls,
+      this.database.locale,
+    );
     this.budget = new Budget(services, userAccount(options.permissions?.principal.user ?? options.user));
     this.#memory = new SessionMemory(this.budget);
     this.prepared = new PreparedStatements(this.#memory);

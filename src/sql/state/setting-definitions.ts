@@ -136,7 +136,7 @@ export const settingDefinitions: readonly Definition[] = [
   ),
   define("is_superuser", boolean, "on", "Whether the current user is a superuser.", reportedFixed),
   define("jit", boolean, "off"),
-  define("lc_collate", text, "C", "Text is ordered by code points.", fixed),
+  define("lc_collate", text, "C", "CREATE DATABASE chooses the order of text.", fixed),
   define("lc_ctype", text, "C.UTF-8", "Upper and lower case follow Unicode.", fixed),
   define("lc_messages", text, "C"),
   define("lc_monetary", text, "C"),

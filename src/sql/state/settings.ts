@@ -107,6 +107,7 @@ export class SessionSettings {
     startup: ReadonlyMap<string, string>,
     rules: RoleRules,
     isEncrypted = false,
+    locale?: { readonly collate: string; readonly ctype: string },
   ): SessionSettings {
     let settings = new SessionSettings({
       rules,
@@ -116,6 +117,7 @@ export class SessionSettings {
         ["is_superuser", rules.isSuperuser(user) ? "on" : "off"],
         ["ssl", isEncrypted ? "on" : "off"],
         [SLOW_LOG, FROM_CLUSTER],
+        ...Object.entries(locale === undefined ? {} : { lc_collate: locale.collate, lc_ctype: locale.ctype }),
       ]),
       session: empty,
       local: empty,

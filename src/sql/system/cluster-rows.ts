@@ -2,6 +2,7 @@
 
 import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
+import { PLAIN_LOCALE } from "../catalog/collations.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
 import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
@@ -19,19 +20,19 @@ export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as co
 const PLPGSQL_HANDLER = 13_558;
 
 async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
-  const { settings } = call.execution.owner;
-  return (await databasesOf(call)).map(({ oid, name, owner, acl }) => ({
+  return (await databasesOf(call)).map(({ oid, name, owner, acl, locale = PLAIN_LOCALE }) => ({
     oid,
     datname: name,
     datdba: oidOfRole(owner),
     datacl: aclCell(acl),
     encoding: UTF8,
-    datlocprovider: "c",
+    datlocprovider: locale.provider === "icu" ? "i" : "c",
     datallowconn: true,
     datconnlimit: -1,
     dattablespace: DEFAULT_TABLESPACE,
-    datcollate: settings.get("lc_collate"),
-    datctype: settings.get("lc_ctype"),
+    datcollate: locale.collate,
+    datctype: locale.ctype,
+    daticulocale: locale.provider === "icu" ? locale.locale : undefined,
   }));
 }
 

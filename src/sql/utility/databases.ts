@@ -4,6 +4,7 @@ import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
 import { ownedDatabase } from "../catalog/acl.ts";
 import { Authority, type AuthorityScope } from "../catalog/authority.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
+import { requireCollations } from "../catalog/collations.ts";
 import { slotsOf } from "../catalog/publications.ts";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
@@ -14,20 +15,15 @@ import { changeOwnSubscribers, removeSlot } from "../feed/subscribers.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { copyDatabase } from "./copy-database.ts";
+import { checkSameLocale, LOCALE_OPTIONS, localeFrom } from "./database-locale.ts";
 import { checkNotPrepared } from "./prepared-transactions.ts";
 
 /** How long DROP DATABASE waits for the sessions of clients that are disconnecting. */
 const DISCONNECT_MS = 1_000;
 
-const plainLocale = /^(c|posix|c\.utf-?8)$/i;
-
 /** The accepted option values: those that describe what every new database has anyway. */
 const supportedOptions: Readonly<Record<string, RegExp>> = {
   encoding: /^(utf-?8|unicode|6)$/i, // 6 is the number of UTF8
-  locale: plainLocale,
-  lc_collate: plainLocale,
-  lc_ctype: plainLocale,
-  locale_provider: /^libc$/i,
   tablespace: /^pg_default$/,
   strategy: /^(wal_log|file_copy)$/i,
   connection_limit: /^-1$/,
@@ -43,12 +39,14 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
   const { dbname = "", options = [] } = node;
   let owner = session.user;
   let template = "template1";
+  const localeOptions = new Map<string, string>();
   for (const option of options) {
     const { defname = "", arg } = as(option, "DefElem") ?? {};
     if (arg === undefined) continue; // DEFAULT
     const value = as(arg, "String")?.sval ?? String(as(arg, "Integer")?.ival ?? 0);
     if (defname === "owner") owner = value;
     else if (defname === "template") template = value;
+    else if (LOCALE_OPTIONS.includes(defname)) localeOptions.set(defname, value);
     else if (!Object.hasOwn(supportedOptions, defname) || supportedOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
@@ -60,9 +58,13 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
     if (!authority.role.canCreateDatabase) throw new SqlError("42501", "permission denied to create database");
     authority.requireMember(owner);
   }
-  const isCreated = /^template[01]$/.test(template)
-    ? await session.services.store.createDatabases([dbname], owner)
-    : await createFromTemplate(session, template, dbname, owner);
+  const { store } = session.services;
+  const isEmpty = /^template[01]$/.test(template);
+  const locale = isEmpty ? localeFrom(localeOptions) : undefined;
+  if (locale !== undefined) requireCollations(store, "a database with a locale");
+  const isCreated = isEmpty
+    ? await store.createDatabases([dbname], owner, locale)
+    : await createFromTemplate(session, template, dbname, owner, localeOptions);
   if (isCreated) return "CREATE DATABASE";
   throw new SqlError("42P04", `database "${dbname}" already exists`);
 }
@@ -72,6 +74,7 @@ async function createFromTemplate(
   source: string,
   name: string,
   owner: string,
+  localeOptions: ReadonlyMap<string, string>,
 ): Promise<boolean> {
   session.roles.requireClass("read", source);
   const databases = await session.services.store.databases();
@@ -80,6 +83,7 @@ async function createFromTemplate(
   const authority = authorityIn(session, template);
   const denied = new SqlError("42501", `permission denied to copy database "${source}"`);
   if (!authority.ownsAll && !authority.hasPrivilegesOf(template.owner)) throw denied;
+  checkSameLocale(localeOptions, template.locale);
   // The owner of a database cannot read the tables of other roles, but could in the copy.
   if (!authority.ownsAll && authorityIn(session, { name, owner }).ownsAll)
     throw denied.with({

@@ -43,9 +43,9 @@ export function arrayTypeOf(element: SqlType): SqlType {
       ),
     typmodOf: (modifiers) => element.typmodOf(modifiers),
   });
-  const { collationUse } = element;
+  const { collationUse, order } = element;
   const uncollated = element.uncollated && arrayTypeOf(element.uncollated);
-  return { ...type, collationUse, uncollated, nameWith: (typmod) => `${element.nameWith(typmod)}[]` };
+  return { ...type, collationUse, uncollated, order, nameWith: (typmod) => `${element.nameWith(typmod)}[]` };
 }
 
 /** `array[array[1, 2], array[3, 4]]`: arrays of one shape as an array with one more dimension. */
@@ -104,7 +104,7 @@ function compareNumbers(a: readonly number[], b: readonly number[]): number {
   return 0;
 }
 
-function keyOfArray(value: SqlArray, element: SqlType): string {
+export function keyOfArray(value: SqlArray, element: SqlType): string {
   const items = value.items.map((item) => {
     if (item === null) return "-";
     const key = String(element.keyOf(item));

@@ -2,6 +2,7 @@
  * Equal values need not be identical: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. Grouping and indexes treat them
  * as one, but a result computed from one cannot be reused for the other.
  */
+import { isNondeterministic } from "./collation.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 
@@ -18,7 +19,8 @@ const nonCanonical: ReadonlySet<SqlType["representation"]> = new Set([
 ]);
 
 /** Whether equal values of the type are indistinguishable. */
-export const isCanonical = (type: SqlType): boolean => !nonCanonical.has(type.representation);
+export const isCanonical = (type: SqlType): boolean =>
+  !nonCanonical.has(type.representation) && !isNondeterministic(type);
 
 /** Like `type.keyOf`, but equal only for indistinguishable values. */
 export const exactKeyOf = (type: SqlType, value: SqlValue): ReturnType<SqlType["keyOf"]> =>

@@ -16,11 +16,16 @@
  *     (7, 'ab')       19 07 | 30 61 62 00
  *     (7 desc, 'ab')  e6 f8 | 30 61 62 00
  *
+ * In the order of a locale, a string has its weights and a zero before its text. A nondeterministic one omits the text.
+ *
  * Source  the tuple layer of FoundationDB (specification "tuple.md") for integers, zero bytes in text, and
  *         floating-point numbers.
  */
+
 import { ByteWriter, concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
+import type { TextOrder } from "./collation/locale-order.ts";
+import { comparedText } from "./collation.ts";
 import { intervalMicros, withoutPadding } from "./comparison.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
@@ -33,6 +38,8 @@ export interface KeyColumn {
   readonly type: SqlType;
   readonly isDescending: boolean;
   readonly areNullsFirst: boolean;
+  /** For strings and their arrays. Absent: by code points, whatever the collation of `type`. */
+  readonly order?: TextOrder | undefined;
 }
 
 export const NULL_FIRST = 0x02;
@@ -65,11 +72,11 @@ export function writeKey(out: ByteWriter, value: SqlValue, column: KeyColumn, ty
     return;
   }
   if (!column.isDescending) {
-    writeValue(out, value, column.type, types);
+    writeValue(out, value, column.type, types, column.order);
     return;
   }
   const inner = new ByteWriter(32);
-  writeValue(inner, value, column.type, types);
+  writeValue(inner, value, column.type, types, column.order);
   for (const byte of inner.finish()) out.u8(0xff - byte);
 }
 
@@ -122,14 +129,14 @@ export function encodeKey(
  * Returns the end of its output, or −1 if it leaves this value to `writeKey`.
  */
 export function putStoredKey(
-  { type: { representation }, isDescending }: KeyColumn,
+  { type: { representation }, isDescending, order }: KeyColumn,
   row: Uint8Array,
   from: number,
   to: number,
   out: Uint8Array,
   at: number,
 ): number {
-  if (at + to - from + 2 > out.length) return -1;
+  if (at + to - from + 2 > out.length || order !== undefined) return -1;
   let end = at + 1;
   if (representation === "integer" || representation === "bigint") {
     const value = to - from < 8 || representation === "integer" ? readInteger(row, from, to) : readSafe(row, from);
@@ -165,7 +172,12 @@ function putInteger(value: number, out: Uint8Array, at: number): number {
 }
 
 // The casts below are safe, because the type's representation determines the value's type.
-function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlTypes): void {
+function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlTypes, order?: TextOrder): void {
+  if (order !== undefined && type.element === undefined) {
+    const text = comparedText(type, value);
+    writeBytes(order.writeWeights(out.u8(TEXT), text).u8(0), utf8(order.tailOf(text)));
+    return;
+  }
   switch (type.representation) {
     case "boolean":
       out.u8(value === true ? TRUE : FALSE);
@@ -211,7 +223,7 @@ function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlT
       writeFloat(out, (value as EnumValue).order);
       return;
     case "array":
-      writeArray(out, value as SqlArray, type.element as SqlType, types); // array types have an element type
+      writeArray(out, value as SqlArray, type.element as SqlType, types, order); // array types have an element type
       return;
     case "record":
       writeRecord(out, value as SqlRecord, types);
@@ -321,13 +333,13 @@ function writeBytes(out: ByteWriter, bytes: Uint8Array): void {
   out.u8(0);
 }
 
-function writeItem(out: ByteWriter, item: SqlValue, type: SqlType, types: SqlTypes): void {
+function writeItem(out: ByteWriter, item: SqlValue, type: SqlType, types: SqlTypes, order?: TextOrder): void {
   if (item === null) out.u8(ITEM_NULL);
-  else writeValue(out, item, type, types);
+  else writeValue(out, item, type, types, order);
 }
 
-function writeArray(out: ByteWriter, array: SqlArray, element: SqlType, types: SqlTypes): void {
-  for (const item of array.items) writeItem(out, item, element, types);
+function writeArray(out: ByteWriter, array: SqlArray, element: SqlType, types: SqlTypes, order?: TextOrder): void {
+  for (const item of array.items) writeItem(out, item, element, types, order);
   out.u8(END); // smaller than any item, so the shorter array comes first
   writeInteger(out, array.lengths.length);
   for (const length of array.lengths) writeInteger(out, length);

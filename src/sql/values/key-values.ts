@@ -16,11 +16,12 @@ const TOO_LONG = Symbol("too long");
 export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[]): readonly (SqlValue | undefined)[] {
   const values: (SqlValue | undefined)[] = [];
   let rest = key;
-  for (const { type, isDescending } of columns) {
+  for (const { type, isDescending, order } of columns) {
     const isNull = rest[0] === NULL_FIRST || rest[0] === NULL_LAST;
     const input = new ByteReader(isDescending ? rest.map((byte) => 0xff - byte) : rest);
     try {
-      const value = isNull ? null : readValue(input, type);
+      if (!isNull && order !== undefined && (!order.isDeterministic || type.element !== undefined)) break;
+      const value = isNull ? null : readValue(input, type, order !== undefined);
       if (value === undefined) break;
       values.push(value === TOO_LONG ? undefined : value);
     } catch (error) {
@@ -32,8 +33,13 @@ export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[])
   return values;
 }
 
-function readValue(input: ByteReader, { representation }: SqlType): SqlValue | typeof TOO_LONG | undefined {
+function readValue(
+  input: ByteReader,
+  { representation }: SqlType,
+  hasWeights: boolean,
+): SqlValue | typeof TOO_LONG | undefined {
   const tag = input.u8();
+  if (hasWeights) while (input.u8() !== 0);
   if (representation === "boolean") return tag === TRUE;
   if (representation === "integer") return Number(readInteger(input, tag));
   if (representation === "bigint") return readInteger(input, tag);

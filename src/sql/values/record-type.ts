@@ -53,8 +53,16 @@ function recordBytes({ fields, typeOids }: SqlRecord, environment: ValueEnvironm
   return concatBytes([fixedBytes(4, (view) => view.setInt32(0, fields.length)), ...parts]);
 }
 
-/** Compares field by field. A record has only the OIDs of its field types, so this needs its catalog's types. */
-function compareRecords(a: SqlRecord, b: SqlRecord, types: SqlTypes): number {
+/**
+ * Compares field by field. A record has only the OIDs of its field types, so this needs its catalog's types.
+ * `ordered` returns the variant by which a field is compared.
+ */
+export function compareRecords(
+  a: SqlRecord,
+  b: SqlRecord,
+  types: SqlTypes,
+  ordered?: (type: SqlType, position: number) => SqlType,
+): number {
   const count = Math.min(a.fields.length, b.fields.length);
   for (let i = 0; i < count; i++) {
     const type = typeAt(a.typeOids, i, types);
@@ -68,7 +76,7 @@ function compareRecords(a: SqlRecord, b: SqlRecord, types: SqlTypes): number {
       if (left !== right) return left === null ? 1 : -1;
       continue;
     }
-    const difference = type.compare(left, right);
+    const difference = (ordered?.(type, i) ?? type).compare(left, right);
     if (difference !== 0) return difference;
   }
   if (a.fields.length !== b.fields.length) {

@@ -4,8 +4,10 @@
  *
  * A typmod is a type modifier: the 20 of `varchar(20)`, in PostgreSQL's encoding; −1 if there is none.
  */
+
 import type { ByteWriter } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
+import type { TextOrder } from "./collation/locale-order.ts";
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
 
@@ -64,8 +66,11 @@ export interface Collation {
   /** Absent for a built-in collation. */
   readonly schema?: string | undefined;
   /** Absent: strings are ordered by their bytes. */
-  readonly icu?: {
-    readonly compare: (a: string, b: string) => number;
+  readonly order?: TextOrder | undefined;
+  /** Absent: each character is mapped alone. */
+  readonly cases?: {
+    /** Present if it has mappings of its own. */
+    readonly language: string | undefined;
     readonly lower: (text: string) => string;
     readonly upper: (text: string) => string;
   };
@@ -108,6 +113,8 @@ export interface SqlType {
   /** For a variant of a type with a collation (`collation.ts`): that collation, and the type itself. */
   readonly collationUse?: CollationUse | undefined;
   readonly uncollated?: SqlType | undefined;
+  /** The order of a locale, if `compare` follows one. */
+  readonly order?: TextOrder | undefined;
   /** Present exactly for the representation "custom". */
   readonly codec?: ValueCodec | undefined;
   /** Casts from or to this type, in addition to those in `functions/casts.ts`. */

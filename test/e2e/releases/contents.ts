@@ -296,6 +296,21 @@ export const contents: Readonly<Record<string, Content>> = {
     },
   },
 
+  "keys in the order of a locale": {
+    async write(node) {
+      await sql(
+        node,
+        `create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+        create table words (word text collate "en_US" primary key, mail text collate any_case unique);
+        insert into words values ('Zoe', 'Zoe@x'), ('Émile', 'Émile@x'), ('adam', 'adam@x')`,
+      );
+    },
+    async verify(node) {
+      assert.equal(await sql(node, "select word from words where word > 'B' order by word"), "Émile\nZoe");
+      assert.equal(await sql(node, "select word from words where mail = 'éMILE@X'"), "Émile");
+    },
+  },
+
   "writes in the log and in the increment": {
     isLate: true,
     async write(node) {

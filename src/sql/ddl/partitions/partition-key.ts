@@ -4,17 +4,17 @@
  */
 
 import type { PartitionElem, PartitionSpec } from "@pgsql/types";
-import { withDeclaredCollation } from "../../catalog/collations.ts";
+import { requireCollations } from "../../catalog/collations.ts";
 import { namesOfColumns, type Partitioning, type Table } from "../../catalog/relation.ts";
 import { planStoredExpression } from "../../query/table-expressions.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf } from "../../syntax/node-tag.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
 import { hasPartitionHash } from "../../values/partition-hash.ts";
 import { requireType } from "../../values/sql-type.ts";
 import { isSystemColumn } from "../column-definitions.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { checkOwnEquality, classOfElement } from "../index-methods.ts";
+import { localeOrderOf, withOrder } from "../key-orders.ts";
 import { withoutTable } from "../like-table.ts";
 import { collationOf } from "../storage-options.ts";
 
@@ -48,14 +48,12 @@ function partOf(ddl: DdlContext, table: Table, strategy: Partitioning["strategy"
   if (strategy === "hash" && !hasPartitionHash(type))
     throw notSupported(`hash partitioning by the type ${type.sqlName}`);
   const collation = collationOf(ddl, element.collation, type);
-  const declared = collation ?? table.columns.find(({ number }) => number === part.column)?.collation;
-  const collated =
-    declared === undefined && part.expression !== undefined
-      ? planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" }).type
-      : withDeclaredCollation(ddl.change.catalog, type, declared);
-  if (strategy === "range" && hasIcuOrder(collated))
-    throw notSupported(`range partitioning with the collation "${collated.collationUse?.collation.name}"`);
-  return { ...part, collation, operatorClass };
+  const own = withOrder(ddl, table, strategy === "range" ? "btree" : strategy, { ...part, collation, operatorClass });
+  if (strategy === "hash" && own.order !== undefined)
+    throw notSupported("hash partitioning with a nondeterministic collation");
+  if (strategy === "range" && localeOrderOf(ddl, table, own) !== undefined)
+    requireCollations(ddl.change.store, "range partitioning with a locale");
+  return own;
 }
 
 function valueOfPart(ddl: DdlContext, table: Table, { name, expr, location }: PartitionElem): KeyPart {

@@ -13,9 +13,10 @@
 import type { Node, RangeVar, SelectStmt, SubLink } from "@pgsql/types";
 import { publicHas } from "../../catalog/acl.ts";
 import { type Authority, permissionDenied } from "../../catalog/authority.ts";
-import { type Bindings, type BindingsRecorder, searchPathOf, type StoredExpression } from "../../catalog/bindings.ts";
+import { type Bindings, type BindingsRecorder, type StoredExpression, searchPathOf } from "../../catalog/bindings.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { databaseCollation } from "../../catalog/collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA } from "../../catalog/descriptor-parts.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
 import { definerOf } from "../../catalog/user-types.ts";
@@ -23,7 +24,7 @@ import { extensionOfOid } from "../../extensions/available.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import { collatedType } from "../../values/collation.ts";
-import { isUnknownType, type SqlType } from "../../values/sql-type.ts";
+import { type CollationUse, isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -88,7 +89,9 @@ export class Binding {
   isWriting = false;
   usesSession = false;
   /** Some type has a collation, so results must derive theirs (`collations.ts`). */
-  hasCollations = false;
+  hasCollations: boolean;
+  /** The collation of the database, unless that is "C" (collation/default-on-ordering). */
+  readonly defaultUse: CollationUse | undefined;
   resolvesNames = false;
   /** It names a user-defined type, or uses one such as `regclass`. */
   usesCatalogType = false;
@@ -136,6 +139,9 @@ export class Binding {
     this.context = context;
     this.trace = context.trace as BindTrace | undefined; // by contract
     this.catalog = context.catalog;
+    const collation = databaseCollation(this.catalog);
+    this.defaultUse = collation && { collation, strength: "implicit" };
+    this.hasCollations = collation !== undefined;
     this.authority = context.authority;
     this.isStored = context.isStored === true;
     this.text = text;

@@ -30,7 +30,7 @@ import { routineExpression, routineSet } from "./routine-calls.ts";
 import { type ResolvedRoutine, resolveRoutine } from "./routine-resolution.ts";
 import type { Clause, NameScope } from "./scope.ts";
 import { sessionSet } from "./session-sets.ts";
-import { checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
+import { ascendingKey, checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
 import { findType } from "./type-names.ts";
 import { aggregateOf } from "./user-aggregates.ts";
 import { windowOf } from "./windows.ts";
@@ -296,6 +296,9 @@ function bindAggregate(
       throw binding.error("42P10", message, location);
     }
   }
+  // DISTINCT sorts the values, and programs rely on that order in `string_agg` and its kin.
+  const keys = isDistinct && aggregate.name.endsWith("_agg") ? values.map((value) => ascendingKey(binding, value)) : [];
+  const implied = keys.some(({ sortType }) => sortType?.order !== undefined) ? keys : [];
   const inner = [...converted, ...order.map(({ expression }) => expression), ...(filter === undefined ? [] : [filter])];
   const owner = ownerOf(scope, inner);
   checkPlacement(binding, owner, inner, location);
@@ -305,7 +308,9 @@ function bindAggregate(
     directArgs: converted.slice(0, directCount),
     filter,
     isDistinct,
-    order: isOrderedSet ? order.map((key, i) => ({ ...key, expression: values[i] ?? key.expression })) : order,
+    order: isOrderedSet
+      ? order.map((key, i) => ({ ...key, expression: values[i] ?? key.expression }))
+      : [...order, ...implied],
   };
   const key = keyOfAggregate(call);
   const existing = inner.some(isVolatile) ? undefined : owner.knownAggregates.get(key);

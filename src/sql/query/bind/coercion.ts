@@ -20,7 +20,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
-import { mergedCollation, withCollation } from "./collations.ts";
+import { collationUseOf, mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import { checksQualifiers } from "./names.ts";
 import type { Clause, NameScope } from "./scope.ts";
@@ -35,7 +35,8 @@ export function coerce(binding: Binding, e: Expression, to: SqlType, options?: C
   const isNew = e.dataType.oid !== to.oid && involvesDomain(to);
   const converted = (isNew ? convertChecked : convert)(binding, e, to, options);
   const coerced =
-    converted && withCollation(converted, to.base?.collationUse === undefined ? e.dataType.collationUse : undefined);
+    converted &&
+    withCollation(converted, to.base?.collationUse === undefined ? collationUseOf(binding, e.dataType) : undefined);
   if (coerced === undefined) return undefined;
   if (isNew && isUnknown(e) && to.base !== undefined) binding.trace?.domains.set(e, to);
   else if (coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);

@@ -2,10 +2,12 @@
  * Derives the collation of expressions, and applies it to the operations that order strings.
  * Source  PostgreSQL 15, section 24.2.2 of its documentation.
  *
- * collation/never-ignored. An operation that orders strings follows their collation or fails. A call that follows an
- *     ICU collation has its own name and no origin, so no index, tablet or generated loop takes it for the bytewise
- *     one.
+ * collation/never-ignored. An operation that orders strings follows their collation or fails. A call that follows a
+ *     locale has its own name and no origin, so no index, tablet or generated loop takes it for the bytewise one.
+ * collation/default-on-ordering. The collation of the database is applied only by the operations that depend on it.
+ *     Types do not carry it, so equality, hashing and grouping run as in a database with "C".
  */
+
 import type { CollateClause } from "@pgsql/types";
 import { collationById, findCollation } from "../../catalog/collations.ts";
 import type { CollationId } from "../../catalog/relation.ts";
@@ -15,11 +17,12 @@ import { meteredAggregate, meteredCall } from "../../functions/metered-calls.ts"
 import type { Evaluate, ResolvedAggregate, ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
-import { collatedType, hasIcuOrder, isCollatable } from "../../values/collation.ts";
+import { compareArrays } from "../../values/array-type.ts";
+import { collatedType, hasLocaleOrder, isCollatable, isNondeterministic } from "../../values/collation.ts";
 import { hasPart } from "../../values/domain-type.ts";
-import type { CompositeType } from "../../values/record-type.ts";
-import type { Collation, CollationUse, SqlType } from "../../values/sql-type.ts";
-import type { SqlValue } from "../../values/sql-value.ts";
+import { type CompositeType, compareRecords } from "../../values/record-type.ts";
+import { baseTypeOf, builtinNameOf, type Collation, type CollationUse, type SqlType } from "../../values/sql-type.ts";
+import type { SqlArray, SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { Binding } from "./binding.ts";
 import { lookUp } from "./stored-names.ts";
@@ -47,7 +50,6 @@ export function collationFor(
     throw binding.error("42704", `collation "${names.join(".")}" for encoding "UTF8" does not exist`, location);
   if (!isCollatable(type))
     throw binding.error("42804", `collations are not supported by type ${type.sqlName}`, location);
-  collatedType(type, { collation: collationById(binding.catalog, id), strength: "implicit" }); // may be unsupported
   return id;
 }
 
@@ -57,7 +59,7 @@ export function bindCollate(binding: Binding, e: Expression, { collname, locatio
   if (typeof id === "number") binding.recordObject(id);
   binding.hasCollations = true;
   const dataType = collatedType(e.dataType, { collation: collationById(binding.catalog, id), strength: "explicit" });
-  return hasIcuOrder(dataType) || hasIcuOrder(e.dataType) ? relabeled(e, dataType, location) : { ...e, dataType };
+  return hasLocaleOrder(dataType) || hasLocaleOrder(e.dataType) ? relabeled(e, dataType, location) : { ...e, dataType };
 }
 
 /** Rewrite rules replace variables, but keep this node. It also distinguishes the keys of two sort orders. */
@@ -74,6 +76,37 @@ function mismatch(strength: string, a: Collation, b: Collation): SqlError {
 }
 
 const DEFAULT_USE: CollationUse = { collation: { id: "default", name: "default" }, strength: "implicit" };
+const NAME_USE: CollationUse = { collation: { id: "C", name: "C" }, strength: "implicit" };
+
+/** The type `name` has the collation "C", which matters only if the database has another. */
+export const collationUseOf = ({ defaultUse }: Binding, type: SqlType): CollationUse | undefined =>
+  type.collationUse ?? (defaultUse && builtinNameOf(type.element ?? type) === "name" ? NAME_USE : undefined);
+
+/** collation/default-on-ordering: the variant of a type by which its values are sorted. */
+export function orderedType(binding: Binding, type: SqlType, row?: Expression): SqlType {
+  const { defaultUse, catalog } = binding;
+  const order = defaultUse?.collation.order;
+  if (order === undefined) return type;
+  if (isCollatable(type))
+    return (collationUseOf(binding, type)?.collation.id ?? "default") === "default"
+      ? collatedType(type, defaultUse)
+      : type;
+  if (!hasPart(type, (part) => part.category === "S" || builtinNameOf(part) === "record")) return type;
+  if (type.element !== undefined) {
+    const element = orderedType(binding, type.element);
+    return { ...type, order, compare: (a: SqlArray, b: SqlArray) => compareArrays(a, b, element) };
+  }
+  if (type.representation !== "record") return type;
+  const args = row?.type === "row" ? row.args : [];
+  const declared = (baseTypeOf(type) as Partial<CompositeType>).fields;
+  const known: SqlType[] = [];
+  const fieldType = (own: SqlType, i: number): SqlType => {
+    const given = [args[i]?.dataType, declared?.[i]?.type].find((it) => it?.oid === own.oid) ?? own;
+    return known[i]?.oid === own.oid ? known[i] : (known[i] = orderedType(binding, given, args[i]));
+  };
+  return { ...type, order, compare: (a: SqlRecord, b: SqlRecord) => compareRecords(a, b, catalog.types, fieldType) };
+}
+
 const RANKS = { implicit: 0, conflict: 1, explicit: 2 } as const;
 
 /** Undefined: no input has a collation other than that of the built-in types. */
@@ -82,7 +115,7 @@ export function mergedCollation(binding: Binding, inputs: readonly Expression[])
   let merged: CollationUse | undefined;
   let declaredDefault: CollationUse | undefined; // it overrides the collation of a domain
   for (const { dataType, location } of inputs) {
-    const use = dataType.collationUse;
+    const use = collationUseOf(binding, dataType);
     if (use === undefined) continue;
     if (use.strength === "implicit" && use.collation.id === "default") declaredDefault = use;
     else if (merged === undefined || RANKS[use.strength] > RANKS[merged.strength]) merged = use;
@@ -103,67 +136,124 @@ export function withCollation(e: Expression, use: CollationUse | undefined): Exp
   const dataType = collatedType(e.dataType, use);
   const isReplaceable = e.type === "variable" || e.type === "constant" || e.type === "parameter";
   // GREATEST and LEAST compare with their own type.
-  return (isReplaceable || e.type === "min-max") && (hasIcuOrder(dataType) || hasIcuOrder(e.dataType))
+  return (isReplaceable || e.type === "min-max") && (hasLocaleOrder(dataType) || hasLocaleOrder(e.dataType))
     ? relabeled(e, dataType)
     : { ...e, dataType };
 }
 
-const hasIcuField = (type: SqlType): boolean =>
-  hasPart(type, (part) => (part as Partial<CompositeType>).fields?.some((it) => hasIcuOrder(it.type)) === true);
+const hasField = (type: SqlType, test: (field: SqlType) => boolean): boolean =>
+  hasPart(type, (part) => (part as Partial<CompositeType>).fields?.some((it) => test(it.type)) === true);
 
 /** collation/never-ignored: a row value knows only the OIDs of its fields' types. */
-function checkFields(binding: Binding, e: Expression): void {
+function checkFields(binding: Binding, e: Expression, isOrdered = true): void {
   if (!binding.hasCollations) return;
+  const test = isOrdered ? hasLocaleOrder : isNondeterministic;
   if (
     e.type === "row"
-      ? e.args.some(({ dataType }) => hasIcuOrder(dataType) || hasIcuField(dataType))
-      : hasIcuField(e.dataType)
+      ? e.args.some(({ dataType }) => test(dataType) || hasField(dataType, test))
+      : hasField(e.dataType, test)
   )
-    throw notSupported("ordering row values that have a field with an ICU collation");
+    throw notSupported(`${isOrdered ? "ordering" : "comparing"} row values that have a field with its own collation`);
 }
 
 /** For a sort key, or a column of a set operation that removes duplicates. */
 export function checkDeterminate(binding: Binding, e: Expression, isOrdered: boolean): void {
-  if (isOrdered) checkFields(binding, e);
+  checkFields(binding, e, isOrdered);
   const use = e.dataType.collationUse;
   if (use?.other === undefined) return;
   const { sqlState, message, fields } = mismatch("implicit", use.collation, use.other);
   throw binding.error(sqlState, message, e.location, fields);
 }
 
-/** The collation that an operation must follow. Undefined if it compares bytes. */
-function icuUse(use: CollationUse | undefined, operation = "string comparison"): CollationUse | undefined {
-  if (use?.other === undefined) return use?.collation.icu === undefined ? undefined : use;
+/** The collation that an operation must follow. Undefined: the default one of a database without a locale. */
+function effectiveUse(
+  binding: Binding,
+  use: CollationUse | undefined,
+  operation = "string comparison",
+): CollationUse | undefined {
+  if (use?.other === undefined) return (use?.collation.id ?? "default") === "default" ? binding.defaultUse : use;
   throw new SqlError("42P22", `could not determine which collation to use for ${operation}`, {
     hint: "Use the COLLATE clause to set the collation explicitly.",
   });
 }
 
-const nameUnder = (name: string, { collation }: CollationUse): string => `${name} COLLATE "${collation.name}"`;
+/** The variant of `type` by which an operation orders `inputs`. Undefined if it compares bytes. */
+function typeUnder(binding: Binding, type: SqlType, inputs: readonly Expression[]): SqlType | undefined {
+  const use = isCollatable(type) ? effectiveUse(binding, mergedCollation(binding, inputs)) : undefined;
+  const ordered = isCollatable(type) ? collatedType(type, use) : orderedType(binding, type, inputs[0]);
+  return hasLocaleOrder(ordered) ? ordered : undefined;
+}
 
-function replaced(call: ResolvedCall, use: CollationUse, evaluate: Evaluate): ResolvedCall {
+const nameUnder = (name: string, use: CollationUse | undefined): string =>
+  `${name} COLLATE "${use?.collation.name ?? "default"}"`;
+
+function replaced(call: ResolvedCall, use: CollationUse | undefined, evaluate: Evaluate): ResolvedCall {
   return { ...call, name: nameUnder(call.name, use), origin: undefined, evaluate: meteredCall(call, evaluate) };
+}
+
+const OPERATORS = { lt: "<", le: "<=", gt: ">", ge: ">=", eq: "=", ne: "<>" } as const;
+type Operator = (typeof OPERATORS)[keyof typeof OPERATORS];
+
+/** The operator that a call is, or that it implements: `text_lt`. */
+function operatorOf(name: string): Operator | undefined {
+  const suffix = /^(?:text|bpchar|citext)_?(\w\w)$/.exec(name)?.[1];
+  return Object.entries(OPERATORS).find(([own, symbol]) => symbol === name || own === suffix)?.[1];
+}
+
+/** What cannot follow a nondeterministic collation, as in PostgreSQL. */
+const SEARCHES: readonly (readonly [name: RegExp, what: string])[] = [
+  [/^(!?~~|(not)?like)$/, "LIKE"],
+  [/^!?~~\*$/, "ILIKE"],
+  [/^(!?~\*?|regexp_\w+)$/, "regular expressions"],
+  [/^(strpos|position|replace|split_part|starts_with|\^@|string_to_array)$/, "substring searches"],
+  [/^(@>|<@|&&|array_(positions?|remove|replace))$/, "array searches"],
+];
+
+function collatedComparison(
+  binding: Binding,
+  call: ResolvedCall,
+  name: Operator,
+  inputs: readonly Expression[],
+): ResolvedCall {
+  const isEquality = name === "=" || name === "<>";
+  for (const input of inputs) checkFields(binding, input, !isEquality);
+  const [first, second] = call.argumentTypes;
+  if (first === undefined || first.category !== second?.category) return call;
+  mergedCollation(binding, inputs); // fails if two are explicit
+  if (isEquality && !inputs.some(({ dataType }) => isNondeterministic(dataType))) return call; // collation/deterministic
+  const type = typeUnder(binding, first, inputs);
+  if (type === undefined || (isEquality && !isNondeterministic(type))) return call;
+  const evaluate = byOrder((_, a, b) => type.compare(a, b))[name];
+  return { ...replaced(call, type.collationUse, evaluate), collated: { name, type } };
 }
 
 /** collation/never-ignored: the call that follows the collation of `inputs`. */
 export function collatedCall(binding: Binding, call: ResolvedCall, inputs: readonly Expression[]): ResolvedCall {
+  const {
+    name,
+    argumentTypes: [type],
+  } = call;
+  if (!binding.hasCollations || type === undefined) return call;
+  const operator = operatorOf(name);
+  if (operator !== undefined) return collatedComparison(binding, call, operator, inputs);
+  if (!isCollatable(type)) return call;
   const merged = mergedCollation(binding, inputs);
-  const { name, argumentTypes } = call;
-  const isOrdering = name === "<" || name === "<=" || name === ">" || name === ">=";
-  if (isOrdering) for (const input of inputs) checkFields(binding, input);
-  const [type] = argumentTypes;
-  if (merged === undefined || type === undefined || !isCollatable(type)) return call;
-  if (name === "width_bucket" && icuUse(merged) !== undefined) throw notSupported("width_bucket with an ICU collation");
-  if (isOrdering) {
-    const use = icuUse(merged);
-    const ordered = collatedType(type, use);
-    return use === undefined ? call : replaced(call, use, byOrder((_, a, b) => ordered.compare(a, b))[name]);
+  const search = merged?.collation.order?.isDeterministic === false && SEARCHES.find(([names]) => names.test(name));
+  if (search) throw new SqlError("0A000", `nondeterministic collations are not supported for ${search[1]}`);
+  if (/^(width_bucket|bttextcmp|bpcharcmp|citext_cmp|(text|bpchar|citext)_(larger|smaller))$/.test(name)) {
+    const ordered = typeUnder(binding, type, inputs);
+    if (ordered === undefined) return call;
+    if (name === "width_bucket") throw notSupported("width_bucket with the order of a locale");
+    const compare: Evaluate = (_, a, b) => Math.sign(ordered.compare(a, b));
+    const pick: Evaluate = (_, a, b) => (ordered.compare(a, b) > 0 === name.endsWith("larger") ? a : b);
+    return replaced(call, ordered.collationUse, name.endsWith("cmp") ? compare : pick);
   }
   const isIlike = name === "~~*" || name === "!~~*";
   if (call.oid !== undefined || !(isIlike || /^(lower|upper|initcap)$/.test(name))) return call;
-  const use = icuUse(merged, isIlike ? "ILIKE" : `${name}() function`);
-  const icu = use?.collation.icu;
-  if (use === undefined || icu === undefined) return call;
+  const use = effectiveUse(binding, merged, isIlike ? "ILIKE" : `${name}() function`);
+  const icu = use?.collation.cases;
+  // The built-in ILIKE differs only for a final sigma and a dotted İ, and trigram indexes serve it.
+  if (icu === undefined || (isIlike && use === binding.defaultUse && icu.language === undefined)) return call;
   const evaluate: Evaluate = (environment, text: string, pattern: string) => {
     if (isIlike) return call.evaluate(environment, icu.lower(text), icu.lower(pattern));
     if (name !== "initcap") return name === "lower" ? icu.lower(text) : icu.upper(text);
@@ -188,20 +278,20 @@ export function collatedAggregate(
   const { name, resultType } = call;
   if (!binding.hasCollations || (name !== "min" && name !== "max")) return call;
   for (const input of inputs) checkFields(binding, input);
-  const use = isCollatable(resultType) ? icuUse(mergedCollation(binding, inputs)) : undefined;
-  if (use === undefined) return call;
-  const body = meteredAggregate(call, extremeOf(collatedType(resultType, use), name === "max" ? 1 : -1));
-  return { ...call, ...body, name: nameUnder(name, use), origin: undefined };
+  const type = typeUnder(binding, resultType, inputs);
+  if (type === undefined) return call;
+  const body = meteredAggregate(call, extremeOf(type, name === "max" ? 1 : -1));
+  return { ...call, ...body, name: nameUnder(name, type.collationUse), origin: undefined, collated: { name, type } };
 }
 
 /** collation/never-ignored, for GREATEST and LEAST. */
 export function collatedExtreme(binding: Binding, e: Expression & { readonly type: "min-max" }): Expression {
   const { dataType, typmod, args, isGreatest } = e;
   for (const arg of args) checkFields(binding, arg);
-  const use = icuUse(dataType.collationUse);
-  if (use === undefined) return e;
+  const type = binding.hasCollations ? typeUnder(binding, dataType, [e]) : undefined;
+  if (type === undefined) return e;
   const pick = (best: SqlValue, next: SqlValue): SqlValue =>
-    best === null || (next !== null && dataType.compare(next, best) > 0 === isGreatest) ? next : best;
+    best === null || (next !== null && type.compare(next, best) > 0 === isGreatest) ? next : best;
   const evaluate: Evaluate = (_, ...values) => values.reduce(pick, null);
   const argumentTypes = args.map(() => dataType);
   const info = {
@@ -213,7 +303,7 @@ export function collatedExtreme(binding: Binding, e: Expression & { readonly typ
   };
   return {
     type: "call",
-    call: replaced({ ...info, volatility: "immutable", evaluate }, use, evaluate),
+    call: replaced({ ...info, volatility: "immutable", evaluate }, type.collationUse, evaluate),
     args,
     dataType,
     typmod,
@@ -231,12 +321,8 @@ export function resultCollation(
 ): CollationUse | undefined {
   if (!isCollatable(type) || !(binding.hasCollations || type.collationUse !== undefined)) return undefined;
   const use = args.some(({ dataType }) => isCollatable(dataType)) ? mergedCollation(binding, args) : type.collationUse;
-  return use === undefined || !canHave(type, use) ? DEFAULT_USE : use;
+  return use ?? DEFAULT_USE;
 }
-
-/** The types of extensions, such as citext, have no ICU order. */
-const canHave = (type: SqlType, { collation }: CollationUse): boolean =>
-  collation.icu === undefined || (type.element ?? type).codec === undefined;
 
 /** The arguments as the body of an inlined function sees them: with their common collation, or else the default one. */
 export function asParameters(binding: Binding, args: readonly Expression[]): readonly Expression[] {
@@ -245,11 +331,11 @@ export function asParameters(binding: Binding, args: readonly Expression[]): rea
   // `withCollation` compares by identity. A copy would relabel a column, which then matches no expression index.
   const implicit: CollationUse = merged.strength === "implicit" ? merged : { ...merged, strength: "implicit" };
   const use = merged.other === undefined ? implicit : DEFAULT_USE;
-  return args.map((arg) => (canHave(arg.dataType, use) ? withCollation(arg, use) : arg));
+  return args.map((arg) => withCollation(arg, use));
 }
 
 /** The parameters of a user-defined function have the collation of its arguments. */
 export function parameterType(type: SqlType, use: CollationUse | undefined): SqlType {
-  const isOrdered = use?.collation.icu !== undefined && use.other === undefined && type.codec === undefined;
-  return isOrdered && isCollatable(type) ? collatedType(type, { ...use, strength: "implicit" }) : type;
+  const isOwn = use !== undefined && use.collation.id !== "default" && use.other === undefined;
+  return isOwn && isCollatable(type) ? collatedType(type, { ...use, strength: "implicit" }) : type;
 }

@@ -11,7 +11,6 @@ import { compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.t
 import { parseTypeName, shifted, TYPE_PREFIX } from "../../syntax/plpgsql/sql-text.ts";
 import { positionAt } from "../../syntax/plpgsql/tokens.ts";
 import { type Body, findVariable, type Variable } from "../../syntax/plpgsql/tree.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { RoutineCall } from "../routine-call.ts";
@@ -83,7 +82,7 @@ export function* variableTypes(
     throw new SqlError("42601", `invalid type name "${declared.names.join(".")}%TYPE"`);
   };
   // Without its own collation, a variable has that of the call's arguments.
-  const ofCall = call.parameterTypes.find(hasIcuOrder)?.collationUse;
+  const ofCall = call.parameterTypes.find(({ collationUse }) => collationUse !== undefined)?.collationUse;
   const collated = ({ collation }: Variable, type: SqlType): SqlType =>
     collation === undefined
       ? parameterType(type, ofCall)

@@ -2,8 +2,10 @@
  * Hypothetical-set aggregates: `rank(5) WITHIN GROUP (ORDER BY x)` is the rank that a row with x = 5 would have.
  * Source  PostgreSQL 15, table 9.61 of its documentation.
  */
+
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
+import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";
 import { bytesOf } from "../run/runtime.ts";
 import type { Binding } from "./binding.ts";
@@ -34,12 +36,13 @@ export function hypotheticalAggregate(
     ...key,
     type: commonType(binding, [key.expression, direct[i] as Expression], "WITHIN GROUP"), // the lengths are equal
   }));
+  const ordered = keys.map(({ type, sortType }) => (sortType?.order === undefined ? type : sortType));
   const compare = (left: SqlRow, right: SqlRow): number => {
-    for (const [i, { type, isDescending, nullsFirst }] of keys.entries()) {
+    for (const [i, { isDescending, nullsFirst }] of keys.entries()) {
       const [a = null, b = null] = [left[i], right[i]];
       if (a === null && b === null) continue;
       if (a === null || b === null) return (a === null) === nullsFirst ? -1 : 1;
-      const sign = type.compare(a, b);
+      const sign = (ordered[i] as SqlType).compare(a, b); // one for each key
       if (sign !== 0) return isDescending ? -sign : sign;
     }
     return 0;

@@ -217,8 +217,9 @@ export function distinct(
     }
     return { type: "is-null", argument, isNegated: !isNegated, dataType: bool, typmod: -1, location };
   }
-  const equal = binding.at(location, () => findOperator(binding, "=", left, right));
-  const [a, b] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
+  const found = binding.at(location, () => findOperator(binding, "=", left, right));
+  const [a, b] = convertArguments(binding, found, [left, right], location) as [Expression, Expression];
+  const equal = collatedCall(binding, found, [left, right]);
   return { type: "distinct", equal, left: a, right: b, isNegated, dataType: bool, typmod: -1, location };
 }
 

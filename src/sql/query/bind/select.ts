@@ -33,7 +33,7 @@ import { lockedRows } from "./row-locks.ts";
 import { NameScope } from "./scope.ts";
 import { atPosition, bindKey, byAlias, listedConstant } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
-import { checkSortable, sortKey } from "./sort-keys.ts";
+import { ascendingKey, checkSortable, sortKey } from "./sort-keys.ts";
 import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { withWindows } from "./windows.ts";
 import { bindWith, checkNotRecursive } from "./with.ts";
@@ -154,7 +154,7 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
     const list: QueryNode = { type: "project", input: withSets(node, sets), outputs: compared };
     node = { type: "distinct", input: list, on: undefined };
     if (keys.length > 0) node = { type: "sort", input: node, keys };
-  } else node = sortedList(node, sets, computed, keys, distinctOn);
+  } else node = sortedList(binding, node, sets, computed, keys, distinctOn);
   if (locks.length > 0) node = { type: "lock", input: node, locks };
   node = limited(binding, scope, statement, node, keys);
   if (options.consumer === "exists" && isPlainExists(scope, statement, node)) return { node: filtered, columns: [] };
@@ -193,6 +193,7 @@ function isPlainExists({ aggregates, windows, sets }: NameScope, statement: Sele
  * Source  PostgreSQL 15, src/backend/optimizer/plan/planner.c, make_sort_input_target().
  */
 function sortedList(
+  binding: Binding,
   from: QueryNode,
   sets: readonly SetFunction[],
   outputs: readonly Computed[],
@@ -201,7 +202,7 @@ function sortedList(
 ): QueryNode {
   // DISTINCT ON also sorts by the keys that ORDER BY omits.
   const omitted = (on ?? []).filter((e) => !order.some(({ expression }) => keyOf(expression) === keyOf(e)));
-  const keys = [...order, ...omitted.map((expression) => ({ expression, isDescending: false, nullsFirst: false }))];
+  const keys = [...order, ...omitted.map((expression) => ascendingKey(binding, expression))];
   const first = (input: QueryNode, columns: readonly Computed[]): QueryNode => {
     const list: QueryNode = { type: "project", input, outputs: columns };
     const sorted: QueryNode = keys.length === 0 ? list : { type: "sort", input: list, keys };

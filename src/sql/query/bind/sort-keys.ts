@@ -5,7 +5,7 @@ import { nameOf } from "../../syntax/node-tag.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";
 import { keyOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
-import { checkDeterminate } from "./collations.ts";
+import { checkDeterminate, orderedType } from "./collations.ts";
 
 export function sortKey(binding: Binding, sort: SortBy, expression: Expression): SortKey {
   checkSortable(binding, expression, "ordering");
@@ -18,11 +18,16 @@ export function sortKey(binding: Binding, sort: SortBy, expression: Expression):
   const isDescending = sort.sortby_dir === "SORTBY_DESC" || operator === ">";
   const nullsFirst =
     sort.sortby_nulls === "SORTBY_NULLS_FIRST" || (sort.sortby_nulls !== "SORTBY_NULLS_LAST" && isDescending);
-  return { expression, isDescending, nullsFirst };
+  return { ...ascendingKey(binding, expression), isDescending, nullsFirst };
 }
 
-export const keyOfSort = ({ expression, isDescending, nullsFirst }: SortKey): string =>
-  `${keyOf(expression)}${isDescending}${nullsFirst}`;
+export function ascendingKey(binding: Binding, expression: Expression): SortKey {
+  const sortType = binding.hasCollations ? orderedType(binding, expression.dataType, expression) : undefined;
+  return { expression, isDescending: false, nullsFirst: false, sortType };
+}
+
+export const keyOfSort = ({ expression, isDescending, nullsFirst, sortType }: SortKey): string =>
+  `${keyOf(expression)}${isDescending}${nullsFirst}${sortType?.order?.name ?? ""}`;
 
 export function checkSortable(binding: Binding, e: Expression, what: "ordering" | "equality"): void {
   checkDeterminate(binding, e, what === "ordering");

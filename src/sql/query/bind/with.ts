@@ -5,7 +5,7 @@
 import type { CommonTableExpr, JoinExpr, Node, SelectStmt, SubLink, WithClause } from "@pgsql/types";
 import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
+import { hasLocaleOrder } from "../../values/collation.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -175,7 +175,7 @@ function checkUnchanged(binding: Binding, name: string, start: BoundQuery, colum
   for (const [i, { type }] of columns.entries()) {
     const types = [start.columns[i]?.type ?? type, type];
     const [before, after] = types.map(({ collationUse }) => collationUse?.collation.name ?? "default");
-    if (before === after || !types.some(hasIcuOrder)) continue;
+    if (before === after || !types.some(hasLocaleOrder)) continue;
     const collations = `collation "${before}" in non-recursive term but collation "${after}" overall`;
     const at = expressionsOf(start)[i]?.location;
     throw binding.error("42P21", `recursive query "${name}" column ${i + 1} has ${collations}`, at, {

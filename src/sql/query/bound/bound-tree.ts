@@ -155,6 +155,8 @@ export interface SortKey {
   readonly expression: Expression;
   readonly isDescending: boolean;
   readonly nullsFirst: boolean;
+  /** The variant of the expression's type that has the order of its collation. Absent: that type itself. */
+  readonly sortType?: SqlType | undefined;
 }
 
 export interface AggregateCall {

@@ -1,8 +1,10 @@
 /** Cross-type comparisons (`int = bigint`, `created_at > current_date`). Hash tables and indexes need one key type. */
+
 import { findCast } from "../../functions/casts.ts";
 import { comparedTime } from "../../functions/comparison-operators.ts";
-import type { ResolvedCast } from "../../functions/resolved-call.ts";
+import type { ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
+import { collatedType, isNondeterministic } from "../../values/collation.ts";
 import {
   isFiniteDate,
   isTimestampInRange,
@@ -46,10 +48,22 @@ const DAY = BigInt(MICROS_PER_DAY);
 export function equalityKeys(
   left: Expression,
   right: Expression,
+  collated?: SqlType,
 ): { readonly left: Expression; readonly right: Expression } | undefined {
   const keys = { left: keyOf(left, right.dataType), right: keyOf(right, left.dataType) };
-  return keys.left.dataType.oid === keys.right.dataType.oid ? keys : undefined;
+  if (keys.left.dataType.oid !== keys.right.dataType.oid) return undefined;
+  // The collation of the comparison decides, and not that of an operand.
+  const under = (argument: Expression): Expression => {
+    if (collated === undefined && !isNondeterministic(argument.dataType)) return argument;
+    const dataType = collatedType(argument.dataType, collated?.collationUse);
+    return { type: "relabel", argument, dataType, typmod: argument.typmod };
+  };
+  return { left: under(keys.left), right: under(keys.right) };
 }
+
+/** The name of an operator or aggregate, also if it follows the order of a locale. */
+export const operationOf = ({ name, collated }: Pick<ResolvedCall, "name" | "collated">): string =>
+  collated?.name ?? name;
 
 function keyOf(e: Expression, other: SqlType): Expression {
   const { name } = e.dataType;

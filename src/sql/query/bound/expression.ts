@@ -1,10 +1,10 @@
 /** Helpers that traverse and build expressions. */
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
+import { hasLocaleOrder } from "../../values/collation.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { Computed, Cte, Expression, QueryNode, Variable } from "./bound-tree.ts";
+import type { Computed, Cte, Expression, QueryNode, SortKey, Variable } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
 import {
   hasLocks,
@@ -365,7 +365,7 @@ function textOfKey(e: Expression): string {
     case "cast":
     case "apply-typmod":
     case "relabel":
-      return `${e.type}:${e.dataType.oid}:${e.typmod}${hasIcuOrder(e.dataType) ? e.dataType.collationUse?.collation.id : ""}(${children()})`;
+      return `${e.type}:${e.dataType.oid}:${e.typmod}${hasLocaleOrder(e.dataType) ? e.dataType.collationUse?.collation.id : ""}(${children()})`;
     case "is-null":
     case "distinct":
       return `${e.type}:${e.isNegated}(${children()})`;
@@ -422,3 +422,5 @@ function identityOf(node: object): number {
   if (id === undefined) identity.set(node, (id = ++identities));
   return id;
 }
+
+export const sortTypeOf = ({ sortType, expression }: SortKey): SqlType => sortType ?? expression.dataType;

@@ -6,8 +6,10 @@
  * typed-keys/bounded-probes. No lookup visits more than `PROBES_MAX` slots. An index rejects a key that would need
  *     more, so keys that were chosen to collide only cause a fallback to the row operators.
  */
+
 import { resolveFunction } from "../../functions/function-resolution.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
+import { isNondeterministic } from "../../values/collation.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { textType } from "../../values/text-types.ts";
@@ -31,7 +33,7 @@ const CANONICAL: ReadonlySet<SqlType["representation"]> = new Set([
 ]);
 
 /** Whether equal values of the type have equal bytes, apart from padding. */
-export const isCanonical = ({ representation }: SqlType): boolean => CANONICAL.has(representation);
+export const isCanonical = (type: SqlType): boolean => CANONICAL.has(type.representation) && !isNondeterministic(type);
 
 /** typed-keys/canonical */
 function canonical(key: Expression): Expression {

@@ -86,7 +86,8 @@ const isWidening = ({ argument, dataType, typmod }: Expression & { readonly type
   isLeakproof(argument);
 
 const isComparison = (e: Expression): boolean =>
-  (e.type === "call" || e.type === "quantified") && COMPARISONS.test(e.call.name) && e.call.origin?.isOperator === true;
+  (e.type === "call" || e.type === "quantified") &&
+  (e.call.collated?.type.category === "S" || (COMPARISONS.test(e.call.name) && e.call.origin?.isOperator === true));
 
 /** A value that is the same for all rows, such as `now() - interval '1 day'`. */
 const isInvariant = (e: Expression): boolean =>

@@ -2,8 +2,10 @@
  * Estimates the rows of a query node, without planning it.
  * Source  Selinger et al. 1979, section 4; for semi joins, eqjoinsel_semi() in PostgreSQL 15's selfuncs.c.
  */
+
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction } from "../bound/bound-tree.ts";
+import { operationOf } from "../bound/cross-type.ts";
 import { childrenOf, conjunctsOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
@@ -87,7 +89,7 @@ export class Cardinality {
   #keyShare(right: QueryNode, condition: Expression | undefined): number {
     const ids = idsOf(variablesOf(right));
     const shares = conjunctsOf(condition).map((e) => {
-      if (e.type !== "call" || e.call.name !== "=") return 1;
+      if (e.type !== "call" || operationOf(e.call) !== "=") return 1;
       const [inner, outer] = [true, false].map((isInner) =>
         childrenOf(e).find((arg) => readsAny(arg, ids) === isInner),
       );

@@ -120,15 +120,25 @@ export function matchShare(
   );
 }
 
-/** The fraction of rows on one side of `bound`. `isLower`: `test` holds for the values above it. */
+/**
+ * The fraction of rows on one side of `bound`. `isLower`: `test` holds for the values above it. `hasOtherOrder`: it
+ * follows a locale, for which the histogram is only a sample.
+ */
 export function boundShare(
   sample: ColumnSample,
   test: Test,
-  bound: { readonly value: SqlValue; readonly type: SqlType; readonly isLower: boolean },
+  bound: {
+    readonly value: SqlValue;
+    readonly type: SqlType;
+    readonly isLower: boolean;
+    readonly hasOtherOrder?: boolean;
+  },
   environment: SqlEnvironment,
 ): number | undefined {
   const { frequent, histogram, restShare } = sample;
   return attempt(environment, (frequent.length + histogram.length) >> 2, () => {
+    if (bound.hasOtherOrder === true)
+      return frequentShare(sample, test) + (restShare * (histogram.filter(test).length + 0.5)) / (histogram.length + 1);
     const above = histogram.findIndex((value) => test(value) === bound.isLower);
     const [low, high] = [histogram[above - 1], histogram[above]];
     let below = histogram.length === 0 ? 0.5 : above < 0 ? 1 : 0;

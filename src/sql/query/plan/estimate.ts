@@ -4,11 +4,13 @@
  * A plan serves all parameter values, and a new table has no statistics, so the defaults favor an index. A wrongly
  * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
+
 import { type ColumnStatistics, isOrderedIndex, type Table, type TableStatistics } from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
+import { operationOf } from "../bound/cross-type.ts";
 import { constantOf, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { boundShare, type ColumnSample, equalShare, matchShare, sampleOf, valueNow } from "./column-sample.ts";
@@ -192,7 +194,7 @@ interface Bound {
 }
 
 function boundOf(condition: Expression, tables: Tables): Bound | undefined {
-  if (condition.type !== "call" || !/^[<>]=?$/.test(condition.call.name)) return undefined;
+  if (condition.type !== "call" || !/^[<>]=?$/.test(operationOf(condition.call))) return undefined;
   const variables = condition.args.map((arg) => columnIn(arg, tables)?.variable ?? variableIn(arg));
   const at = variables.findIndex((variable) => variable !== undefined);
   const [variable, other] = [variables[at], variables[1 - at]];
@@ -204,7 +206,7 @@ function boundOf(condition: Expression, tables: Tables): Bound | undefined {
   const selectivity = boundShare(
     sample,
     test,
-    { value: constant.value, type: constant.dataType, isLower },
+    { value: constant.value, type: constant.dataType, isLower, hasOtherOrder: condition.call.collated !== undefined },
     tables.environment,
   );
   const least = 1 / (distinctValues(column, tables) ?? 1);
@@ -320,7 +322,8 @@ function listSelectivity(
   { array, left, call, isAll }: Expression & { readonly type: "quantified" },
   tables: Tables,
 ): number {
-  if (call.name !== (isAll ? "<>" : "=")) return call.name === "<>" ? 1 - equalitySelectivity : defaultSelectivity;
+  if (operationOf(call) !== (isAll ? "<>" : "="))
+    return call.name === "<>" ? 1 - equalitySelectivity : defaultSelectivity;
   const type = array.dataType.element ?? left.dataType;
   const list = array.type === "constant" && array.value instanceof SqlArray ? array.value.items : undefined;
   const count = array.type === "array" ? array.args.length : (list?.length ?? 10);
@@ -338,7 +341,7 @@ function listSelectivity(
 
 function callSelectivity(condition: Expression & { readonly type: "call" }, tables: Tables): number {
   const { call, args } = condition;
-  const { name } = call;
+  const name = operationOf(call);
   if (name === "=") return equalSelectivity(call, args, tables);
   if (name === "<>") return Math.max(equalitySelectivity, 1 - equalSelectivity(call, args, tables, true));
   if (/^[<>]=?$/.test(name)) {

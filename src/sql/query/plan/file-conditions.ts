@@ -1,6 +1,6 @@
 /** Finds the conditions by which `read_parquet` can skip row groups. The plan still filters the rows that it reads. */
 import type { Operator } from "../../../formats/conditions.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
+import { hasLocaleOrder } from "../../values/collation.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { isVolatile, mayFail, readsAny } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
@@ -35,7 +35,7 @@ export function columnComparisons(
   return conditions.flatMap((condition) => {
     if (condition.type !== "call" || condition.call.oid !== undefined) return [];
     const { call, args } = condition;
-    if ([...call.argumentTypes, ...args.map(({ dataType }) => dataType)].some(hasIcuOrder)) return [];
+    if ([...call.argumentTypes, ...args.map(({ dataType }) => dataType)].some(hasLocaleOrder)) return [];
     return args.flatMap((side, i) => {
       const id = variableIn(isWidening(side) ? side.argument : side)?.id;
       const position = variables.findIndex((variable) => variable.id === id);

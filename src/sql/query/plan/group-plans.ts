@@ -1,6 +1,7 @@
 /** Plans GROUP BY and window functions. Their operators buffer rows and evaluate only synchronous closures. */
 
 import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
+import { operationOf } from "../bound/cross-type.ts";
 import {
   conjunction,
   conjunctsOf,
@@ -9,6 +10,7 @@ import {
   isVolatile,
   keyOf,
   nullTest,
+  sortTypeOf,
   variableOf,
 } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
@@ -47,13 +49,14 @@ function planMinMax(
   for (const { aggregate, args, filter, isDistinct, order } of aggregates) {
     const [value] = args;
     const isPlain = filter === undefined && !isDistinct && order.length === 0;
-    if (!isPlain || !["min", "max"].includes(aggregate.name) || value?.type !== "variable") return undefined;
-    const isDescending = aggregate.name === "max";
+    const name = operationOf(aggregate);
+    if (!isPlain || !["min", "max"].includes(name) || value?.type !== "variable") return undefined;
+    const isDescending = name === "max";
     const isNotNull = nullTest(value, true, value.dataType);
     const condition =
       conjunction([...(input.type === "filter" ? conjunctsOf(input.condition) : []), isNotNull]) ?? isNotNull;
     const scan = input.type === "filter" ? input.input : input;
-    const key = { expression: value, isDescending, nullsFirst: isDescending };
+    const key = { expression: value, isDescending, nullsFirst: isDescending, sortType: aggregate.collated?.type };
     const required = { needed: new Set([value.variable.id]), frame, order: [key], limit: () => 1, rowGoal: 1 };
     const { operator, isOrdered } = planner.plan({ type: "filter", input: scan, condition }, required);
     const position = operator.variables.findIndex(({ id }) => id === value.variable.id);
@@ -223,7 +226,7 @@ function prepareInput(
   const compileKey: PreparedInput["compileKey"] = (key) => ({
     ...key,
     compute: compileOne(key.expression),
-    type: key.expression.dataType,
+    type: sortTypeOf(key),
   });
   return { operator, compile: compileOne, compileKey };
 }

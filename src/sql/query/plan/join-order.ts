@@ -15,6 +15,7 @@
 import type { Table } from "../../catalog/relation.ts";
 import { isOrderedIndex } from "../../catalog/relation.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
+import { operationOf } from "../bound/cross-type.ts";
 import { conjunction, conjunctsOf, mapSubqueries, mayFail, readsAny, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf, inputsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
@@ -301,7 +302,7 @@ class JoinSearch {
     if (step.kind === "filter")
       return { factor: planning.selectivityOf(step.condition), lookupCost, hasEquality: false };
     const { kind, node } = step;
-    const hasEquality = conditions.some((e) => e.type === "call" && e.call.name === "=");
+    const hasEquality = conditions.some((e) => e.type === "call" && operationOf(e.call) === "=");
     const factor = planning.cardinality.joinFactor(kind, node, conjunction(conditions));
     if (hasEquality && isVirtual(node)) return { factor, lookupCost: ROW_COST, hasEquality };
     return {
@@ -374,7 +375,7 @@ function comparisonOf(
     : condition.type === "quantified"
       ? [condition.left, condition.array]
       : [];
-  const isEquality = "call" in condition && condition.call.name === "=";
+  const isEquality = "call" in condition && operationOf(condition.call) === "=";
   return sides.flatMap((side, i) => {
     const [variable, other] = [variableIn(side), sides[1 - i]];
     const isUsable = variable !== undefined && ids.has(variable.id) && other !== undefined && !readsAny(other, ids);

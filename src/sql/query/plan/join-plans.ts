@@ -2,9 +2,9 @@
 
 import type { Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
+import { hasLocaleOrder } from "../../values/collation.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { equalityKeys } from "../bound/cross-type.ts";
+import { equalityKeys, operationOf } from "../bound/cross-type.ts";
 import {
   conjunction,
   conjunctsOf,
@@ -125,9 +125,9 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   const isLarge = (left.operator.typed?.scannedRows ?? 0) + (right.typed?.scannedRows ?? 0) >= TYPED_JOIN_ROWS_MIN;
   const prefersHash =
     isLarge && rowGoal === undefined && right.info.rows <= TYPED_JOIN_ROWS_MAX && planner.cardinality.isReliable(node);
-  // collation/keys-are-bytewise: a side with one row per prefix counts as ordered, but compares with its collation.
+  // The two sides may have different collations.
   const canMerge =
-    pairs.length > 0 && !pairs.some((it) => hasIcuOrder(it.left.dataType) || hasIcuOrder(it.right.dataType));
+    pairs.length > 0 && !pairs.some((it) => hasLocaleOrder(it.left.dataType) || hasLocaleOrder(it.right.dataType));
   const hasHiddenRows = node.hasHiddenRows === true; // barrier/hidden-rows-probe
   if (keepsOrder && canMerge && !hasHiddenRows && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
@@ -207,13 +207,13 @@ function isDeeper(node: QueryNode, levels: number): boolean {
 
 /** A volatile condition is not a pair, because a join may evaluate the key of a row more than once. */
 export function pairOf(condition: Expression, left: ReadonlySet<number>, right: ReadonlySet<number>): Pair | undefined {
-  if (condition.type !== "call" || condition.call.name !== "=" || condition.args.length !== 2) return undefined;
+  if (condition.type !== "call" || operationOf(condition.call) !== "=" || condition.args.length !== 2) return undefined;
   if (isAsync(condition) || isVolatile(condition)) return undefined;
   const [a, b] = condition.args as readonly [Expression, Expression];
   const [onLeft, onRight] = readsAny(a, right) ? [b, a] : [a, b];
   if (readsAny(onLeft, right) || !readsAny(onRight, right) || readsAny(onRight, left) || !readsAny(onLeft, left))
     return undefined;
-  const keys = equalityKeys(onLeft, onRight);
+  const keys = equalityKeys(onLeft, onRight, condition.call.collated?.type);
   return keys && { ...keys, condition, original: onRight };
 }
 
@@ -357,7 +357,7 @@ function planLookupJoin(
   const sizes = [lefts, fullScan.info.rows];
   const readCost = readCostOf(fullScan, isReliable);
   const hashCost = readCost + hashJoinCost(Math.min(...sizes), Math.max(...sizes), isReliable);
-  const isEquiJoin = conditions.some((e) => e.type === "call" && e.call.name === "=");
+  const isEquiJoin = conditions.some((e) => e.type === "call" && operationOf(e.call) === "=");
   // lookups are batched for many left rows
   const extraCost = isReliable && trial.keyed === undefined && lefts >= MANY_RANGES ? RANGE_EXTRA_COST : 0;
   const cost = trial.info.cost - startCost + LOOKUP_COST + extraCost;

@@ -11,14 +11,17 @@ import { type KeyRange, prefixRange, successor } from "../../../keyspace/key-ran
 import { checkItemCount } from "../../budget/size-limits.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
 import { keyColumnsOf } from "../../catalog/table-entries.ts";
+import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
+import { isNondeterministicOrder, orderNamed } from "../../values/collation/locales.ts";
+import { collatedType } from "../../values/collation.ts";
 import { afterColumns, encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { timeBounds, widened } from "../bound/cross-type.ts";
+import { operationOf, timeBounds, widened } from "../bound/cross-type.ts";
 import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
@@ -78,6 +81,14 @@ export interface IndexColumn {
   readonly expression: Expression;
   /** The result of `keyOf` for the expression. */
   readonly key: string;
+  /** As in `IndexPart`. */
+  readonly order?: string | undefined;
+}
+
+/** The operator of a call, if the column's keys have its order, or for `=` its equality (collation/deterministic). */
+function operatorFor(call: ResolvedCall, { order }: IndexColumn): string | undefined {
+  const [name, own] = [operationOf(call), call.collated?.type.order?.name];
+  return own === order || (name === "=" && own === undefined && !isNondeterministicOrder(order)) ? name : undefined;
 }
 
 const isEquality = ({ operator }: Comparison): boolean => operator === "=" || operator === "any" || operator === "null";
@@ -121,12 +132,13 @@ function comparisonsOf(
   if (condition.type === "quantified") {
     const { left, array, call, isAll } = condition;
     const element = array.dataType.element;
-    if (isAll || call.name !== "=" || !isColumn(left) || !isConstant(array) || element === undefined) return [];
+    if (isAll || operatorFor(call, column) !== "=" || !isColumn(left) || !isConstant(array) || element === undefined)
+      return [];
     return hasSameEncoding(type, element) ? [{ operator: "any", values: [array], condition }] : [];
   }
   if (condition.type !== "call" || condition.args.length !== 2) return [];
   const [left, right] = condition.args as readonly [Expression, Expression];
-  const { name } = condition.call;
+  const name = operatorFor(condition.call, column) ?? "";
   if (name === "~~" && isColumn(left) && stringTypes.has(type.name)) return prefixComparisons(condition, right);
   if (!(name in flipped)) return [];
   const known = name as keyof typeof flipped;
@@ -183,7 +195,9 @@ export function alternativeComparisons(
   if (bounds === undefined || (lower !== undefined && upper !== undefined)) return [];
   const args = ofOneType(bounds);
   const { dataType: first } = args[0] as Expression; // each has a value
-  const dataType = first.uncollated ?? first; // collation/keys-are-bytewise
+  // The bounds are compared as their keys are.
+  const collation = { id: "default", name: "default", order: orderNamed(column.order) };
+  const dataType = collatedType(first, collation.order && { collation, strength: "implicit" });
   const value: Expression = { type: "min-max", isGreatest: lower === undefined, args, dataType, typmod: -1 };
   // The value is the weakest of the bounds, so a row that equals it fails every strict one.
   const ties = bounds.flatMap((bound, i) => (isStrict(bound) ? [] : (bound.ties ?? branches.slice(i, i + 1))));

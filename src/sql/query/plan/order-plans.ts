@@ -5,7 +5,7 @@
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { isVolatile, passThrough, variablesIn, variablesInAll } from "../bound/expression.ts";
+import { isVolatile, passThrough, sortTypeOf, variablesIn, variablesInAll } from "../bound/expression.ts";
 import { mayReplan, stepsSpent } from "../bound/planning-steps.ts";
 import { idsOf, variablesOf } from "../bound/query-node.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
@@ -24,11 +24,11 @@ type Node<T extends QueryNode["type"]> = QueryNode & { readonly type: T };
 const expressionsOf = (keys: readonly SortKey[]): readonly Expression[] => keys.map(({ expression }) => expression);
 
 export const compileKeys = (keys: readonly SortKey[], layout: RowLayout): readonly CompiledSortKey[] =>
-  keys.map(({ expression, isDescending, nullsFirst }) => ({
-    compute: compile(expression, layout),
-    type: expression.dataType,
-    isDescending,
-    nullsFirst,
+  keys.map((key) => ({
+    compute: compile(key.expression, layout),
+    type: sortTypeOf(key),
+    isDescending: key.isDescending,
+    nullsFirst: key.nullsFirst,
   }));
 
 /** A required order may reference subqueries, and columns that only a projection above computes. */

@@ -116,12 +116,12 @@ function select(
   const map = partitionMapOf(planner.catalog, table);
   if (map === undefined) return { leaves: [table], choose: () => [table], isDynamic: false };
   const tableIds = rowIdsOf(node);
-  const key = (table.partitioning?.key ?? []).map(({ column, expression: stored }) => {
+  const key = (table.partitioning?.key ?? []).map(({ column, expression: stored, order }) => {
     const name = table.columns.find(({ number }) => number === column)?.name;
     const variable = node.columns.find((it) => it.name === name) as Variable; // a part is a column or an expression
     const expression =
       stored === undefined ? variableOf(variable) : planner.bindStored(stored, node.columns, table.name);
-    return { expression, key: keyOf(expression) };
+    return { expression, key: keyOf(expression), order };
   });
   const usable = conditions.filter((e) => !isAsync(e) && !isRowIndependent(e, tableIds));
   const span = spanOf(key, usable, tableIds);

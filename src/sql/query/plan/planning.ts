@@ -4,7 +4,7 @@ import type { Index, StoredExpression, Table } from "../../catalog/relation.ts";
 import type { RelationCounters } from "../../catalog/relation-counters.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { keyOf, variablesIn } from "../bound/expression.ts";
+import { keyOf, sortTypeOf, variablesIn } from "../bound/expression.ts";
 import type { GroupingRequest } from "../programs/plan-program.ts";
 import type { Operator, OperatorInfo } from "../run/operator.ts";
 import type { Frame, RowLayout, Slots } from "../run/row-layout.ts";
@@ -98,6 +98,7 @@ export function isOrderOf(keys: readonly SortKey[], requiredOrder: readonly Sort
       key !== undefined &&
       key.isDescending === required.isDescending &&
       key.nullsFirst === required.nullsFirst &&
+      sortTypeOf(key).order?.name === sortTypeOf(required).order?.name &&
       keyOf(key.expression) === keyOf(required.expression)
     );
   });

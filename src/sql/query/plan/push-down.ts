@@ -7,6 +7,7 @@
  * casts only the values of that kind.
  */
 
+import { isNondeterministic } from "../../values/collation.ts";
 import { isCanonical } from "../../values/exact-key.ts";
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
@@ -136,7 +137,7 @@ function distinguishesEqualKeys(e: Expression, keys: ReadonlyMap<number, Express
   if (e.type === "subquery") return [...variablesIn(e)].some((id) => keys.has(id));
   const isComparison = e.type === "call" && /^([<>]=?|=)$/.test(e.call.name);
   const isKey = (at: Expression): boolean =>
-    at.type === "variable" ||
+    (at.type === "variable" && !isNondeterministic(at.dataType)) ||
     (at.type === "relabel" && at.dataType.representation === at.argument.dataType.representation && isKey(at.argument));
   return childrenOf(e).some((child) => !(isComparison && isKey(child)) && distinguishesEqualKeys(child, keys));
 }

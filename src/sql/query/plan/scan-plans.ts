@@ -9,10 +9,19 @@ import { newCounters } from "../../catalog/relation-counters.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { POINT_ROWS_MAX } from "../../storage/point-reads.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { hasIcuOrder } from "../../values/collation.ts";
+import { isNondeterministicOrder } from "../../values/collation/locales.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, hasSideEffects, isVolatile, keyOf, mayFail, some, variableOf } from "../bound/expression.ts";
+import {
+  conjunction,
+  hasSideEffects,
+  isVolatile,
+  keyOf,
+  mayFail,
+  some,
+  sortTypeOf,
+  variableOf,
+} from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { TypedScan } from "../loops/typed-scan.ts";
@@ -378,7 +387,7 @@ function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredInd
     if (expression === undefined) break;
     // When inverted, the key of `61` is a prefix of the key of `61 00`, and may sort before it.
     if (part.isDescending && expression.dataType.representation === "bytes") break;
-    found.push({ expression, key: keyOf(expression) });
+    found.push({ expression, key: keyOf(expression), order: part.order });
   }
   return found;
 }
@@ -442,6 +451,9 @@ function mayHaveDuplicateNulls({ columns }: Table, { key, nullsAreEqual }: Index
   return !nullsAreEqual && key.some(({ column }, i) => equal[i]?.operator !== "=" && !isNotNull(column));
 }
 
+const withoutCollation = (e: Expression): Expression =>
+  e.type === "relabel" && e.dataType.oid === e.argument.dataType.oid ? withoutCollation(e.argument) : e;
+
 /** The scan direction that provides the required order, if any. Columns fixed to one value are ignored. */
 function directionOf(
   index: StoredIndex,
@@ -456,17 +468,20 @@ function directionOf(
   ) {
     return undefined;
   }
-  const fixed = new Set(columns.slice(0, span.equal.length).map(({ key }) => key));
+  const fixed = columns.slice(0, span.equal.length);
   let at = span.equal.length;
   let direction: Path["direction"];
-  for (const { expression, isDescending, nullsFirst } of order) {
-    const key = keyOf(expression);
-    if (fixed.has(key)) continue;
+  for (const sortKey of order) {
+    const { expression, isDescending, nullsFirst } = sortKey;
+    const own = sortTypeOf(sortKey).order?.name;
+    const keys = [expression, withoutCollation(expression)].map(keyOf);
+    const isColumn = ({ key }: IndexColumn): boolean => keys.includes(key);
+    if (fixed.some((it) => isColumn(it) && (it.order === own || !isNondeterministicOrder(it.order)))) continue;
     const part = index.key[at];
     // all columns of a unique index are used, so no ties remain
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
-    if (columns[at]?.key !== key) return undefined;
-    if (hasIcuOrder(expression.dataType)) return undefined; // collation/keys-are-bytewise
+    const column = columns[at];
+    if (column === undefined || !isColumn(column) || column.order !== own) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isOpposite = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
     const next = isSame ? "forward" : isOpposite ? "reversed" : undefined;

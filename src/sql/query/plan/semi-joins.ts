@@ -8,7 +8,9 @@
  * stays unchanged and runs for each outer row. NOT IN is not rewritten either: a null in its list makes it null, which
  * no join does.
  */
+
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
+import { operationOf } from "../bound/cross-type.ts";
 import { conjunction, conjunctsOf, isVolatile, passThrough, readsAny } from "../bound/expression.ts";
 import { idsOf, someExpression, variablesOf } from "../bound/query-node.ts";
 
@@ -25,7 +27,7 @@ export function asSemiJoin(left: QueryNode, condition: Expression): Join | undef
   const right = withoutCorrelation(e.query, outer, correlated, e.kind === "exists");
   if (right === undefined || someExpression(right, (part) => readsAny(part, outer))) return undefined;
   // without an equality the join compares all pairs, whereas the subquery may stop early
-  if (!correlated.some((part) => part.type === "call" && part.call.name === "=")) return undefined;
+  if (!correlated.some((part) => part.type === "call" && operationOf(part.call) === "=")) return undefined;
   const ids = new Set([...variablesOf(right).map(({ id }) => id), ...outer]);
   if (correlated.some((part) => part.type === "subquery" || !readsAny(part, ids))) return undefined;
   const kind = isNegated ? "anti" : "semi";

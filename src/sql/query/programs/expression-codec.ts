@@ -7,11 +7,13 @@
  * pushdown/send-constants. Subexpressions that are equal for all rows are evaluated first and sent as constants. So
  *     `created > now() - $1` can be sent.
  */
+
 import { assert } from "../../../base/assert.ts";
 import { loadExtensionOf, portableTypes } from "../../extensions/loaded-extension.ts";
 import { findCast } from "../../functions/casts.ts";
 import { resolveFunction, resolveOperator } from "../../functions/function-resolution.ts";
 import type { CallOrigin, ResolvedAggregate, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
+import { isNondeterministic } from "../../values/collation.ts";
 import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
 import { baseTypeOf, isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -20,6 +22,7 @@ import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/
 
 /** pushdown/portable-expressions. Records may contain user-defined types. */
 export function isBuiltIn(type: SqlType): boolean {
+  if (isNondeterministic(type)) return false; // a tablet would compare its bytes
   if (type.base !== undefined) return isBuiltIn(type.base); // a domain is sent as its base type
   const { kind, representation, oid } = type.element ?? type;
   return kind !== "pseudo" && representation !== "record" && portableTypes.byOid(oid) !== undefined;

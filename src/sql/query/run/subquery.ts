@@ -12,7 +12,7 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
-import { equalityKeys } from "../bound/cross-type.ts";
+import { equalityKeys, operationOf } from "../bound/cross-type.ts";
 import { conjunctsOf, differsPerCall, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { arrayOfItems } from "./array-values.ts";
@@ -369,12 +369,12 @@ function equalityOf(
 ): Equality | undefined {
   const inner = idsOf(variables);
   const pairs = conjunctsOf(test).map((part) => {
-    if (part.type !== "call" || part.call.name !== "=" || part.args.length !== 2) return undefined;
+    if (part.type !== "call" || operationOf(part.call) !== "=" || part.args.length !== 2) return undefined;
     const [left, right] = part.args as readonly [Expression, Expression];
     const [leftIds, rightIds] = [variablesIn(left), variablesIn(right)];
     const isInner = (ids: ReadonlySet<number>): boolean => ids.size > 0 && [...ids].every((id) => inner.has(id));
     if ([...leftIds].some((id) => inner.has(id)) || !isInner(rightIds)) return undefined;
-    return equalityKeys(left, right);
+    return equalityKeys(left, right, part.call.collated?.type);
   });
   if (pairs.some((pair) => pair === undefined)) return undefined;
   const known = pairs as readonly { readonly left: Expression; readonly right: Expression }[];

@@ -1,0 +1,7542 @@
+/** Written by `scripts/record-collations.ts` from ICU 78 and glibc 2.36. Never change it (collation/frozen-tables). */
+
+/** The first of a list is the root, and the others have their differences from it. */
+export type RecordedTable = readonly [locales: string, options: string, weights: string];
+
+export const icuTables: readonly RecordedTable[] = [
+  [
+    `
+und ca de de-at dz en en-us ff fr ga id id-id it lb lij ms nl pt sa st sw wae xh zu`,
+    "",
+    `
+,)bri8,)vX,)34,0( -r+4--<-.1*-;0-hH0-M4-Y4-*0-b*L-B<--X-f10-b/4-bXb0-b.4-X4-60-C40-2@-I@-eD0-/4,4-=0-.08-+4-04,4-+L<,0-,
+4-@4-*0--<,4-=0-.0,0,0,40-,<,4-*8H-+0H-8T-*0-00-*0-=0-.0,0-,4-10-*0-*4b4-+4-3H-.0-*0-/4,4-=0-.0,0-,4-04,4-*H-*<,0-,4-9T,
+0--8-*0-+8,1*,8,8-*8-3<-,8-*0-+4Db0-<@-40-*0->0-74-00-*0-+H,0-*0,4-+4-1H-=0-*0->0-10-,4-00-*0-+H,@-*0-+4-10-*b(-40-*0-Z0
+-*0--<-74-A0-*0-98-?0-004-.8<--1*-/D-14-*b(-b-<-DcX,1*-,0-?1*->4-,1*-.0-14-+cD-b;0-K<-N0-K0-60-4cX-dQ0@4-h40-+4-.1*-+4-P
+0-+4-H0-+4-.1*-+4-60-b,0-+4-b64-G8-AD-bI4--4-mT8-bLH-=P-?P-;b(-40-*0,b(-bQ4-1D-1D-AD-bLH-R@-b9T-F0-3<-3<8-Q4-,X-S<-AD-28
+-b14-b40-D4-2D-1D-54-U4-3bH-b@0-d1L-b/8-68-b1@-R4-2L-R@-k54--4-M4--4-/1,-F4-b(0-60-54--0-:4-*0-00-bX0-34-B0-48-Ib0-Hb4-c
+K<-mQbP-2bL-beS4-h9@-T0@4-b+H,b0-?P-.0-.0-.0-.0-.0-.0-.0-.0-c=cL-A0-bLb(-e-c,-bC0-bI4-bZ@-R0-bQ0-bIP-W0-sx88-b*P-gKbH-dC
+L-e4bH-b/8-1D-b+L-b9L-3D-c3X-E8-bA0-2<-H0-b*P-54-14-bZbX-CT--4--4--P-.0-.0-b/<-c=4-1}uT-><-Xvu4-h)4-c)d(-.b(-,@-A0-,1*,0
+,0-mAcD-QD-Z0-:0-+<-,0-cF40-dI8--4--4--4-*8-.0-.T-:0-A0-:0,0-64-5cL-c:@-*<-T8-bK0-48dL-Uk,-D8-Xb4-C<-KP-E@-R@-E0-L<-5d8-
+d)4-1D-K<-K<-OL-[X-30-60-.0,0-20-60-.0,8-[b(-fZP-=T-/bX--0-Q0-0f<--40-S0,84->0-b;L-0dP-:0,@-H8-B@-Bd(-b+<-;4-Y0,@-/0-*0-
+D4-*<-1H-0H-b3cD-N<-3P-b)8-D4-B@-AH-+b(-.g4-b<e8-Zb,-ZH-UL-1D-M8-DL,q,-F0-Q0-*4,b8--L-0cH-UL-QbP-Ad(-CbH->P-bA<-KP-b7T4-
+@H-1D-b(0-9L-NP-bS0-;X-90-VeT-.1*-+0-60-2D-b.@-1D-+0-/4,4-=0-.0,0-,0-14,4-*4D@-.4-.8-,X-1040-M0-1040-+0-10,L,c8-bO0-,c<-
+b;L-1mT-b)4-McL-b8X-1D-4bD-b-D-1D-;c4-B4-6<->o8-b/hP-bFb(-/5*-/0,0-E0,4-3P-1f@-/4-U4-2c0-b;L-bFb,-b<H-1gL-/gT-Ib0-1D-00-
+T0-5T-D8-G4-=0-5fL-.0,0-S80,0-0L-1D--0,0-L0,0--H-1D-S<-1t(-@H-80-P8-DgHb4-Yb,-rNhX-c.0-,X-dOgwT-bVb,-v9T-cqR@-l2rq8-b-en
+@-kXH-F0-1<-bD0-1D-E4--T-b9T-10-.0-<@-:bd8-b-p8-bN@-@4-@d@-b><-b,H-8f(-,X-.P-evYd4-GhD-c2wj<-+0-.0,0-fFb4c8-*4b0-+L-hGf|
+H-c*@-48-0H-14-/kcD-eT8-i;D->b4-8b4-U4->P-c3eL-eMT-N4-dMbL-b9j@-;b(-;b(-bJP-@k@-bH0-b:0,5*,4-+0-31*-.0-b40-+4-/0-.0-C0-+
+0-,08-.0-gC4-fG4-nAb4-,0-6cz(-FD--q@-.0-84-.0,0-,@-b1cHiL-T8-54-1<,yL-Fb<-b-@bfP-QqD-R<oT-F0-=L,r8-.0-+0,0-60-dP4-7d4-b?
+<-1<,ca@-b7fX-b0p(-+0-B0,040-10-+1*D<1+-*0,041-,04-+0-.0-+0-+1*-10-8@-*0-,0-8e,,uT-S<-bWb(-64-60-60-LT-d9e<-Db,-S<-0H,b0
+--lX-sX8-88-48-e1D-3<b4-3<-b+L-1D-OL-E4-3<,b0-0d,-gGL-54-48-28-b,0<-74-3<-1H-cR0-bZchje,c<-bSjX-eGcsnt>(c@(cm8c@bi,)*cD0
+ciL(~D)*fPe((,jPj8D)*8jD(,l4)*4hL)U,)U,)U,)U,)ULiT)T,)T,)T,)T,)TLmH)*f(),,),iPgi8)S,)S,)S4)Sz@1,8d01*,4deeT)W,)W4)W0)W,)
+Wbyq,)d;fhHHhn8,bl((eD0D<dT)*t()*tH,ciHbrg,).4(,DiaP(80hvo2v0bg<)*,)*hloD)*ibHh~z6)+ o,bz<bz:bz<jV(cf(-**(ch4bX|HbT,jTbV
+bXbVlLjPb>b@,*i,bXbVkP<b4bFe4-Ud>-Ud>-Ud>-Ud>-U8g,,1*-,0-?1*-/dD-+h2,1*-,0-?1*-/dD-+h2,1*-,0-?1*-/dD-+h2,1*-,0-?1*-/dD-+
+h2,1*-,0-?1*-/dD-+d>oP0Xb.1*T,b21*T,n8gdD-Sd6-Sd6-Sd6-Sba8)2debP-WdF-WdF-WdF-WdF-Wdv|.bTg@b~Pe<fXtTm4gPrTjDePe0eXp0l,jU/
+iHl4kXlXoPq4bf@w@t<bfHb8hHcA+c4mPqPg0dLjTc@rHjLeLeXgXco(l,dt<dxLx<cb0h<gX|x<bqvXboXj8{<|,eXf,k@cXg@jDjTyHeXbze0bt4c@h<dL
+eDbHc@iXeHdLe,fPe4fPeXk4bdXeXdXcLh4Xc@dM*c@h=*e,f0d,eXc@dHiLm<iLfPx(l0d0e@f0dTbDjLfXdXg,dPk4k<dHgLjHjTiPu@jTiPlHsPn(gPoX
+eLg4hLu(fLhLm0h@gDw,e0rHkn(}0mhPtd4gb0i<d4e0bmDt8h@h8mr8gvDypXgy(ygPba0g4bjPs(u,x0u4fem*fosB(f|j<(bl0bXiPb*E*b6PDrPP4sH(
+cj(brg@-*4-*8N,*(ibT,*(hvo:b@t4:bcD,*42b0b.,*42b0hls@,*0LNibT(h~r:.<Nb0:DFR4b(4B.2P,b.*b<bFb8JF,PB )0,),*)9,)bR*)-,*)A,)
+4*,)50)*.,)7*,)-*,)-*,)8*,)-*,)-*,)Y*,)-*,)8*(,)A*(,)>*)5,*)9,(*)4,(*)4,*),0)**)5,)/.0)-.(,)-,(*)/*(,(,)-*)C*(,(*)-,)+,)
++*(,(*(*)+,(*)c(,)0*)cW,*)1*,)V,(*,)-,.)?,)-,.)@,),,.)*,(*(0.)O,(*,*)*,*)+,)**)b4,(*,*)*,*)+,)**)>,(*)7*(,)b*,(*)4,)+*(,
+(*(,)-*(,)-*(,)3*(,(*)cI,*)-*)F,)4*,)-*(,)D4.)**(*)-,)1*)2,*,)J*,)[,)+*)b:,*,*)7,*(*)/,*)-,(*(,*)+,)G*,)W*,(*(,(*)+,)d**
+,)cG*(,*)-,)S*)@,).*)-,)**,)b(,*).,*(,*)C*(,),,)/*)bQ,*,)**)b9,*,*)5,)**,*)d9,(*)d64.*)bR4.*)bO,*,)**)H,)-*)eX,(*(0.)>*(
+,)B*,*,)-*(,)*,*)/,*)+,*)+,*)+,*)3,*)?*(,)2,*)/,*)+,*)+,*)+,*)3,*)2*,)bE0.)bbZ,)**)cO*(,)D*,)O*)-,)eH,(*)cX-*.)c10.)N*,)
+d30.)D*)0,)g.*)@,)2*,(*)*,)U,*)b?,*)bL,)+*)<,*(,*,)**)2,)/,(*)1,)+*)+,(*)7,(*)/,(*)9,)/*)/,(*)-,)-*)5,)+*)G*(,*,)+,);*)-
+,)1*)/,);*)+,)1*)1*)+,(,)-*(,)-*(,)+*(,)+*(,)-*(,)-*(,)-*(,)-*(,)+*(,)+*(,)-*,)**(,)-*(,)-*)5,(,)-*(,)-*(,)-*(,)-*(,)-*(
+,)-.(,*,*,*),*)+-**,*,*)1,(*,*)0,(*)*,*).*0*,*,*),*)4*),,)<-*.)**),,)+-*.-*.)+,*)1,)**)442)/*)6,)X0+*)b-0(.,*0(.(,*),,*)
+-,*)0-*+*)/,*)60.)80.(0(,*)3+*-*+*-+.*-*.),-*+*-+.*-*.)40.)3,(*)9,*)E,)**)[,*)+,*(,*)>,*,*),-*.-*.)7,*(,*(,*,*)=,*,*)1,)
+,*(,(*(,(*)-,(*(,(*(,(*)I,)+*)W,)+*)-,)+*)g?,)2,)0,)2.)0,)L.)b(,)1*)0,*)m7,*)0,*)0,*)m/42)bZ0*,.)bX,*)jX0.)c7*,)bW,*)iN,
+*)R,*,*).,*)5,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*)=,*).,(*)3,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*
+)=,*(,)+*)*,(*)eG0)5,)64*2)K.)+,)/,*)6*)5,)54*.*)Y,)?,)**,*,.)V,4*,.0.(4.*)*,).068(+*0(.*(,(,(.(,*(*(,(4.-*.*(4.020.,*-*
+*,*.4.(,*)*0*.820*(*(,.0,282*)1,)7*(,*)*,(*),0.)/-*.).,)+*)1,(*,)**,(,.,)+0,6)90.)*0+*)1,*(,(*0+*)+,(*)0,)>.)sv:,)4*)b/*
+)*,)*,*)d4,(*)/,)3*)7,(*)7,(*)b+,)7*)=,(*)I,(*)dR*)9,)kA,(*)n/,)*,(*)/*0.)1,(,(*)D*)bG,(*)1,(*)R,*)3,)9*)+,)g-*)90)b3.(0
+)b).)/0(,).*b0N62)**)7,)00.*,*)+,*,*)+,*0*)b/*,)c?,)/.,)e8*)*,)j<*,)t@,*(,*(,)+*),,*)+,*)*,(*).,*)/,)+*)vF*,*)*,)N,*)c5,
+*)cL,*,*)5,*)8*,),*,)jN*)3,)bA*(,)cr0*)8,)-*)6,)dwC*,)fl7*)+,)o(*)b8,)iT*),,)**)=,(*).,)E*)+,)c>*)*,)bbX*)b*,)+*)Y,)/*,)
+5*,).*);0*)8,*)+,*,*(,*)m<*).,)l5,)2*),0)B.(,(*)B,)+,+*)A,)**)E,).0(.,*(,(*(<:)*,(,*,2-*40:)*.)B,(*)+,*)O0)0.)bl<*)g@0)+
+*)D,)e=*,)P,(*)R,(*)R,(*)R,(*)R,(*(*)+,)**(,)**)*,)d;*)2,)eG*)e+,(*,(*),XV)* 4-,8h@q0l(tt,tsZ6kZ@,jTcb(dcBbRj(yPtxP-1uy.
+>db0-*c|6zLve0b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlVk4k.bc<b{2b{(ulHb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlNcl8cl2cl<d
+fR4hDuq,028rs6cc6xD{Hto@vo.clLlR{ZjP}Hrx0,tbRvq<wj6w:bq(tb(byPv}Zue4rvRrw,2rvRrvX,rvZrw,uu.v~PwiJwiLwiJwiLwiJwiLwiJwiLwi
+JwiLwiJwiLdPbRwkFwm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwl<kTww2wxHwxFwxHwxFwxHwxFwxHwxFwxHwxFdfXtrLwxFxcLxcJxc
+LxcJxcLxcJxcLxcJxg4xg2xi0i2(v2wiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLdPbRwkFwm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wq
+Zwl<kTww2wxHwxFwxHwxFwxHwxFwxHwxFwxHwxFdfTtrPwxFxcLxcJxcLxcJxcLxcJxcLxcJxg4xg2xi0bVxg2wiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLw
+iJwkHwkFwkHwkFwkHwkFwkHwkFwkHwkFwkHwkFwkHwkFwkHwkFwl<wl:wl<wl:wl<wl:wl<wl:wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@w
+m>wm@wm>wm@wm>woXwoVwoXwoVwoXwoVwoXwoVwoXwoVwoXwoVwoXwoVwoXwoVwq,wq*wq,wq*wq,wq*wq,wq*wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(w
+qZwr(wqZwr(wqZwr(wqZwr,*b(Zb((wrZws(wrZwsDwsBwsDwsBw|8hVwt:wt<wt:wt<wt:wt<wt:wt<wt:wt<wt:wt<wt:wt<wt:wt<wt:wt<wt:ww4ww2w
+w4ww2ww4ww2ww4ww2ww4ww2ww4ww2xk(rNb,(8wxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHl.l0l.oXw|:w|<w|:w|<w|:w|<w|:w|<w|:w|<w|:w~Xw~
+Vw~Xw~Vw~Xw~Vw~Xw~Vw~Xw~Vw~Xw~Vw~Xw~Vw~Xw~VxbHxbFxbHxbFxbHxbFxbHxbFxbP(XxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcL
+xcJxcLxcJxcLxcJxcLxcJxf4xf2xf4xf2xg4xg2xg4xg2xg4xg2xgPxgNxgPxgNxgPxgNxgPxgNxgPxgNxgPxgNw~XtZ@,(~4(oZnF(P,4(yHbBw.1*b8(T<
+8bH:b8(b(bDmPl>,cPbRwxFwxHwxFwq((k<(b0m((iF8P,(,DxcJxcLxcJxe<@bH(@(L0(4b4<(hZbJiDcT-+ba.z<xgNwl<z<xgNwl<z<xgNwt<b:b<b:b<
+b:e4e2e4e2e4e2j6wiJwiLwiJwr(wqZwr(wqZwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(wn,
+e:wiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLdPwm>wiLdPwm>wp<(>woVwoXwoVwsDwsBwsDwsBwxHwxFwxHwxFwxHwxF(wxHwxF(xhHxhFxhHxhFws(wrZwl<z<z:
+z<z:z<vRwoVwoXwoVwq4w4q2ww2ww4ww2wiLwiJ(wiLwiJ(wiLdPwm>wiLdPwm>wxHwxF(wxHwxF(wiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>w
+m@wm>wr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwxFwxHwxFw|<w|:w|<w|:w|<w|:w|<w|:xcLxcJxcLxcJxcLxcJxcLxcJw~Xw~Vw~Xw~VxbHxbFx
+bHxbFxgL(uFwq*wq,wq*wwLk>nD(l<(}>wiJwiLwiJwm@wm>wm@wm>wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxFwxHwxFwxHwxF(wxHwxF(xg4xg2xg4xg2
+wuTc4j8o6gJbFr,Vr*bX(j(m,b2gPc@(~Vx<bTw:(f@(j((D(iH(|*,4Po8nBL,bH6<284,e<cR>4HbNtLr><L<JcP4<@n,4m>P8Fd0bBbLb,b41*4,5*b>b
+XXDm>mT,b0:b0b,@9*o*oXX,8@bLM*D0bbZe4bDDc0X4hLnT,~Jz<z:{4{2zXfJbJbLJLu>d,j,dVkDkBr<f0,i*,rV8bHj<D8b4fPb(vhR0us8x0x*x4@JP
+vm*-5sw<,sw:-+4,cN,04JDcD,upDd@kDfHeXvjZ-0vj(viV-8cc:)bVwiLdPeDgHj,w*PeLf@fTe4cXb(h<(cD(vr*,vo4(@b@*0xjRxi<vq*@b|Fxm0xm.
+lTxaLxmBxn(xmZxn0xn.xnPxnNxoTxoRxp4xp2xn0xn.(xm0-*0,80-*0,0-,<48-,0c*xn.xoTxoRxm0xm.xmDxmBxn(xmZxn0xn.xoTxoR(xm0-*0,80-*
+0,0-,<4(8-,0c*xn.xoTxoRxnPxnNxoTxoRxp4xp2xn8b.b(VTbP(xoRxoTxoRxoXb*Bb.b)*(b:(.(b@(b8(cL(<(,(4(D(4(8(gBX4b2.Buh6uk8(b*>(<
+4*0h(xvJxvLxvJxv<FxuNxvPPH(xx.xx<b4b,bDdJxxBxx(xwZx|8x|6x~Pj:4-*<D08T84HP4L085*D<,X<P080,8,4kN4-*<D08T84HP4L085*D<,X<P08
+0,8,4j>xvJxvLxvJxv<FxuNxvPPH(xx.xx<b4b,bDdJxxBxx(xwZx|8x|6x~Pb>(c<(H(,(8(.(8(,(,(,(,)*yc.yc0yc.x|H(b((*(.(c.(vsZch2),xx,
+(hD(e2(fF(,(0(b,(>(c((8(*(*(bH(4(D(g0(fF(<(8(,(D(X(<(0(b:(bD(,(cPkFxvRxvTxvRxxL(H(b0(.(e,(e:(h@m*xu:xu<xu:xu<xu:xu<xu:xu
+D(b0xvJxvLxvJxu@)*xu>xu@xu>xvTxvRxvTxvRxw0xw.xw0xw.xwL(8xwZxx(xwZxx(xwZxx(xwZxzTxzRxzTxzRxzX)*xzVxzXxzVyaTyaRyaTyaRx|8x|
+6x|8x|6x|8x|6x|8x|6x|8x|6x|8x|6x~,x~*x~,x~*xv,(j<ya>ya@ya>xuX(gX(,(gJ(8(P(D(bX(b((T(<(eF(c,(<(bH(eP(h.(i8(i:(D(b((D(c,(c
+V(d6(h4(eN(vL0-;0-9xj:,bb6eVfDbaPxg4*0-;0-8cFc8Zym:e*cg(,sr<uyN)4bk(bjZbk,bk*(bk0,bk2yt8-2(-*(,(-+(,(-,V:,*,)*8)*xzN4cn,
+0ba2bbJ0tsXuv.,cdX,ccRm(l>dPzdDrR-*4,9*0b4-*LT,P,b0,b<,P,<,@,dD0e8-*hBXDbXH8X@b,,zlZ)<u}P-1txRbbN,baXxv4jXzfZyz4*8B(b,b*
+pXpVq4q2r,o:,b>bD,bBbHbBcT,Z,b(R0b<--0-*D-0T-*L08DH,0,0,<0<-+0,5*-,L-+b0>0,0DlRm0zkNzkD(zkBzkH8-/H-*FL,P(zn.k<za<xcVxd(b
+0xe*wwXb0ed2-1edDTXjRo4bDyxFgF,eZ--d<bb(-+yd(znBznH,(0*0-*0,(-+0-+(-*(0-,bV,0znR);zo0@DsJ--0c@,b@,b)*bP-*T,c,8,T,P-*b6gN
+,XdB,dDVcBe2,r4-*b6,b@,n>d@,dHlD4-*0-+40-*08,0,8-.b6b>,b4VbL-*J,R,b(RbX-2RewJ-1ex(-Eb6,0zxF)0zyP,xl:b{6n.eHiFuyX,d|T-?yy
+F(yyL,yyN)9g(-6zj@-@zs:)*bkHyf(-2u:):b*pXb0(r*wmRw}4lRfP,dTf4dBzjR)*y{X4bHf<b@TcD<nF,gDj@pV,eDd0dPe,j*cHc0Jj6,LeDkDhJTd<
+mBb(,LjHdNbLh>,k,bBeDzm*)A|gP-*@-,1*-+0-.0-,4-+1*-.(|kB|kH-*0-*0(|l2|l8,(|l:|l@-,L,|mB|lTD@--40,1*-,Bb.g*|gB(|nDR,e*|iJ|
+iP|iN|iT|iR|j8|j6|jX|jV|k,|k*|kL|kJ|l,|l*|hP0f<,|b6,uqH-1trJtk<goD8-,cD>bPc2Dc@bVTdH|o>)*|oD-.1*-F1*-+|s.|s4-/4-,cBcD,cR
+|qB|qH|qF|rD|rB|p,0dH,gu.-1gs40gwN,eH--sqFslLgy4{gBbmV)+|u(,8,J,L:28H-A0,(|wZ|x,c>|uF|uH,|uJ|x4-1d.0|uV|v(|uZ|v<|v:|x0J|
+w>u}P-1u~>(|u8F*d4{jRbmZ)*|y0-.1*-50-;@:-,||V|},-/4-.f2H0dT,g~Z-1tq:tm4haL|zZ)0|~@-.1*-E0-+0-+}d2}d8-/4-,}e:}e@,d*}b>}bD
+}bB}cDcB0dP,hf2-1spRzt8hcJ--vaF}fLV-30-*b4b.-,PJ-+<64+*@-7dJdPhjJ-1bL-*srF--sl<sl6co.),}iH-.1*-30,0-<@,>-,}mB}mT-/4-0dV4
+c4>bPc*b,bFcHeV0e0,hoN-1tq6tpH-+.-*smR{c@}sF)*bn4|b0-.1*-J@:-,}s.}s<8-.4-0c*bXc2b4bNcPbBd:0e0,huB-1ht(,}sB),}y@e6-+0-*1*
+-ILF@,>-,8b@(b:0-.4--0c2c4{jB{h0c<c6c8bFbH*hwJ-.hr(80e0,h{:-1e,-0srR{g4d4cRcTc2c4c.c0bJbLe6e8}zN)*}zX-b.b<b6-/8--Bic:-1i
+bH0|rVbbt0-b-mkZml,--mp*uw2)/bn<tp<-1tpZ,bby(-.0,4.4-@c6c<-?mtVuw6).u}P-1ml(b.b0Bc>XoHbPbdyNcqX-*bd6-.4(-.bc4cj>cjD-0skX
+-1F-0JskR-*cs*z0-+bcw440(eXeN1/(dLdB1+(d,cV1+(c@c61+(bTbJ1-41-f:f(Fe2e<bH-*4-1bdyR(bdy(,bdy*(bdyXbcjVbci008,3*1*fR40(eTe
+J1/(dHd>1+(d(cR1+(c<c21+(bPbF1-41-f:eXb6H0bbdV-7beZ,L-*be0-+be6,bdy<1*84048<D8,1*5*8-*5*8,@5*1*80D0@D--<-,(81*4<8Zb4:bfu
+B)*bfv8,fB9*T:e<e:os.-1uqB,be,-+bd~<,bP-+b8-+jFb,fX,d2b0He2iX@,eJb0d,,@-,i>e<,bH2D,k*1*M*PbH@<,<b<DFcLb404b004,:0,h6hDox
+N-1ox0,d6b<bdaV,vtD1.81-81-81380e>b-*c(@4<g:1.81-81-81380e>b-*c(@0,0-*x}:xy0e80,tjD-bRc8-b<bT-bKstF-70-7H-70-/H-/0-00,1*
+-<H-70-/0-<0-/0-/0-00,1*-/1*,1*-?H-?H-/0-/0-00,1*-0<-/0-/L-/0-/H-7D-/H-*|bB)*r8k.d@d:-+bXi(ul@-0eP-2e|(1*,g,1*,uX1*,L1*,
+y}N-1bf{P-bI:--bif*bii,-h6dXdR0-70-/D-80-dQbhhZciRbi|Tb8L--qL-0bj|Bbke8-AbjlF,bjlL(,cPcN(,(,(c80c>)*0-+),0c8c2,)+,)*,(0(
+,(-,),0)*,)*:@0)*,(,(-*D8,604,)*cFPbkaR-*bka<T*(bV(Db(Pc.U*H0fsR-50-/FP-<belR,belX-;0-9bcP-J0-HbgfF)3bgfLbfwF,f:uoHteZ-*
+ti<ph0bgd*u}P-1J-1tsNba:g2gHd.,g*,cDgHus(-1qpD04@0404-*<040<0-*D5*@841*4<,484-+h>84@040=*040<T5*@bDb2=*P4@,cRe:5*P:Pe0d2
+0Bb(H4LPb,4B0Xd*PeJfDJ<N>f2-.4HfDe2cPcX0,0,40,1+,VPg*Rb@,e0480eNf0f*,f<,FP*ce,-b9fqB-DbBc8c*c0N-<beuZ)*ctPcl*Put8-1pg<-J
+0-b9pp.-1FplXbLbJbLTbdwZ-Gbcf,-Cbem:,bf{D-TL--ZBcXcVL-*d6(bH(bP-*bTb60,(-.bJb,b0>,0-*2bgtB)0u}P-1J-1tlR-.te<uj2-+beL,bs2
+)6xf44xf>)2woXm@e4xbF)Gbg~L-64-60-,0-/0-*4bhdNbhdT-7e.,b4@L8,c2dDd:bgrZ0up(-1ulR0gRd*fL0m2cv8-:cg6,2rJ)*bcoL-/0-51+5*0,0
+V04H-/bJPc*c8lsR-1lp4c84Nb2b8cp8(,)*,(,(,(,)*,(-+(,(,(,)*,(-*(-.bfd>bfdD(-*(,(,(-,bdoZ-+bct4-18-81*-/N0P-7b2belNm<,be<-*
+tlP-1njX-*nkN-1qz0-KbhkB,xdT@eLL4(dD<d.F(m@1.81-81-81380e>b-*c(@0,0-+0,w|F-/zx0)+|lZ|m()+|lZ(|m,,.fd28,XHP,b(b8dDP@b(c(T
+b4b,Zb,:>bTF,LbL8dLb,0,b4<LbDTd,,bDb,@<Tj,bpB(dPcJ4b<b,HbTb0Xb(DTc0L0b4c00b@e4b,cD{BH,2HbHb,P0@b,c@b0d(bP8b,D,HfLb,4b0@g
+8b<,0c@,|Zk<f8bThL,bXL,lVwVbDcTh0TdLbHb(b<bLf,v6bj@bk2qLpBb@<i0h@Xy.b@cTTd4bPb8b,d@c,bXPdLTb@}.HcDPH8>e<h8g0c@e8}6b(D4c8
+De0d6sPq:<J<Pc4*Zc<m@lJ8Fd0b4dLDb,b8b,bFc,8bH@,8f@xn*)1w|<w|:).xj,ba:(dPdNoXoVzTxVwkFwl<(dD<d4T,c0H,f4.cD(gT|:<PcLb(fPdH
+wxFwzXf(bPxcJxf4{BwiJwxHwxFxcLxcJ)3wiLwiJwiLwiJwjPwjNwjPwjNwjPwjNwjPwjNwjPwjNwjPwjNwkHwkF(wkHwkF(wl<wl:wl<wl:wl<wl:wl<wl
+:wl<wl:wl<wl:wl<wl:wl<wl:wl<wl:wl<wl:wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>(wm@wm>(wo4wo2wo4wo2woXwo
+VwoXwoVwq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wq,wq*wr(wqZwr(wqZwr(wqZ(wr(wqZ(wsDwsBwsDwsBwsDwsBwsDwsBwsD
+wsBwsDwsBwt<wt:wt<wt:wt<wt:(wt<wt:(wt<wt:wt<wt:wt<wt:wt<wt:wvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBww4ww2ww4ww2ww4ww2ww4ww2w
+w4ww2ww4ww2ww4ww2ww4ww2wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wzXwzVwzXwzVwzXwzVwzXwzVw|<w|:w|<w|:w|<w|
+:w|<w|:w|<w|:(w|<w|:(w|<w|:w|<w|:w~Xw~Vw~Xw~Vw~Xw~Vw~Xw~Vw~Xw~V(w~Xw~V(w~Xw~V(w~Xw~V(w~Xw~V(w~Xw~V(xbHxbFxbHxbFxbHxbFxbH
+xbFxbHxbFxbHxbFxbHxbFxbHxbFxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xeDxeBxeDxeBxeDxeBxeDxeBxf4xf
+2xf4xf2xf4xf2xf4xf2xf4xf2xf4xf2xf4xf2xf4xf2xf4xf2xf4xf2xfDxfBxfDxfBxfDxfBxfDxfBxg4xg2xg4xg2xgPxgNxgPxgNxgPxgNxgPxgNxgPxg
+NxgPxgNwq,wq*xbHxbFxf4xf2xg4xg2wiLbb@k2w~VxaP,V(rBdJwiJwiLwiJwiLwiJwiLwiJwiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwi
+J(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wiLwiJ(wm@wm>wm@wm>wm@wm>wm@wm>wm@
+wm>wm@wm>wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wm@wm>(wr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwx
+FwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(w
+xHwxF(wxHwxF(wxHwxF(wxHwxF(xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ
+(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2wt<)+pL(b@(fHxm.xm0xm.xm0xm.(xm0xm.(xm0xm.(xm0xm.(xm0xm.(xm0xm.(xm0xm.x
+m0xm.xm0xm.(xm0xm.(xm0xm.(xm0xm.(xm0xm.(xm0xm.(xmDxmBxmDxmBxmDxmB(xmDxmB(xmDxmB(xmDxmB(xmDxmBxmDxmBxmDxmB(xmDxmB(xmDxmB(
+xmDxmB(xn(xmZxn(xmZxn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn(xmZxn(xmZxn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn(xmZ(xn0xn
+.xn0xn.xn0xn.(xn0xn.(xn0xn.(xn0xn.(xn0xn.(xn0xn.(xn0xn.xn0xn.xn0xn.(xn0xn.(xn0xn.(xn0xn.(xn0xn.(xn0xn.(xnPxnNxnPxnNxnPxn
+N(xnPxnN(xnPxnN(xnPxnN(xnPxnNxnPxnNxnPxnN(xnPxnN(xnPxnN(xnPxnN(xoTxoRxoTxoRxoTxoR(xoTxoR(xoTxoR(xoTxoR(xoTxoR(xoTxoR(xoT
+xoRxoTxoR(xoTxoR(xoTxoR(xp4xp2xp4xp2xp4xp2(xp4xp2(xp4xp2(xp4xp2(xp4xp2(xp4xp2(xp4xp2xp4xp2xp4xp2(xp4xp2(xp4xp2(xp4xp2(xp
+4xp2(xp4xp2(xm0xm.xm0xm.xmDxmBxmDxmBxn(xmZxn(xmZxn0xn.xn0xn.xnPxnNxnPxnNxoTxoRxoTxoRxp4xp2xp4xp2xm0xm.(xm0xm.(xm0xm.)*xm
+0xm.)*xm0xm.)*xm0xm.)*xm0xm.)*xm0xm.)*xm0xm.(xm0xm.(xm0xm.)*xm0xm.)*xm0xm.)*xm0xm.)*xm0xm.)*xm0xm.)*xn(xmZ(xn(xmZ(xn(xmZ
+)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ(xn(xmZ(xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xn(xmZ)*xp4xp2(xp4xp2(xp
+4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2(xp4xp2(xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xp4xp2)*xm0xm.xm0xm.
+xm0xm.(xm0xm.xm0xm.(xm0xm.xm0xm.(xm0xm.xm0xm.xm0xm.xm0xm.xm0xm.b}(vp0vp.0Bb|Fxn(xmZ(xn(xmZxn(xmZ(xn(xmZxn(xmZ(xmDxmBxmDx
+mBxn(xmZxn(xmZxn(xmZb}(b|Zb}(b|Zb}(b|Zxn0xn.xn0xn.xn0xn.(xn0xn.(xn0xn.xn0xn.(xn0xn.xn0xn.xn0xn.xn0xn.b},b}*b},b}*b},b}*x
+oTxoRxoTxoRxoTxoR(xoTxoR(xo4xo2xo4xo2xoTxoRxoTxoR(xoTxoRxoTxoRxoTxoRxoTxoRxo4xo2b|Hb|Fb|Hb|Fb|,vs0xp2(xp4xp2xp4xp2(xp4xp
+2xp4xp2(xnPxnNxnPxnNxp4xp2xp4xp2xp4xp2b|0Xb|2)2X(-,bbDbc>x,)+4)+lD,<,{6)-{<bfV-*beT0b,)-,)-4mV,mX}Z(bPj*bg<1*,b*ca8cl:,q
+R)*B(D{@Zc@,c.~JbcHcRcbTde6bf0pF,p()+oV-.vFu|Xbs4brV--rxRX>cl:,v|@bx>-1rxRX>cl:,vnXdPl0lXw6cTc@Tc0LdLe(bLcfB-.b~<fLbJcBc
+Dcd6-80-/u}B)HwiLvdJvfHbVvdJvyXt6ud>ud@tq*tq,vfFvsHmZvfFv|Lt6tsNr>uh,Lb0),wq*wr((c<(tyJt|D(b<t}R,ub,XD)*uc>,ueXi:k,t.gXm
+4k*t{>ulLulFuu,utZulDul>tx4jRwiJwjPTtp2tr,(bPDgPc,bzL-+ccBtvBtsPfB{Ti8bB(bDui6jZ-+tpH(b,eDb(tw.vTvNtmPvdJvyXp.tsNscTrvRr
+w8>rvRrw@FrvRrvT*,rvRrw(*rvVrw(.rvRrw02rvVrw0.rvZrw0*rw*rw06rvRrw4*rw.rw4:rvRrw<:rvZrw<2rw.rw<*rw6rw<BrvRtk().rD)*rBrDrB
+(rDrB)+sD)*sBsDsB(c<iNPk0eB).rD)*rBrDrB(rDrB)+sD)*sBsDsB(c<iNPk0bq>-*bg((blZg,-*gJrvNrw(scV-*0*0-.Jc{2c{8c{6c|(-9bNc{Bc}
+<-FdaJdb(daZdaTdaRdaL-[(deFdeL-+(deVdf(,(df*df00-+b(4-*0--1*-.(di2di8(di6di<-,)-,)--86djJdk,,(dk.dk4,*dk2dk<(dk:dk@-=fZd
+g*dm0(dm.dm4-1c2dkJdg(dfZdg0dg.dm8dm6dm<dm:dn(,*dmZdn,dn*dn0,*dn.dn4dn2dn8--:dn6dn<dn:dnP,*dnNdnTdnRdnX,*dnVdo(dnZdo,-IJ
+dpVdq<dq:dq@dq>dqHdqFdqL-40-JgVdn>dnDdnBdoHdoFdoLdoJdu@--dZdqRdqXdqVdr(dqZdr,dr*duX-Ac|*-+c{X-DcwZ,cx(-f-qn8-0F*,)*,*0.4
+286<:@>DBHB.ue*ue0ue**ue4ue.*ue8ue2*ue<ue6*ue@ue:*ueDue>*ueHueB*ueLueF*uePueJ*ue0*udZ*ue0(ue**ue0,ue.*ue00ue2*ue04ue6*ue
+08ue:*ue0<ue>*ue0@ueB*ue0DueF*ue0HueJ*ue4.udZue,usFusLusJusPusNusTusRusXusVut(usZut,ut*ut0ut.ut4ut2usH*usBusH(usFusH,usJ
+usH0usNusH4usRusH8usVusH<usZusH@ut*usHDut.usHHut2usL.usBo@vo(vnV*vp,voZ*vpXvpR*vqLvqF*vrPvrJ*vtDvt>*vu4vu.*vv<vv6*vw8vw2
+*vx8vx2*vxTvxN*vyLvyF*v{Tv{N*v|Dv|>*v}Xv}R*wb4wb.*wc0wc**wcLwcF*wf4wf.*wgXwgR*wi(whV*wjTwjN*wkDwk>*wkTwkN*wlDwl>*wm,wlZv
+nXb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDchZ,)*,*0.4286<:@>DBHB.-1F*(qn.-eWclT-Wdt8
+-/dtN-b(fjX-*fjZ-AdmP--dn*-c/c,-H4-b:hqJ-5t~(-0F*-1F*-1F*mn.-Xhv:,hv<-FhxF-1hx(-7b{X-eWcq>-cBigN-=if4-b2ie*-+idX-Gio2,io
+4-5gcJ)+gcP-bZjnZ(daP)-gn8-bYj|.j|0-fDnn8-WdF-Wbq:(,g0c@tJx(p:(c<(sH(}*m@mB8z8@(:s>(k4nNp8cVm2eTqDdVgPi8(,(,(,(,(0(,(,(,
+(,(,(0(,(,(4(,(,(,(,(,(,(,(,(,(,(c,(,(dV(D(8(,(X(,(4(,(,(8(0(,(,(,(,(,(4(0(,(,(8(,(,(dJRPm|*--m}<(b4(xt:)*xsH(xhFb>,n8uo
+8u{.lXxq@1.81-81-81380e>b-*c(@4<bj4-30-?0-9d6bXb@yk:ylPbPb8Lb0d8b8LbLM*e8c<b0LcTLb4e(gR-+gX-Q1/-/dpN-*<L8b<HP4L085*b(X<P
+0c,fB4g:b8bPe,d040808wxZ,hZ-+hT-*hV,hXhR,hT-0bg>hLmXpX,iB,iD,iB-1iR-+nNxv0xsZPiJiPiRbXbb,-*c.bbZ,j(lHkTPbbVPv0w*bgX-,be:
+~Xb4bcZbb(baV,ig@,heJ{VHw<-/~:ddp(ej8eg6+*kDcfPjTcH0be4b,heD(bT,*,btDp(xP*mX*cfDclXtH8ba,duHk<i8d4,dkXbnH(c8d4k8wTbyPbjH
+cdX,bv@b{T,b},*,(*g4(,n0nH*Tbj<o<)*df(bw<}L*b<hL(fDcfT~Tba,xP)*u0bcPcuH-*b(p<,w(m(pPgXs8h(<,(,tLc@zPs4dTbk,bjHf0eHhTi0,L
+,g8,b4(,ckw*dPb0Lc0fPLbDc@b~<d8Xc4c0c(fLbLXq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@c0bTcTfTDbi0Pb8b4n4M*mTXb4Th0b@
+c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<iXcHh8d(LHh(@cTdl(bnHb8L@Pc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g
+8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXboXb<c0}Hb<hPf<bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbT
+zTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8bHHb<cTbPPg<b8Hexs:-7ur2dLh4z8to,c8ya@bLx{Rt{J-1ts@,ts>-/baJvP)*t{Xh@-0u~>)-cPuv,(uxRu
+xX(uxVuy(cN4cq~Peh>ehLcq|VybTb:bnqRto<,yb<(,(,(0(,(,(box>boxD(boxBboxH(boxFboxL(boxJboxP(boxNboxT(boxRboxX(boxVboy((boxZ
+boy,(boy*boy0(boy.boy4(boy2boy8(boy6boy<)*boy:boy@(boy>boyD(boyBboyH--(boyZboz(boyZboz,(boz*boz,boz*boz0(boz.boz0boz.boz
+4(boz2boz4boz2boz8(boz6boz8boz6boz<--(0(0(-.(,0-*dNbox.box@4boxJ(b}4,szP(uy*bo{,0box:bou0(,(,(0(,(,(box>boxD(boxBboxH(bo
+xFboxL(boxJboxP(boxNboxT(boxRboxX(boxVboy((boxZboy,(boy*boy0(boy.boy4(boy2boy8(boy6boy<)*boy:boy@(boy>boyD(boyBboyH--(bo
+yZboz(boyZboz,(boz*boz,boz*boz0(boz.boz0boz.boz4(boz2boz4boz2boz8(boz6boz8boz6boz<--(0(0(-.(,0-*dNbox.box@4cTbo{Bbo{Hbo{
+Fbo{Pbo{Nbo{Tbo{RcXuv4,(uy2boxPPyD-*1*-*0-*4-*04-.8,0,0-.04-+dFH<cLb:bZby6,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<bFi*,rL,80<80s
+BsT0sV,1*,81*-,48PD<qL,pV-*fD,4L,0P4xs:,cmuXo4nBhg@hg:d@d:bdi(bdb*fJbZjb@bqZg{6bslRc(N:c((2*b<b>b<,dJTbT0D,2<dN@<4b,-*bB
+L,cD,zf*-McVyf@8,D5*-,4H-,bobNbnaPbnaJ*bnaXbnaR*bnb(bnaV*bnb0bnb**bnb4bnb.*bnb8bnb2*bnb@bnb:*bnbHbnbB*bnbLbnbF*bnbTbnbN*
+bnbXbnbR*bnc(bnbV*bnc,bnbZ*bnc0bnc**bnaPjLbnk:*bnaXjDbnk:*bnb(j@bnk:*bnb0j8bnk:*bnb4j4bnk:*bnb8j0bnk:*bnb@j(bnk:*bnbHiTb
+nk:*bnbLiPbnk:*bnbTiHbnk:*bnbXiDbnk:*bnc(i@bnk:*bnc,i<bnk:*bnc0i8bnk:*bnbLjPbnl:*bnbHj@j:j,h0bnrR*bnbHj@iVj8bnl:*dcs(dcr
+V*ddc4ddc.*dcsLdcsF*djz0djz**ddcPddcJ*dfk(dfjV*dcs4dcs.*dfjTdfjN*dc{,dczZ*dg{Ddg{>*dxz(dxyV*ebs@ebs:*d}h@d}h:*dx}Hdx}B*f
+bg0fbg**dkb,dkaZ*dwyXdwyR*dyu8dyu2*dxz,dxyZ*ejtDejt>*dhpXdhpR*edl(edkV*e{u4e{u.*ejw<ejw6*dgn,dgmZ*ddj<ddj6*dhzTdhzN*dnr4
+dnr.*ehnPehnJ*ddm8ddm2*e{zXe{zR*dg}0dg}**ejxPejxJ*ddnDddn>*err8err2*ers(errVdip,h{(ge(tk@dvv>*0.4286<:@>DBHFb|0fLt.bnB*,
+)*,*0.4286<:@>D>24.0*,)*,*0w{80,0-*1*,0-,b:jLjBjDj>j@j6j8j2j4j.j0iZj(iRiTiNiPiFiHiBiDi>i@i:i<i6i8iFiHi<s*k8j:jPjRk8k6jTx
+o6cmuTo4nBhg@gw:ch4cvNcvHcnNea@q}@hx@dkZeiRbhhDbvf*mxTbz<z2py@bcdFzz,xj4q|Rbdj6bdx,eiVya>bscLby{>b|LvvXbhs,cc|.cb,v}@yy6
+d@d:nfTil*rJg{@f.x{Dbeb>bxnHbt|Neu(cvnR4286<:@:6824.0*,)*,*0.4286<6:,dduTdduNdduPdduJdduLdduFdduHdduBdduDddu>ddu@ddu:ddu
+<ddu6ddu8ddu2ddu4dduR*dduXdduR(dduTdduR,dduPdcdFb.c>oXm>c>w,p.m4u2wlH-*0-H1*-/0,bth8erHbx}Nc(boyZuy0ya<bBd8b.c.(dXbJboz2
+box((x}Ryc0d2bHc4d6boxFbox,dTcFb.4dDdFL:x~>ya<boyBbox8x~.x~8x~6x~4dDcVFx~2yb<c*:d0cNcLbN0b*d(2yc*x~8box>bo{@@d>box>bo{Xb
+BbRboxBbox@box>boxDboxBboyLyaBx~<c<8yc*x~<boxBbo{8c*boy2uy0x~<cXcVcXcRboxFbo{0FbZcXRyb>ya<bPcNcX,c.0VboxFbo{0FbVboxFbo{0
+FZc<d6cLc2boy*box,d<cRcTyc6yaLb.x~Bx~T2cDbJRx~Fyb0boz6boxTNDcLc>d,cFya.yb<bFc8Ld6boxFboy,cTcF2cTc:6boy2uy0x~T@boy>boxXHb
+oyBbo{8bNc<c68(B0@bVb8HboyZuy0x~XcTc:@boyZuy0ya4HboyZuy0yc4*b2boz*box(b(DbPb2boz*boxHcLb2boz*boxPb8boz*bo{8b.c.d0bN0boyB
+boz0c*x}Vya<Hboz.boy<>Fd(b.b(PbJbFHya*yc0b*boz2boy0b,boz2boyL<0b,bVTboz2bo{XcVb4boz2uy0x~PboxVboz4boz2uy0ya,b,boz6box,dT
+c:Pboz6bo{8bNPbHbFboz6bo{Xc:boyBboz8yb.yc0Zyb.ycPbBc6DcTb*c6d4VZH<XcJbPbDcZc0Tb>bRcT@b>PNPb2boyZuy0yc0Jc.box>bozHc.box>b
+oyDc<b6yb>ya<bPBybFya<boyBbozPybFyc0:cVdXJbR0bP+*0b2boz*uy0yc0yc.yb(boz.bo{8,RTDc:RboxJbo{X:c.0xzNdlv0dlv*dlv,dluZdlv(dl
+uVdluXdluRdluTdluNdluPdluJdluLdluFdluHdluBdluDdlu>dlu@dlv**dlv0dlv*(dlv,dlv*,dlv(dlv*0dluXdlv*4dluTdlv*8dluPdlv*<dluLdlv
+*@dluHdlv*DdluDdlv*Hdlu@dluZ.dlv0dluZ*dlv,dluZ(dlv(dluZ,dluXdluZ0dluTdkdRjTr2cLcJ(y(wVb*sLdNkXiFp6Pk0k.k0bwFbm@k0bwBbs(p
+Lcyc<dg@do@pe2dw8pxLeo:fuDd}Vhx6nmNbgf8drs6r2nDnBbeTbeRmTmRjTjRjTiNlPlNf0f.TbVkLRhVbVkLgDlJi(hZ~8~6~8}FgHgFdHdFb0uLs2c>u
+Lp2f>uLvRb0uLf.pBuLgPy.c0c.hZi(RTf.h8LJw(vZ)*kVkXcZd()*bwFblLkXbwFbwHbwFbtHd(bwFbwH(bwBblHkXbwBbwDbwBbtDd(bwBbwDtoFtx(i:
+toFtx(caZb|(r2jTh<r2mTe<r2g4l(r2sLsJcLq(sJcLte>tx(cBsJcLte>tx(caZb|(e(hJhLnHnFi:i<dZiHm6m8j(iZmZn(pZq(mZn(iFj8mZn(i8i6nJ
+nLqJqLnJnLqJ{LxJxLbgBv}>wl8wl6v~Dr,q2)*PNtdJtlHdFe6n(wn:wb0bFf0v8u.h:h<jTiVf4dJ)*d(cZn,m2c0c.cTcRe4iJe@q0nZlNlPeBc<c0c,e
+2gDjRjTwpJwl8wl6wpL(e:e<b@cDcBcDeHLz>yPt|FtoHmRtbNtoHbwJdcuPdcuJdcuLdcuFdcuHdcuBdcuDdcu>dcu@dcu:dcu<dcu6dcu8dcu2dcu4dcu.
+dcu0dcuN*dcuTdcuN(dcuPdcuN,dcuLdcuN0dcuHdcuN4dcuDdcuN8dcu@dcuN<dcu<dcuN@dcu8dcuNDdcu4dcuNHdcu0dcuJ.dcuTdcuJ*dcuPdcuJ(dcu
+LdcuJ,dcuHdcuJ0dcuDdcuJ4dcu@dcuJ8dcu<dcuJ<dcu8dcuJ@dcu4dcuJDdcu0dcuF2dcuTdcuF.dcuPdbeJg2kLckzP@,b,,bXb8b,-*<,0-+P--4-*D-
+*<-,<-*08,<8bDL,84X0e0-/eX-0eL-/f@-5f(-3g8fPfJ-0f0-,d<-/cX-.d(-6c4-/b<-+b,,D,8-*0-*<,80b)*@8@<,4-*b0-*@Hb8@,0-*8,M*04P,L
+@-,8,X-*8@,1*c(b(b<-*b0,b@,bL--b4-,bP-,T--@-,P,@-3X@-*0-*0,b(H-*X,b(-*b(D-*L<b4P-,c,40804bkx0bkw.,T0-*8@<@HL,Xb,<,T@bD-*
+<-*<,D@-*T8<,41*@P4,8H,<0A*5*btq<btnV-*c,-*f@-5f,-0f0-6fH-7g0->f@-Ce@-7dX-6e4-1c<-1bX-+b<-.b(-*P,X-*L8,@,HdnRdo@c0,4DbD8
+b(e@-1d8-,dD-0cX-/e@-.e,-2d<-.d8-.c8-0bH-.b(-+4-*L,8<0b<@L@,X@=*,0b0L-*D,X--L,T-*D8I*b@--cL-.dD-9dP-2dD-:o2o8-+f0-0e@->c
+X-7c<-5c8--bH-,bH,@,8-+H-*9+,T@,P9*,@484D0<,@,P-+b4P-+bH-+X-.b,,L-,X-+@-*<@,4D0E*b@08,D@0,4-.4,8,H0,DH-*@-,P@,<,4-*<,<@0
+P-+b(-/bX-.eReXd4-2cP-*c<-7d<-6d@-1c0-0bX-3bT-3b<-.L-,8-*<-+H8,H<A*P,1*<4DP,8-*L--b(-+X--T,X--b(-/D-,X-+X,<-*8,@-+b0-+L-
+*b4,T-/H-.P-,b,-,L-+Lb,-+b(-*D-+<8@<b80,D,4<D-+<,T-+@--<,D-*@-*<-*8<,<LH@8-+H0,80,5*L,P,T-/H,b,--P-,@8-*H,4,404@<b@-,d8-
+2e@-5eT-;e(-3eNeT-*f(-Ce<-9d<-7e4-4d<-5cL-*bL-.b(,<-,8-*H,@b(,<-*1*-*<8E*<,8P<,8,bD-*bP-*e@-0f<-6eT-8eP-.gT-7fL-4f<f6,f8
+-;eH-=e<-6cP-/b@--bP-3X,P-*8-+b4-*8,40-*0T,8,D-+H-*b8-,b8-3@-,8-+L-*<-+@,8,48HD*4,5*0<4,L-+<80D8b,JPJPL-*4D,bX,P--cH-*d(
+-1bT-1bL--c0-3bL-3b4-+b4--bT-0X-*<--D,D0,9*<b<,HP,D,<xc,xbR40-*4,c<d,-,f4-1hT-.h(-7gT-5i@i:i@-:h<-=gt<gt6,gP-Ag8-9fXfR,f
+T-4gJgP-0dH-4cD-.c<-2b0-2b8,b6c,,<-+b@,<-+8--H-,L-+H-,j0j*P--@-*D,H,8-+8,0-*<0,D-*<,@<8D-+D-*@L,H--4-,@-+@,@-*8<,1+8,<4-
+*@4<-,b88<-,4P<-.L-+H-,0--P-,<,04@Tb0L,Lb0-+c4-*f<-2g<-2gL-5gH-7iL-Bj4-=h0->hH-5g<-:e8-9cT-5c4-.c0-/bD--b0-.L,<-*@,Db0,b
+,-*c8-,cX-/d<--d4-0d8-3e<-8cT-3c<-/d4-2c,--b(,X,XRX-*8@4,<H,<4D0,1*H0D,4-*T8,1*,D@,L-,P-,@-+D-/X-*b8N-+H-*<-,<-*0-,D40c@
+-,bP-1bH--b<-/c@-/bX--b4-.X--b8--P-*H-*<8,4-+Db0-+T-+bT-.cD-/cL-1c@-/d4-3cT-1c(-+bP-1bL-/b<--bT-+HL8,4,0-*0-,085*,P,8-,8
+--<-+@-.@--8-*@-+<-.8,0,0-*8<-+L0,bH-*bX-*b(,P,P,D-+<4-*840,404@L,P-+b8--c(-4b,-0bL-6c0-/bH-3b<-3bL-.b0,b8--<-*<@-*85*,4
+b4@D<,L-*@8L804-*4,0,5*,<,0,040<D,P-*L,9*,=*,840-*4,D-,bX-1cD-/bD-/b@-9c0-0c,-4b,-2b<-0bH-0X-.b,-+<-*0,<41+8--P,4,40,@8X
+,c4-,d(-1c0-.c4-.cX-8c<-0cH-.bD-.bXbRbX-/b<-.Y*-*L-+0,80<bD-+bH-*b(-*b(-+b,-/bD-,T,8-,A*,40,@b,,H--b,-/c(-+b4-8b8-0bT-3b
+4-3b8-2b,-.b,-*@-.b(,0-+4,4=*L-+X-*H-.L-,T-+D,H-*P--D-.4,0,080<,L,H-+0D,<-+D80,b0b<-.d4-0cD-5cT-3d<-4d(-Cc@-5d(-7c0-.c8c
+2-2bD-/bZc,b4@-/X-+H-*zd4zd*H,0b@b4,b0-+b4--P--X--b,-.X,b(-.@-.@-*8,080,0,TX-+d<-5e<-4eT-1e4-/f4-3g(-9eD-.dP-1cL--bX-.b4
+-,b,,4-+@0-+<,4bvZk0f6f<f4,e4h8h0,e,j<eH84--84,0b(=*,8-*L-*08,P-+@L,@0<,8b8-*H-+8-*L0-,@4-*8,HT,b(-.L-+8-+H-,b,,X-*<,8L-
+*D-*8X8,8-,4,@-*5*<b0,X,L<,X-,P,4-*@-+D@4LP,b<,cH-5dD-/d,-0cT-4cP-8d(-6bD-6b@-1bD-0bP-+H-+<-*@,4-+4D<X@L0<04H,0DH-*4<-*b
+,,T-+<-,T,<-/H-*@-*<-.8-*PT40-+08T-*bL-,e<-3f@-1gP-9g8-:iHiBiH->i(-*h@h:-1gP-9gL-6fLfF-6eH-6j,iZ-,eDe>g*g0e@-3d8-3cH,cXc
+R-,cH-4c0-,L-*X,<,@*1*-,4808-+H,8,4-,<840-*8bT-*d,-*cT-0d(-0d(-0dX-3e4-1eReXd8-/d4-7cT-,bX-/T--b(-*L-,H-*H<840<-*DQ*-*<,
+H-*c0-*d0--c,-.c4-+c<-7c,-2bP--bD-1b8--b,,D-+D<8,8,@,<,04,b,,H-*D-+@,D,@,H-+D-*@,H-,@8,Lb0-*=*-,4-+4,5*,<,:XT-*bT,cX-8eP
+-7eT-0eH-3eD-7eP-,e(-,d,-/cT-.c8-.b0--L-*XbnJm(kXiD,d4j(b<08,40805*8,40-*8--0-*40@D-*P<-*<,H0,0-+D-+D,T4,<9*,0-+c,,cD-.c
+(-*bT-*bX-1bP-,b(,XLHX4k2eH,b8,eDD0,<T-*H-+b,-/P--H-/T--8-+0-1@0-+4-+0-*8,<,X-/c0-6c8--bD-/cLcFcL-6bP-1b0-.bP-,bT-,P,D,H
+D,<A*D-,4-+T40,D1*L-*Pb@-0cD-+c4-,b<-+c,-+bX-,b4--X-.P-+L@-*8,4,0,t>c4d4oTT<,1*,bP,bT-+bH,bT-.c8-*bH-,c4b0-+b,-+X-+T4,8<
+8Tb4-*b4-*bT-/bL-.b<--b@-*b,-,b0-,b,-+@4b4,8,H,b(-,H--b(--b0,b,-+X-0b,-+L@-,T-+@,@PbTc@eH-+hT-*h8-.iH-/iX-+h8--fX-2fD-3e
+X-0d0-1c,-/bD--H-*HbHcjR-*i@-*i8i@w<l@-*k,H4-*0b8,b@-+b<-*b(-.bH-+b@-0bX-.bXA*-*4iNb@eDd0,@b@-,bD-*b(-,bD-.b@-.bL-*T--P-
++<-*H,FLH-*40,T4,L-*H-+80,4,wa2wa<,T8-+040<L,X8-/P-*b,-+P-.@--L-,H,b(-*0,H0D1*b,0,1+4-*0-*4-+0-*0P-*L--b,--b(H-/L-.b4-.H
+--<-*<--<,4,8-*0-*@4-+@8D-*D,@0,<040-,8-*5*0,5*,8b,,b0-*b8-0bH-+c,-/bD-0b,-1b4-1P-+@--@-*H,8@48-+@--@,4-,4--<-.L-*D,H8,<
+,PH-*b(-,bD-1bT-.bD-.bL-,b<-/b8-,b,-*b(-,P-+<-,8-*4c.cD,0,@D-*L<L,bL-/c8-.c<-/c,-,bX-0c4-.bL-.bL-/b<-,L-*8-*0<D<1*pZc0h4
+gP0L,D-,@--4--8,<-+H80<1*8,041*4,T--T,L,H-+@-.H-+<-+D,<@-+0-*0D,L-*0L,H<,0,L--0D-+8-*4<@-*bX-/d,-2d@-,dH-1dX-9e,-1d,-0cX
+-2c<-.bD--T-*H4,<bfRe@,s0,d(-*l(L--c,-4cX-9d8-1d(-/e0-0d0-2d<--c0-.c@-0bD-,b,,<8P-*be*iD,i@dDdXh0cH0@,4<4-*<-*LHD04,H-*<
+,<-+5*-*4-,8-*0,0,.4@8,A*--8-*0--0-*4,4,A*,8-+4,H-*@-*@,0-*0b,804P-*<-*0<D8T0=+,D,4-+H,<,X<,X-*X,@,H,D-*D-,4-*0X>,b(,0,8
+5*cktBex,c4g}0jk<,bP4dj,bj~Te{uF-b3cv|4-44-.0-*28--0-,4-*4,4-+bam@bam2-30-+c.c4-.0-+b2b8-*0-/0-00-*noDbz2lsZ-+4<-0D,8--8
+-+@-+80-*4-+0-*0-+n>nD-60-/4-*0,0-21*-b(L-b2P-b/L-b8b4-b3b(-b@b0b*-+X-b3D-QP-KL-Kb<b6,b8-BL-6D-3b6b<4--4-*9*-+4-*1*-30-3
+0-,0-*0-,0-+4<-308-+4.4--0-20-+0-,D-*4-/0-/1*,0-04-.4-,@-*4-28-*0-,41*-.0-80-30-88-54-94-<D-6@-=@b4b.-/L-+Rb8-04-,b(-20-
+,9*4-34--8-1828-28-30--8-,qtHqtB-*0-+0-60-0@-A0,1*-*1*,0-34--0-*08-*0-,0-+0-,0-*ehFehL-+0,0*0-+4--0-+0-40-+4-10-,0-*0*0-
+58-+8-+4--0-+<-+0-,:D,4-*6<4,1+-,0-00,4-*0-.4-+1*-,0-,0,04,0-C<-@<-b8b0-b4P-b5b4-b;b8-Xe0e*-,nv@nv:-2d(cV-5c(-:g(fV-Xc8-
+b*b<-PbX,bV-.bD-PeBeHeBeHxvHxvB-/X-=c>cD-/T->@-8H-38-0dZe4-1<-.4ZT4,4-,4,elZem,-+4-.0-B4,0--0-,0-*28-10-*0-,0--0-b,T-Q@-
+RX-?cFcL-4P-5dTdN-QL-ObPbJ-,b@b:-,b0-PH-QH-3cblPcblJ-8P-:L-2@,8-.ea>eaD4-*0-+1*-80-,0-/<2-*04-+0*0-,0-,0-+0-+40-50-/8--4
+-.bHbB-*H--Vb(,8-08--0-*0-.0-.0-9D-+hPhJ-EL-SbD-;d(cV->bam<bam6-+b(-JcDc>-/c(-/c>cD-b,P-@e8e2-Fc(-Fe2e8-,b8-Eb0-DD-:D-8b
+JbP-*4D>-+8,<-.8-*0-*0-*4-10-,4-00-*0-*4-*0*4,0-*0,0--1*-+4-,4-0<-60-,LF-+@-:<-2H-38-/@-2<c:c@-+8-+0-,4,0--1*,0-*2<--0-0
+0-/1*-*4--0-,04,H,4-*4-+loBloH-*04--0-.8-,@-00-,4-+4,8-+4-+0-*1*40--<-3L-0fTfN-6L-Pb(-I8-Eb8-Rb4-@c<c6-:b(-@P-?b(->b(-8H
+-+b4b.-+@-*<-*<-.0<6,8-,4.4-*0-,0bntPbntJ-+0-041*-+0,0--0-04-*8-/D-3<-2D-14-2D-2bHbBL--bayLbay.-0@:@-14-+8-*4-,<-/0-,<-/
+8-58-*:@-.L-.H-0@-4@-.b0J-,JP,8-3<-38--<-*4-*0-,0-+0-704--4,0-+0--<-+4-1<-,D-+4--8-,8-+8-*0-+4-+0-/0-.0-,0-*<-,bec(bebV,
+04-*04,0,0--<-04-0P--b*b04-+b4b.-0H-/@-,0@:,<--4,4,1*,0-,0-+0-9@-QX-b,b0-b1bL-Yb4-b3c4-b*bD-Rb8-=hFhL-Gb,-Rb8-.c4c.-@<-;
+H-34-+@-*8-.4-,0-34-+808-+0,4--BL--0-*8284.4-/0-+4-*4-10TN-.<-/b8b2-4<-2e4e.-TT-b7b4-b1b<-b0H-b@c0c*-2b<-.n(mV-b3b8-=cRc
+X-;jTjN-@bP-2f@f:-Uc(,bZc,-Zb8-2bZc,-?L--b@b:-3H-<b(-1828-/8-*<-.82,4-+8-*4,080-14-*4--<-.<-6@-6b,,b*b0-*@-*<-/8-+<-+8-*
+4,0-*0-.0-,5*,0,1*-+0,4-/<-+0-*1*--0-*0-+4--<-*>D-,8,0--4-?4-0D-H8-MT->X-:H-Ab,-4bVc(-/b(-6<-6D-=T-1<,:@,D--4--04-*0-*0-
++0-,0*0,q>qD,sk6sk<--4-.8-*wt<wt6-+4--4-+4xd<xd.@,xl<xl.-E0-MD->c.c4-SX-bWH-bLb<-bKb4-c+bH-bNc8c2,c4-.cFcL-*cNcT-b<c8-.c
+JcP-b7hRhX-*bT-ZfFfL-5gFgL-/bT-Ub,-GH-Cb,-+b2b8b2b8-0c8b6-5<--JP,4-+<-20-,828-*<-*D-.D-.<-.D-0D-,8--4-.4-*<-*480,04--8-+
+4-,0-+0-*0--<--8-+4-/4-.D,@-,<-,4-,8-*0-*81+-*4-+0,8-,0,0-+@-70-*0-+@,0-00-+H-/<-.@D-0@-+40,0-,0-10-50-/8,0-+6@,w}Nw}T-3
+<-B<-9bFbL-ZX-VdHdB-AjxTjxN-0b(-5gHgB-/g,fZ-b2b8-b6cDc>-7b<-bLdTdN-;c<,c:c@-bLj.j4-3cXcR-2c0-b1gNkTdZ-4d0d*-*hVi(-3c,-Gg
+,fZ-.eVf(-Pc@c:-7b8-Yj@j:-?c(bV-+bP-Yf>fD-*bH,bFbL-Ce4e.-,b0-CL-AL-:D-3cPcJ,H-/4-+8-,4,0-*0-48-48--bRbX->@-LL-RD-Lb,Z-+T
+-Ob,-AdPdJ-9e6e<-1bLbFbL-Fb0-3bVc(-6X-PX-@H-34-.HB-*@--NT-*<-*0-,0,4-+0-.4-+0,4-,041*-*0-*1*--4,8-10-*404--0-,4-/@-0@-,<
+-,PJP-18--<--<-+@-+8@--0,1*-F@-=T-;D-8L-EP-/b2b8-6H-.Zb,,b,Z--bXb2-1H-6D-08-.8-+0-*4,<--0--0*0--<-1<-=L-GL-HX-+cPcJ-8c:c
+@-1P-1d8d2-Eb,-JT-@<-;b(Vb(-+b.b4-5TN,P-7D-><-.0-/0-*4,48@0-*0,0,4-04-*@-*D-+<-,H-,D-*8-,<-+H-*5*8-*0-+<-/04-:<6<->8-3bc
+XbcJ-.gxHgxB8--FbTb.-*4--@-*0,8-*0,04,1*,0-,0-/4-0<-6H-1b2b8-6b,-4P-<b4-BL-9b0--b>bD-.bVc(-+b(-;L-1b6b<-+4-7D-*<6<-*0-,8
+-*0,0,4,0-60-,4-,0-+4-/8-,0-*0-/0-*1*,8,5*,08-+5*0,1*-+0--4-08-.8,6<0-*4-+0-+4-*0,08,4--@-?T-FP-9bZcPJP-7bD-6bLbF-3T-@b,
+-4b(-7P-;P-2H-4<-+84<6-*41,-*D-04,4,04-,0-*0-28-B@-LX-AL-CH--dPdJ-EbD-:cRcX-0T-.b2b8-?P,NT-.b2b8-1L->P-8H-20-28-/<4-*1*-
++0-8D-;8-*b(V-0<-0D-2b2b8,L-:@-14-*@-,0-+8,04-,0--0--4-.D-4L-@<-5b@-.bRbX-/T->b(-5b,-7X-,b4eFd@-/L-38-,H-3H8,6@-+0-+0-/<
+-28-.H-/@-1<--4-.8-0D--H,5*0-*1*-+4-/4-.zaD,za20--4-+<,4.,1*-*04-5fTfJ-8H-PT-Fb0-Jb,-Rb,-;gNgT-/d(cV-1c8-Cb8-HdJdP-*dRdX
+,b8-BbH-7T-48-,B,b0-2<-.@.4--40-,0-30-68-3@-,JP-1D-/H-1b2b8D-4H-1<-1L-,VbD-,8-*<.4,05*-*0--4-1b<-EcH-LcH-5e8e2-Cc4-Kb@-b
+*d0d*,d,-Yd<-HbH-FbLbF,e<e6,b@-?b,Zb,-0bFbL-0b,-0@-44,@-+0<-+4,0byNHb0-2dH-1e2e8-/e(-9e4-6dL-0f@-@f@->d8-3dH-.cH-+c0-,cT
+bH-*0,4.4D-*0,40-30-+0-+4-*8-/80-*4-/@-*BH,0-/4-,1*-+4-*4-2HB-+<--<-*8-/0@-,0,8-*4-.0-14-3H-/<-*<-.@-44-,0-,:L-+4-*0-/8-
+-8-*0-20-*4-*@,4-,8,0,0-+0-54-24-.4-+4-.b*b0-*D-/8,b(J-,@-+4-,0,0-/0-04-84-Hb4-RP-CcNcT-2P-Kb,-IbH-Kb4-:b4-9xkVxlT-9P-=<
+-.<,@:,<-+4@,0--0-+0-20-,0-/1*-*<6040-.40--0-.8,0-+8-44-1<-+@-14-+L-.8-,8-+H-*8-00-/1*,0<0-*1*-/8-<@-Nc8c2-7b0-b5b,Z-*X-
+.hDh>-,h4h.-Ak*k0-;l<l6->c(bV-+bP-b0n4n.-7bP-c*c0-*jl6jl<-Qf>fD-b+b0-Orj*rj0-UbD-bIc@-b,bT-ZbDb>-*b<b6b<-Lb0-Ab0b*-.L-Cb
+<b6,b8-4c.c4iNiT-3b8R--D-14-+4-+8@,0-*1*bod:bod@,@--4-*4,@-+0-*0,08-*0->8-+gDg>-I<6<-JX--d,cZ-ET-JX-:c2c8-Ae.e4-,b,-TbDb
+>-.b,-PL-Pb8-5k.k4-;H-2b6b<-3c.c4L-1D-2<-/@-.bNc,-.0-+0-*0,1*-+8--0-00-08-+4-.8-B8-NHBH-@H-CdXdB-Eb<-@X-<HBH-8X-5bRbXH-4
+4--<--0-+0,8-*4-,Vb0-+40,4-.04,8--@oh*oh0,bBbHH,8-,8-+<-,@-,<-+<-,@-,0-*h>4<P,ol2olX-*<HD,PLD,bL-/0,4.,0-08-+0-+@,<,5*,8
+-*4--0,0-.L-9b0-@cH-TcL-QcP-<e2e8-5c(-Sd(-5dVe(-Ac(-Fb8-Cb0-5c8c2-6b4-=T-2D-/8-24--0-0bx*T-,bH-3d8-6eT-9e0->dP-4eP-;dH-;
+cT-0d(-,d(--c<-*dLP1*-*4,1*-*1*,0,0-*4,@-*D8,1*-,0--8-00-+8-+4-.<2H--<--4-10,4-+0-*0-*4<-*0-*8-+4-1b4-:bD-4b4-1L-;bT-0P-
+/D-*beu>beuD-+4-.@-*8-00,1*s:8-*<,b(-4c,-3b8-2b4-+c<-2b8,b(-+M*-+<,b01*--04-+0--0-*8-.@-3L-0H--L-1D-*<T-,0<,<8-*4-+4-*eD
+e>-/L-Ab<-=cVd(--D-:P-CbLbF-+b@-1c*c0-2T-5H-;H--Vb(-8c.cH-04--4-.0--4-+0-,0,4.,4--@,<-10,04--1+-*1*,<-/@-5b4-0cHcB-7b@-6
+b,-0H->b(-7X-0P-.P-/D--0-,8-*4,4uV0@P-*bX-,c@-2bP-/b,-*c0-/bL--b4-*b4b(,c0-10-10-+404-00-34-=D-3b6b<-.4->H-D8-;@-C0-5<-3
+@:@-0@-0Zb4,2@-*0-+0-*0-10-68-68-=PJP-;H-8D-98-4@-5@-4<-,0,0-.0*0--4-*4-.4-3@-.D-3D-54-4<-2P-4<-/0-,@-1<-,4-,0-00-+0,4-5
+D-Ab(-Wc@-b;d0-.q8q2-9eVf(-IdT-b8d8-Xf,eZ-EcTcNcT-b2c,-He,dZ-=c@-ZbXfPfJ-+c.c4-VbX-@b8-:T-9c*cP-,8-.8-60,cu>4,b4-,c0-2e,
+-?g4-Ff@-Pg0-EgX-CfD-;f4-7f4-2eP-2d,--c4bX,b8,bD,1*,80,RX0,0-*0-,H-4b(-0@-1b<-1P,c<c6-2bH-4b,-0<-,4-+0-,<p248H-,b<-/b(,b
+<-0b4-+bT-1bL-,T-+Db,4-+4-,0-9@-:8-3@-+bPbJ-6L-8H-;<6<-0H-/<-+<--8-.8,08-00,4-/8-.<-*04,5*-10-*<0,1*-+0-/4-20-*L-08-4<-0
+H-,D-/@-.4-384-.1*-,41*-4041+,9*,<80-08-/D-4D-30-.L-/H-6H-.D-+8-+D-+4,4-*9*,04,@-+0-*4-,b(B-+<-*04,dF0HPL,DT,1*,0A*,0,04
+,0,4-*0,0-*4-,D-1b(-.b,-0b@,b>-.b,-8cXbJ-3X-2b8-0b0-,<-,L-*<-+08,4,s.8,H-+b,-0b8-+bH-.c0-.bLbP--bD-+bH,D<9*5*,4,<-,P,4,@
+,H-*P--@-+8--84,gR<b<-*bDU*NTDH,@8,6<,0-+<-+@-1b(-.bLbF-,b<-7b4-1b0-*b2b8-3P-3b,Zb,-2X-.@-1L--<-*D-*8,0tBD,H,b4-.bP--bX-
+/b@--bH-+bL,bDb>,b@-,T,b4,c<-*5*-,0--8-/1*,4-.@-9b(-@bD-9dHc.-7b,-7b8-<b(-7b(-6b(-5D-.8-*@-+4-+<,1*zF8P-*c,-+cD-3c,-0bP-
+-c0-.c4-,bT-+c(-*bDb8E*,H1*-/4--@-,D,D-*4-+<-.0-*1*-+1+-*40,1+,4-1D-14-.8-.<-+b6b<H-.<-+<-,8-+>H-,<80--4-/80-/4-.0-+5*-/
+D0--<-*84-+4-+<->b4-Fc4-1cRcX-8bL-,bVc(-@c,-IcL-,cVd(hFhL-Ec8-+c>cD-7bL-?bX-:X-3b,Z-*X-,<--0,40,bjRDHc@-,dD-4cT-6d4-4e8-
+6dL,dHdB-4cL-.d0-0c4-+bL-+Pb80-28--P-:bTbN-+bH-Ec@-DbL-Aq~Zra,b@-QbTbNbT-AbD-FbHbB-+b<-7bj>bk<-?b8b2-*b0-5T-/<,0-*0-*4-+
+bj6b(,b(-*cT-,dX-4d,-0cX-0e0-3d,-*dHdB-+d<-/c(-+cT-+bH-+X,T,H,1*,0,4,>H-+0,8-+8-/0-.0--1*,4-.8-+8-*<,0,8,D<DcNbP0X-+0-*4
+-,0-,D-*8D8,84-,bj~*bj~4-,4-*<,4-.8-,8-,480-00-*4,1*,0,0b6<T0-,8-+80-+0--0-*0-/80-+0-+0-+4--4,<-.4,04-+BH,0,04-*8-0LFL--
+<-*<-,4--@-+@,8g.5*@b,-+P,@,b8,b80,b{p*b{p04-+8-*b.T,9*4>D,0,0,bkv2jb>qy2bn{,gtHbpDdx<f~LeHha6bejRrrJbxh<bvwFinVq|,jvVbi
+c0bd}:iy>brPbtaHbor>vi@esLmd8bx,d{8efDvl>na.pfXk6bfxZnm4,bbwPew@xy.tq2}lDxqTic,ce{NbngH|<nn,gp4cg}J4b}(d@iLu,ql4faLsLmtD
+m<er<x4b,bLby8dd,nyDr8fiPbh~.et2kp<xcPbpf6{mHmgZdsLvz,oi@xBi,,k,gX,xXbo<,cd{6bz8td4cpbF-w<bhaN-b*bg|4-A4.4.8-1dB-+0*bst2
+h,bkg8-f0bldVh,bJbkoLb<c4j>tHs2s4qFqHp*p0o6o4nNnTnJnLn2n0k6k8gJgLeVeXe>eDdZdXuj:-1t{HhHrl>(4(0(H(4(e,(X(bH(8(<(4(,(<(0(0
+(@(d>(h6(d4(<(P).xzRbeXwqTb40xx.x|8d(0,c2x}6(bjLwuDiV(bH(V(hD(gN(e<(6(c((0(4(Z(bL(e*)+e@4cRdHrh,-bCblo>(sPh6d2dRPeHbx@-I
+ve@(L(y2(oXf0f.f0cD(,(,(z.pLv6),oXoVoXoVy(xZy(xZzTzRzTzRzTzRzTzR|D|B|DyV(hH(,(,(@(0(fT(:(bB)+cD(8(,(@(,(8(c@(eT(.bLbJbLb
+8(P(,(4(8(,(,)*{NiHb4b,g@,cLgL|N(cT(LX(f8(g4(cD(bL(uzN-*ve8(g>n.tLrF(lV(,f<g*(e4(fNwiJwiLwiJwxHwxFwxHwxFxcLxcJxcLxcJwoXw
+oVwoXwoVwsDwsBwsDwsBww4ww2ww4ww2w|<w|:w|<w|:w~Xw~Vw~Xw~Vwq<cJb<f,cZjPhJn8o2rLz>(p0(hP(y>(iP(q((z*wiJwiLwiJxf4(y6t@gLz>(s
+@(pVq((k<(zB(x4(8(hR(N(iJ(,iHt6dHmHk2(Lb2wq*wxHl.vLt6lPeFeNeTgoP-.0-+~hJ~hP-C{x>-+{uPigJ--so:,siHsiBbb{8-/<-30-+5*,0,4<-
++B-+<bZ<bF-+b@@4,F,b<bc}*,bgB,mF(~k(-b6~p*m4,uq@-1gmP)-{a:-*{a8{a2zyDbLfHgp.-1ohL-HbfjF)*bt@bgFbev@-Kbes.bnnX-DboeV)+bhf
+0-N0(0--bhiNbhiT(0-+0,B<b.0b4bgvB--k>fX,eD-+udTg4-1tjV,bduTHPbLbXfPo}FotTcHeN4XDb,48ooR-1os0dF4b,4biP-P<-1Z-+T-5qaN-1tjN
+bfJ-*be{,L5*D@81*4X8cD40c>ow2oyPfRe<h(-*bdd.-*bczXgL-*lJXb~N-b2bdr.bdr4bdr2bdr8-*myJtj.,|u<-2L-,}vFe:}w,ij*,in(Pdc.--pT-
+-cN--h<-.b<-.esZ2d<,4b@Tf0:,bTb44@L<J.,0,d,0b@,>D-*bHbTD2,@c8-*>-+LvaBukHdL>nPf(,nJnP~.bfHbdVzTfFb2RfXvf>,bf~T-bCjdZ-Bc(
+-/bF-/}v.o6~gHihR-1xl0->gT-XdmkXbcpFbe{,bxB{sJ|oJetXcf|@(cbq>btmHbwoZdb4hvHrq@ikLfyXbh(baPgt@bd}FcwDdb,cuTo{8ljPhl4cff6d
+~Xua(f~@sd<vbDb{|Jp|(tt0dc8bdw6|kXfiHbge.hh0fi,ev0{n0b{oZbxD~LpfPfcPgdTeoLikTfeXk(gq<hrPee0cm(bc~RzDeeDfe,nj0jx4qz6bn}Vf
+n4zy0ds<na.f}Xrs8il<bxyZdbPlw8di<~@nbXbe,t},b}bNbjx@bks*bRbey,dt(feTpo@irZbf~Jga8~mTbwy6lh0dyHqpHbv(~j6bctTbfmNnoXoz.{b<
+gh>u~0bgd6duX{r<l~0ftX|mFbbsTba}*if6}e0|tRphTbc{.ceDjPtiTsgDe|(hj@fyLbyqZbb8eg@e{Xf},ip@ijTyrPesTdpLh@cgfZrh(d|@bbyLbm~B
+cxDl<cd(i{XbxPc{He}8efTb{TmyPi~ZjvHc}Hb{z.p,btXxz@vlXb|<biq6bbXc}Lhb@oxXih:ba~.gs4ecLbtDcfTqt<rPkk<t(pp@dt,j@|4cct6bggTv
+c4d{Hbqp.pn.bx(jgDiPih0drHgrTee,nfXj}Lnh@bt|2bldHb}g6r{Pk(eoHbd4er<bjDc|,en@xn,cbnVok0bpc0canJkxTon0~q0bluZbp4fwTjvPban8
+b}zRbs(g},ioXbcD~Ldv,gaHbw(iyXiaDb<hxTd}Tb}i2xj<ws2zf4coXpv<n}4fxLbt8bscFffHsdTgl6i@bkXjfJb|*yg4bwvVbpn@bmuFe>kuHdt(w|X~
+m*pgXfl>bfs(gfFltLkrBbhjFlp2dw(bpJdg8l4ek,h~8coHiLukB}hDdm(ci,d0Pe@zu0wrZcrLfdTkPsTd{,by4cfXhLt0b{(j0cgXclPbTgTeg8lm2et0
+cbbN|Dl0bi<c@k8byTlHj@bmLcbvPb}e2b(dwHoHlDjLcy<qPp@bs@egXnD{0bw4yLbxDef,sPT*b,@Df0,uTi(|,cq8eXfTs0qHbw0pL(biLef,nvVpwLh@
+bcPhLchLlDfjLbf8i0bso:ok<phHbpa2czPhVbpVbmLfPbd0ePcd(h.gThTb~4hToLL|@uXdjLTp@hT~,mLgRnXe>o0h0bgPf(iH|<ba@rD8f@dn8i0bg@bh
+ThRp,z,|0f~8fd>oTl,be8r4h,yDb:u4b<d4j(Jbn4byLv@~DbcTnXxTvLc{Tp4daDbo,i,of*poPh4g6h(2b6j(jTbaHb},{P~Xz@c|4l@n4s<dLbLg@ct0
+ecPbyc**fc8bmXlz<hTi4ekDo~(pqPi(evt6)*cPcNf0f.(cPcN(f0kDbLbJbLbq(42b.b0JbDF2BcXytZ(yu((ytZyu@b.4,@-*D0vp6vp4yuRyuTyuRyuT
+yuR(yuTyuR(yt8yt6yt8yt6yt8yt6yt<yt:yt@yt>ytDytBytHytFytLytJytPytNytXytVyu(ytZyu,yu*yu,yu*yu0yu.yu4yu2yu8yu6yu<yu:yuDyuBy
+uDyuByuHyuFyuLyuJyuPyuNyuTyuRyuXyuVytLytJyt<yt:yu,yu*yuDyuByt8Tf,(b()+,)+,)+b8)+4)+6)+hX)+4)+h:)+*)+4)+0)+bP(*(4(B(bP(B(
+f<)+L)+@)+.)+bT(0)+b,zkNzkPzkNzkD)+*)+cL)*zn.zn0zn.cm0-8f:-7w|X)+e,(*(0(q6q48(>(8(b()+:(q28686p,p*p,p*p0p.p0p.p@p>p@p>p<
+p:p<p:pDpBpDpBqHqFqHqFqHqFq4q2q4q2q40)+q:cDcBd<d:n@n>q4q2q8pRc,c*cXcVd(cZn(mZpPpNpToBPNbHbFbLbJlLlJo@o>oDo>LJlHlFo<o:o@n
+NTRkXk*RTk,jZVX*,k(gBe:e<dBdDd>d@gDfJe:e<fLfFf6f8e>e@e:e<fHf2eReTf4f.f0eJg2g4eLeFg6g8eHdZgVgXg*g,fZg(e(dZgPgNgTfVgZh(d,d
+*fTfRfXf:kFkHi:i<hBhDh>h@bXbVcDcBf8f6f<d>k6k8j>j@j:j<HFd<d:d@cRkVkXk*k,jZk()*cPcNcTcBl2l4k:k<k6k868c@c>cDbFm.m0b2b4bDbBb
+H(nNnPmVmXmRmTcRcT*,(lZy~Zzb0zb.zlXzlV)4yzLf@f>fDfBn@n>nPnNq4q2q8pRf(eZf,f*n(mZn8n6pPpNpToBdLdJdPdNlLlJm(lZo@o>oDo>dHdFd
+LdJlHlFlXlVo<o:o@gRgPgNgTfVfTfRfXf:kFkHbXbVcDcBf8f6f<d>HFd<d:d@cRn.n0(8i6i8i2i468)*c@c>cD*zlVzm(kRkTkNkPcRcTcBcD*,(q6cDc
+Bd<d:d@d>n@n>oLo2c,c*cXcVd(cZn(mZo4mVPNbHbFbLbJlLlJmXmRlHkVTRkXk*RTk,jZVXk(gBe:e<dBdDd>d@gDfJe:e<e6e8fLfFf6f8e>e@e:e<fHf
+2eReXf0eJg2g4eLeFg6g8eHdZgVgXg*g,fZg(e(d*gZh(d,cBi:i<hBhDh>h@bXbVcDFk6k8j>j@j:j<HFbTb2kVkXk*k,jZk((8l2l4k:k<k6k868X(m.m0
+b2b4zk:zm(nNnPmVmXmRmTcRcTbFoJn@n>oLo2n(mZo4mVlLlJmXmRlHlFmThNgDgBhPhJg@g>hLdNbXbVcDFH868XbHcRcTbFzk:)-zdXi(hZi,hBh@h>hD
+h>h<h:h@j:j8j6j<j6j4j2j8mVmTmRmXnNnLnJnPmRmPmNmTiBi@i>iDi>i<i:i@j6e>e@dFdHdBdDg@g>bBb@b>c8c6c<c:cPi(hZi,hBh@h>hDh>h<h:h@
+j:j8j6j<j6j4j2j8mVmTmRmXnNnLnJnPmRmPmNmTiBi@i>iDi>i<i:i@j6e>e@dFdHdBdDg@g>bBb@b>c8c6c<c:bDe>e@dFdHdBdDg@gBhPhJhLg>f4gBe:
+e<dBdDd>dDe>e@dFdHdBePf4f.f0n.yzZy{(yzZbd@,bfL-7wr,PkXlJbHRNbHRNbHk,lJbLk(lJlLkVNlLk*bFlLjZVkXk*RkXk*(k,cTmVk,cPj6dBRe<e
+:TdDe:nLj6gDk*dDgDk*dDgDkVe<gD(gBgD(fJe:(e<e:(e<fL(g>dFk,g>dFk,g>e>nPj6g@jZdDg@jZdDg@(g>g@(fFe>mTi:e:k(fFe:k(f2f4k*eTf4k
+*eTf4(f2f4cThBg2kXeJeL(eJeL(eJeLcPh:eH(eFeHcTh>eHcPgNfZk(dZfZk(d*d,k*h(d,(Fj>k,Fj>mXd>j>mTd:k6(k8k6(k8j:k(Fj:k(FHk*j@Hk*
+k,k*RkXk*k,(k*mXcRkVTk,kVkX(jZVkXjZk(w}J,w}HkVXl4b2kVm0b2(8k:k,8k:mTc>l2kX8l2kX8l2nLc>6cTcB6cP,cR(cTcR(mZd(mToBPnPoBPnLo
+>bLmToBbLmPo>lLcToBlLcPnJkXcTnNTmTnJkXcPj6d>mPi>e:mXj6dFmXi>e>mXd>k6nPd>HcT(mVmX(nNnP(cRcTcR(cTfVd,cTcBk:mXfVd,k*j@j>k,e
+JeLcTf:cDcTcBl2Tk,jZmTd>k6kXcBcD(Fk6kX8l2TRTmXmVRnPcRkVnPgRe(cTpRcXmXf:cD(eJg2kXfJfL(gBd>mTcBl2nPxb:-/ww8f,eHh*c@eHr.mD(
+bTo:kHk>f(i(k*k,j2dDf,e*eLhZb@i4c6e*e,d@bF@i2fXHfJf,d<i>f,d<zl*yz0mD(bTzjBzdHe,d@bFzjBzk(i2fXHkVk8zhJy|<k8mBmDbTj2kXq*mD
+w|6-*ci6b@h4g>>d@Dy0,wR)*k2),k4(i2*R(xH,4,hP,2,B,2,4-+|Z,u0,xV)+,)*c(b@fLf:@dDBg6wL,4,hP,cD2Fcb(de:deP0*caZtt@tsZZbeB)5y
+yX,(,(4(,(8)+8(0)+b4(,)+,)+L)+T)+,)+P(,(b0(,(b<)+,)+P)+,)+<)+,)+@)+,)+H)+X)+D)+bX)+H)+8)+X)+@(b,(,)+d>nBnDnBnDn>n@n>n@n.
+n0n.n0mBmDmByrJq0l(tt,tsZ6kZ@,jTcb(dcBbRj(yPtxP-1uy.>db0-*c|6zLve0b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlVk4k.bc<b{2b{(u
+lHb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlNcl8cl2cl<ck*,oJuH,|VbFboxXdR-*0,c<1*bJya2x}T-*0-H1*-.<bo{V(bof,jF,r(qVr,,r*-*r
+0--pVbB-*bXbR-1i8-<xm20rs:biRbj(rs8bXqkRbtB0*0cb@d8puLexo4fog*fog0dvw.-e*bwgZ-*uf@-0i8-KjnZ-0jn@,lN8lD-+lNlT--m2m8-/n.)*
+,)+4mX-:o6o<-,jqJ-8ja<p0jp>-b1md.bue4-D0-X~l:-0oD-9}~4-60-7b2~qR8i0,~jH-*0-B{mV-McR48@8bbfT-Ebyw6byw@-SbyzJuf8,q@-*~dX-O
+cZ-O0-WkX-EbakF-1rh0-KcJ-Kna4-O0-[bt{Rbt|(-JcF-J0-[bgX-gDbbrR(bqJ,bqHdPcFDb(z<z:zTzRzXzV{4zN,0b@@4j,j.b04,@wq*wq0HbLXkDk
+Br<qF,@8,8,c0wxFwxXbLb5*,<4b2e,u>u@bJbLb2b4Jb4cPb<eL,PB-*0l*ba{0-b*vL-=byf2ujX-*rL-,bda8-5(-0bmpJ,izD-,q@,bdd<(,(-+(--(,
+(,(,(,(-/(,bdvR-+(,qH-*bdeX-<bdxB8qT-*deX-=dxRrH-*rJ,uf:btqP-Abtt.btt8-Avb<-.(-+(,(,(-,(-,(,(-*4,bZ-7(-/btkVRbtlT,busN-0
+bcX-R0-1krT-.bcyN)*bcyT0-/1*-80-,cFT.bDbc|.)*bc|Hl}N-+uX-,ua*--bg2,bg4bwrT-DbdlRr<tz.bwtP-Dbdo.r@,bdo@-/(-DbzdB(u}T8rX-*
+t{*-.bwvD-U(-/bw{.bbZ--byeX-=bd|*-+s4-+bdiD-:bd}F-+sD-+bdjP-9bxh2-+tgX-+sT-*s{((-*(-+(,(,(,(,(,(-*(,(,(,(,(,(--(,(,(,(-*
+(-,(,(,(,(,(-,(,(,(,(-*gF(-0)*--(-2(,)*-+(-/(,(--d*(-0)*--(-2(,)*-+(-/(,(--tp*8i8-+opH@-Cc>-,c4,bfzZ)+u}P-1J-1wv,--0-;b2
+b,b:bnuZ)+bLuv8w},-;b2b,bkqJb(rw0-0g,-=beb4-H0-/0bzlJ(d(bzhXLbakJd@cXeLcBd(yz>by@-/clZ(bzdL(,(-*(-0)*-*(-*)*-+)*beg2-,t(
+-,bdq448-<2bzgB)2u}TtL-*u~2-,byr0-9bzi2)+tT-+byvP-<beoB-+tL-*bdk0-=b.4by~N)*bcw4,dR-10,0-J4,0-30,0-*bcj>,bf4-,tiL-0tL-2v
+.-1lyLeV4e,4b2bDbcy*)*~p4->(~qV~r((~qZ~r,-5:~rJ~s0-00-,~t2bw(,bbV,fB,~e,weP-@ba{J-1u~>)*bf{0-H0-*0-34,pb>-1uj.f>,eZbft,b
+(,b:gj6-G0-*~w*bw0,|~H~vR)*~w<-W<-10-*LbZ-*dZ~h2,bh8bbZu:)+bw8}eT~|.u}P-1iwT|~R}dT}dNbc*,ui8-0vL-2ig8,0-.0-M0-+bac6bac<b
+ac:(p0,bh<-+bwR~~(FdHf(-+4-Dc6,c8,~t.~lX-Vbag*bag0-0bagNbagTji*-1u~>)+bak(-.1*-MbanF(banL4-.4-,eZf,,b6,d60dP,L-P0--0*0-6
+4bau:)*bau4(,bVbas:bau@baf.,bhD,}|P-b(@-5ba{2)+bayT4e>,baf2,bhD0,tf@-1tg64,bx>baz02,b@-W4-6bbb:)*bbb@bbb>bba0,~gJ~cTj|F-
+1kc0-b-bbfZ)*bbg,bbg*bxHbhZ,bi(-;~gH(-*dD,L-b0bbkR(bbkXbbkVpP,bj<~pPkm2-1tsJ-4~~@-18,0-Bc:*0c<bbo>(bboD-1bbp2bbm8~qZtd@-
+1J-1J-1k~D-,(-8(-+b2cP-*b*-3ld>-1tD,vd.,eLb~D~kH-.gJ-b*bb}N(bb}Tbb}Rbz<brmP-Gc:-G}lN-1wD-0|p@rwJ-40-:1+-7bbt>(bbtD,d2bD1
+*bbs2q,bj<beJui(-1ku8-V4-/0-*bby:(bby@b*~|R~|XLce(-2dR0-McVbdz.bd~(bd}Z),bd|H*-+bcm6-/bcn,0-+40*0,>,@,0-McVd(,F,1*cV04T8
+,8H,1*BbecB)*bed<bcr6-*bcr4bcr.-,bir4-7jg4-<c*-.bL,@:-,0@.b,R.b,:.4.Vb@b6*H.H:.HbscF-1}oH-/wg4-Hbul*td0-1l}8-U0-3bdc2)*b
+dc8Zbcp.,beD-*thT-1F-0uX-1ue:,bcqT1>,1.e61=41.--bei>(bccH-b,bcgV)+bch(,bJ(lgF-1lhT-XbckZ(bcl,dRli>-1llP-P0,.lpF-1oaD->be
+kR,uV(bhmPbhmNbhjL-O0-:bg|V,eH-2uh(-1u~>bszX|yB-<ssJ-/skP-+skV-8u:bxxL-lN4-c0iN,iP-dObhb6-/>-.:--F-0F-,2,(-.F-*(-*bh@,bh
+R-*(-*.(,)+0,)*,(,)+B-,:-+(,(2,.,bhT-6biN--ufN-,b|g8-dOeo6-bTbxo6,b|v8-uGkh<--khJ-cqRcP-l2uzR-Tbwk2bwk8,bblF-1up,-kXi|<-
+Fba~.-1umZ,bvlD-bBbbf6-1v}X-EbnaF),lDbtdH-WbtsN).bzP-,kh8-+bhp4,}zR,s{ZkhDiz,-1x4-.|zT-OcsD-TburJbjF,um,-1wqD-Gc:-GwtF-1
+xP-1z*-*uyBh0boL,blw0-@bR-@fg@-+0,*0-.0,0-*.4-8*0-41*--0-,*0-,f*dP.cRdDd6e@6-+0-,0-+0-+0-,0-/4-,0,4-1bFDc>cPc:<bXb>PbH-8
+}o6,usVut(uxN(dga8bDcpc6-*bwd0-d}/c@-oObjD-j*er*-Fb~0-c2c}~B-4bmq0ePZ-40-f3w2R0LcVcT0,d*cT0-*bqiX-hGbljR-cJbhpVnv*(lLexH
+-e-qr(b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDchZ-1phJ-j2ff8-hLbDb2-70-K>,)-@-W*,*,*-c.hhP-1yD-1zV-1z8-1kjV-bJjgL-0bi@-0bjJ
+-,68bjDb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8
+LD}*b,TPb,bPLc,b(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*
+bXPdDd,DdLb<c8Xd,bLb,bTL8LD}*b,TPcTbTXb(DTc0LdLXDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0
+Lb<c8XDcDbLb,bTL8LD}*b,bHb,bPLd,DTc0Lb<c8Xd,bLb,bTL8L|Bb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,bHb,bPLc,b(DTc0c,g8bLb,b
+TL8L|Bb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8L
+D}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*
+b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,T
+Pb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LD}*b,TPb,
+bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDtJb(y,-*0,80-*0,0-,<b.b<8-,0uk:uh8-*0,80-*0,0-,<4(8-,0ukJui(D4bHJ:bJ-*0,80-*0,0-,<b.b<8-,
+0uk:uh8-*0,80-*0,0-,<4(8-,0ukJui(D4bHJ:bJ-*0,80-*0,0-,<b.b<8-,0uk:uh8-*0,80-*0,0-,<4(8-,0ukJui(D4bHJ:bJ-*0,80-*0,0-,<b.b
+<8-,0uk:uh8-*0,80-*0,0-,<4(8-,0ukJui(D4bHJ:bJ-*0,80-*0,0-,<b.b<8-,0uk:uh8-*0,80-*0,0-,<4(8-,0ukJui(D4bHJ:b2(cnR-1J-1J-1J
+-1J-1by*-k;su:-,ur@j,i.Hd<b,T<c,eHe0j8k.,b,iHDw>b@j:{@rBd0g0JcLBgP{>{Du6h)*>u.tDsBiHc<fHbTbPba<-.0-84-.0,0-,p>4-*<D08TDH
+PX085*D<,X<PH<,i.c6cL4cDb@f,m*4-*<D08TDHbL0DP<,X<P@0jJc<Fh4d*dLcVe6z~(-TbtzB).btzH-,~cJ,f@-1}{Dbhw2bhw<-Ebt}:bt}D-SbubR)
++u}P-1d>~g(-Cbue*)+u}P-1q}(-Ebh~J(bh~PraZ-1tcFbex4-b)qaNgl@1.tV040o60e040bP0g,40i040g00X0p~L-dPwqZ-0wx4-IcB-Ibnz2).bnz8w
+{B-1uuJb4usT-0{,-P~N-0hi6ihD-*baVX,ba(,ba.-0~H-KikBhhL-/bc<-.cxL0c,bLkXjFc.eTi,f:bXH8gRbTLbJcHeVbDf2,bHTdD@Di>n@e6PjRc,m
+0l6mXf:bXH8gRbTLbJcHd:f2,bHe<b(g6TmXd>XgRbTZcHd:dBe<b(f(dBjRc,m0l6eTi,f:cD8gRbTLbJcHd:f2,bHe<@Di>j0j20c,bLk@@jFc.eTi,d>H
+8gRbTLbJcHeVbDf2,bHTdD@Di:c,bLkXjFc.eTi,d>H8gRbTLbJcHeVbDf2,bHTdD@Dw{Z,lnL-e9gu0usBusDuzJuzPuzNuzTuzRuzXuzVu{(uzZu{,u{*u
+{0u{.u{4u{2u{8u{6u{<u{:uzL(gm2-*nvZvo(vnV*vp,voZ*vpXvpR*vqLvqF*vrPvrJ*vtDvt>*vu4vu.*vv<vv6*vw8vw2*vx8vx2*vxTvxN*vyLvyF*v
+{Tv{N*v|Dv|>*v}Xv}R*wb4wb.*wc0wc**wcLwcF*wf4wf.*wgXwgR*wi(whV*wjTwjN*wkDwk>*wkTwkN*wlDwl>*wm,wlZi,v|,v{ZvhLqPqNPxTbDum>t
+o<b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDuJs@mZn(eFsBsD(dZ(iHLyFbVb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDp2kVkXk.k0fTikF-*hv
+Pb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDkRiVg:p8r2v4v2(b,z@yFPgHh:iPiNn((e2f.n0oV(eDfFkTjNwPmZh6iLf*l<g6g8cPgNwrFw{4eFcaVb
+m<bm>bx8kRwkBw~,t6qPb}>btHbt>bt@bt.bt0bt:usVusH@ut*usH,(usJusL8>b|0b|*,.b|0oBeLf>f@eJq(l6Xwq.w{DoVr@kBe4g8(kBgVr@)*nRs@b
+RqFeJx0kVm2tqVfl(-AbgrXbR8(,cfxTgh.gfZbxk*boy>dd{XipPbmvLbmu.ip>t{4jeLjrVqpFlj<l|RrgLqwBbhu,hw*uzTbpgJdyJwyDkoZs(r~.Lb|i
+(bobZnc>ev<m{4bg~HbhpRuc@~Pbdk6wnLge.*mbX~v6ct,bv|8fanRdxuPdxuJ*dckDdck>*dcy,dcxZ*dnmLdnmF*ebr,ebqZ*dtp@dtp:*ehe8ehe2*dg
+iTdgiN*dwa<dwa6dre4j~.cxuZ-oU~(-m@csN-eWc|>-bYctP-c7kqN-eFnlT-1nm>pc<wt:wt<wt:wt<wt:wt<wt:xx8(bbL,8*<cx@,p(*0b8cD0*fDf,P
+.,0fP0*fT1**eaTe@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c
+@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(e>eDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdP
+dJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@
+b:b<b6b8b2b4b.b0b*b,eBeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcP
+cJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0eFeLeFeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,
+dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbP
+bJbLbFbHbBbDb>b@b:b<b6b8b2b4eJePeJeLeFeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,
+cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8Vb4e<e6e8e2e4e.e0e*e,dZe(dVd
+XdNdPdJdLd>d@dFdHd:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDdRd
+Tb>b@b:b<b6b8b2b4b>b.cHb>Bc(e>e@dBdDe:e@e:e<e6e8e2e4e.e0e*e,dZe(dRdTdNdPdBdDdJdLd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcP
+cJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHdVdXbBbDb>b@b:b<b6b8bBb.cLbBBc,eBeDdFdHe>eDe>e@e:e<e6e8e2e4e
+.e0e*e,dVdXdRdTdFdHdNdPdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPb
+JbLdZe(bFbHbBbDb>b@b:b<bFb.cPbFBc0eFeHdJdLeBeHeBeDe>e@e:e<e6e8e2e4e.e0dZe(dVdXdJdLdRdTdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZ
+d(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPe*e,bJbLbFbHbBbDb>b@bJb.cTbJBc4eJeLdNdPeFeLeFeHeBeDe>e
+@e:e<e6e8e2e4e*e,dZe(dNdPdVdXdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc
+(bVbXbRbTe.e0bNbPbJbLbFbHbBbDbNb.cXbNBc8eNePdRdTb.mT8.bZbLbJbTbRc0-*c*b@b>bHbFbX4,bxXu0dPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d
+0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJL
+FHBD>@dNdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJ
+bLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBDdRdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFc
+HcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHdVe0e*e,dZe(dVdXdRdTdNdPdJ
+dLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:
+b<b6b8b2b4b.b0b*b,Zb(VXRTr(1,8dH04,0dwBe,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBc
+Dc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBD>@e*e0e*e,dZe(dVdXdRdTdNdPdJ
+dLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:
+b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBDe.e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNc
+PcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPe:eDe>e@e:e<e6e8e2e4e.
+e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbR
+bTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXeBeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d
+2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(ms
+:bk(wi>xlXdDeLzLd4fHsHf(dX~FxLbu(hXf0e@f<f4dXfQ+egDf(k0bw0la:bu,ma@jDbzLc,fq*bTbLbHbe,bo(c|.bsHcPbkRbq8pHeoZcr0x2dq(bhxF
+ux<s|6wfDbw<s}(({,brxHbrt2c~LifBuPmbBfg8fd.f|0cRcaTkRdlVek>oxDisHcjRc8i(cP{kVbbh0c<e{>d0oDnaBncXd0e,cPbkT{8zTf2bQ*~~Nzt8
+c,vd8(biv>vo4c8u(rJl0bPbDonBd2erBh|4lrTeJbDbLeXmNwkFdd2wi<p|>ggNcTg(iPe>h<f8f<fPf4eHeXrTe:rn@rwJe<cf8e0pl@cxDtg>bfTcaZeH
+e(csPcjLsjLbs:eo@nc@tl*l2c@i~JgqPcz<iyBcDfi8yg(tdDbaBbkj>be2e(c<d@meBbh:gkLvXean<dwpNc,pwJ,foV,H0@0dT*0l,*4eD,n@utX1*-+>
+80*2e,,.0xy*lXeu@bTbRc00c*bHbFbX8sp40*dXbwnN)4u}Lexh<fmj. ,)cJb8b6b4b2b@b>bXbVbPbNbHbB*(c0c.b8b6b4b2b@b>bPbNb8b6b4b2b@b>
+bPbJ*bXbVb8b6b4b2b@b>bXbVbPbN(c,c*b8b6b4b2b@b>bPbNb4b2,*(b8b6b4b2b@b>bXbVbPbNbHbB*(c0c.b8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbJ*
+bXbVb8b6b4b2b@b>bXbVbPbN(c,c*b8b6b4b2b@b>bPbNb4b2(bPbNc8c6c8c6b<b:b<b:c4c2c4c2b4b2b4b2b@b>b@b>c(bZc(bZbDbBbDbBbDbBbDbBcT
+cRcTcRc8c6c8c6b<b:b<b:c(bZc(bZc4c2c4c2bDbBbDbBb@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.b@b>b@b>cTcRcTcRbXbVbXbVc8c6c8c6b<b:b<b:c4
+c2c4c2c(bZ)-b@b>b@b>c0c.c0c.(b4b2b4b2c0c.c0c.bDbBbDbBuDuBuDuBcTcRcTcRb4b2b4b2c0c.c0c.bDbBbDbB),c8c6c8c6b<b:b<b:bTbRbTbN*
+,*(b4b2b4b2c0c.c0c.bDbBbDbBb4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBc0c.c0c.bDbBbDbB)*bXbVbXbVc8c6c8c6b<b:b<b:bHbFbHbFbTbRbTbRc4c
+2c4c2b@b>b@b>b@b>b@b>bPbNb4b2b4b2c(bZc(bZbDbBbDb26)Id8d6d8d6)5d8d6d8d6)=bDbB(bDbB(bDbB)4bDbBbDbBbDbBbDbBbDbBbDbBbDbBbDbB
+bPDc6bPDc6bPBb2bPBb2bP2bBbP2bBbP>b6bP>b6(bPDc6bPDc6c(8c6c(8c2*c8c2*c8c6)*bDbBbDbBbDbBbDbBc4c2c4c2c4,c6c4,c6bDbBbDbBbDbB)
+.b4b2b4b2)*b8b6b8b6bH:b2bH:b.*b4b.*b4b2c,Rb2c,Rb2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d
+*d4d2d4d2d,d*d,d*d4d2d4d2dPdNdPdNdPdNdPdN)*bDbBbDbB).c(bZc(bZc0c.c0c.bPDc6bPDc6bX<c6bX<c6c(bZc(bZc(8c6c(8c6c8c6c8c6)e.b8
+*4@<HbBH2b4b:46T(L-*Rb6,b4,)+*XR),X--bF,4)+b<,b>bD,d*b@bLb66(>c0bN)**)*b**@FLBd,bV,)**)*,(*)*,)+*c(bV(*,*(,c(,c*c>)Db4b2
+b4b2(b4b2b4b2b4b2b4b2b4b2b4b2bPBb2)@bPbNbPbNb4b2b4b2b4b2b4b2bPBb2)AbPbNbPbNb4b2b4b2b4b2).b4b2bPbN)Ub8b6bPbN(b4b2)+bPbN),
+b4b2b8b6b<b:)b5b8b6bPbN(b4b2)+bPbN),b4b2b8b6b<b:)?d,d*d,d*)2eHc2b2*b8c:)-,(*)Wb<b:b<b:)5b<b:b<b:bPbNbPbN)*b<b:b<b:)*bPbN
+bPbNbPbNbPbNbPbNbPbN)*c8c6c8c6bPbNbPbNbPbNbPbN)*bPbNbPbNbPbNbPbNc8c6c8c6bPbNbPbNbTbRbTbRbPbNbPbN)*bPbNbPbN)cQeP-1(,4fNfT
+fRfL*fF(f<f:)LP0V)b+gT5+85*-,0-*0--NiJ)7k0k.)bGiDiB(iDiB)8iDiB)<,(*)7k8k6(,*).,*)1,*),,@>k8-7j.,*,c>)cL,)*lD-0m2)-c@c>)A
+gH,gJ(g((,)*,)*,(,(,)*-*4gN)Oc@)*c>)Si@)*i>)QjDbV84b.5*B5*8,@b<,8,2,.bNb(eD(-*nJ)Mn@n>)/n@n>)*n@n>).n@n>);b8*b2)+n@n>n@n
+>n@n>n@n>n@n>n@n>n@n>n@n>)HnD-*nJ)Sn@n>)8n@n>n@n>n@n>)CnP2-*nJ)Nn@n>(n@n>(n@n>)3n@n>n@n>n@n>(n@n>)1nT,nV),nD-*nJ)Wn@n>)H
+i<*0f()*-+nJ)Un@n>)4c<c:)*n@n>n@n>)>nHnF)b:nD(-**nF)Yn@n>)YnD-*nJ)Yn@n>)OnH(*-*nJ)c;nD-*nJ)cYp(-.BoV)b>pH-->pB)9nHnF)[q4
+q2)Z,*)6nH,nJ(nD(nB)b,,)**)bDnHcXcRnJ)oVm@+*m6)pL,*(,@B,*,*(85*N)+,5+N)+,9*J,@B,*,*,*)+,<1*N,@B,@>*(,@B,*,*)0,@>02),,(*)
+d-nH,cX-*o:).c:)1c<c:)fKr@-*rF)f<nHd4-/r:)Ic<),,)-*(,0cF(c<(,(*),,*c6(@bT)5,*)-,*),l0(,<6nJ)Vn@n>)b6nHD>nJ)bVn@n>)b;n@n>
+)cFnHnF)+nL(nJ)W,*)b?,(*)K,*)Hc<(,*).c:c<)+,(*c:,(*)-c0bF>*)0DB86)/c@c>)*c@c>(bPbNbPbNbPH)+,(*,(*,c>dLdJdLdJc(bZc(bZdDdB
+dDdBe,e*e,e*c0Vb2c0Vb2c(bZc(bZdDdBdDdBe,e*e,e*c0c.c0c.dTdRdTdRc8Zb6c8Zb6c8b*b2c8b*b2dTdRdTdRe(dZe(dZc0Nb:c0Nb:c(bZc(bZc8
+c6c8c6c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe(dZe(dZbPBb2bPBb2b4b2b4b2dDdBdDdBe,e*e,e*dDdBdDdBdDb2c6dDb2c6e,e*e,e*dTdR
+dTdRb4b2b4b2c(bZc(bZdDdBdDdBc(bZc(bZdDdBdDdBe,e*e,e*dTdRdTdRbXJb2bXJb2bX.bNbX.bNc8Zb6c8Zb6c8b*b2c8b*b2b4b2b4b2c(bZc(bZc(
+bZc(bZdDdBdDdBdDb2c6dDb2c6e,e*e,e*c(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZc(bZc(bZdDdBdDdBe,e*e,e*dTdRdTdRdHdFdH
+dFe(dZe(dZdTdRdTdRbXJb2bXJb2c8BbNc8BbNbXbVbXbVdDdBdDdBb8b6b8b6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBc(bZc(bZbPbNbPbNc(bZc(bZb@
+b>b@b>dDdBdDdBe,e*e,e*e,e*bPbNbHbFbHbF(8bLbZ(,*)*dDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>b
+<.b2b<.b2b<*b6b<*b6b<bHcZb<bHcZb<DbVb<DbVdDc.b:dDc.b:dDdBdDdBd(cZd(cZbXbVbXbVb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVd
+Dc*b>dDc*b>d(cZd(cZdDdBdDdBdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>d8c*b2d8c*b2d8bZb6d8bZb
+6d86cZd86cZd8b:bVd8b:bVd84dBd84dBdDdBdDdBd(cZd(cZd8c*b2d8c*b2d8bZb6d8bZb6d86cZd86cZd8b:bVd8b:bVd84dBd84dBb8b6b8b6dDdBdDd
+Bd(cZd(cZbXbVbXbV)0b,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0
+,b2b,b*b0b.b,4b6b00b6b,0b2b0,b2b,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6
+b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0,b2b,b*b0b.b,4b6b00b6b,0b2b0,b2b
+,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb0b.b00b6b0,b2b0DbJb,b*b0b.b,4b6b00b6b,0b2b0,b2b,HbJb0DbJb,b*b0b.b,4b6b00b6b,0b2b0,
+b2b,HbJb0DbJb8b6b4b2b8b6b4b2b8b6b4b2b8b6b4b2b8b6b4b2b8b6b4b2b8b6b4b2b,d4e6b0d0e6b,4d(e6b00d(e6b,0d,e6b0,d,e6b,HcHe6b0DcH
+e6b,d4e6b0d0e6b,4d(e6b00d(e6b,0d,e6b0,d,e6b,HcHe6b0DcHe6b,d4e6b0d0e6b,4d(e6b00d(e6b,0d,e6b0,d,e6b,HcHe6b0DcHe6b,d4e6b0d0
+e6b,4d(e6b00d(e6b,0d,e6b0,d,e6b,HcHe6b0DcHe6b,d4e6b0d0e6b,4d(e6b00d(e6b,0d,e6b0,d,e6b,HcHe6b0DcHe6b,d4e6b0d0e6b,4d(e6b00
+d(e6b,0d,e6b0,d,e6b,HcHe6b0DcHe6b<b:c8c6b8d(e6e8e6b4d,e6bLbJbLcHe6b<b:c8c6b8b6b4b2e8e6),bLbJb8d(e6e8e6b4d,e6bLbJbLcHe6b8
+b6b4b2b8b6b4b2e8e6b8b6b4b2bLbJb<b:c8c6bP>b6bPBb2bLbJbP*bJb<b:c8c6b8b6b4b2b8b6b4b2bLbJb<b:c8c6bP>b6bPBb2b,b*b0b.bLbJbP*bJ
+b<b:c8c6b8b6b4b2b0b.b8b6b4b2(b8d(e6e8e6b4d,e6bLbJbLcHe6b8b6b4b2b8b6b4b2e8e6)<,040B,1*>)cYt@-*(-,r:)*r@,r>)+rDrB)**rL-+rV
+(*)+*c:)AcTcR)HbHbF)d8c,c*c,c*):c,c*)Fc,c*c,c*c,c*)b(c,c*),c,c*)*c,c*)?c,c*(c,c*)Hc,c*)*c,c*)*c,c*(c,c*)>c,c*(c,c*)2c,c*
+c,c*c,c*c,c*c,c*)*c,c*c,c*)*c,c*c,c*).c,c*c,c*)*c,c*c,c*)*c,c*c,c*)Jc,c*c,c*c,c*c,c*)Xc,c*c,c*c,c*c,c*).c,c*c,c*c,c*c,c*
+)bl>c,c*)k1c<b2*b*)f@DB)B,(*(,*,)**,)*@>*(,*)*,*,*)*,)**)-,*,*,)+*,*)+,@>(@B)*,)**,@B)-,*(,*(,@>*),,*,*)-,*(,*,(*(,*)*,*
+,*,*,@B)f(L-*R)1sT--t2)*cLcJ(cLcJ)?cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ)*cLcJ(cLcJ(cLcJ).cLcJcPcN
+(cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN)>cLcJ(cL,cN)+cLcJ)6cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ)*cLc
+J(cLcJ(cLcJ).cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN)>cLcJ)*cLcJcLcJcLcJcLcJ)+cLcJ)cZ,)+*,*,@>)**(,(*)*,*)kScPcN)0c
+PcN)/cLcJ)2cLcJ)=cLcJ)*cLcJ)*cLcJcLcJcLcJ).cLcJ(cLcJ)-cLcJ)5cLcJ)*cLcJ).cLcJ)6cPcN)4cLcJ).cLcJ)*cLcJ(cLcJ)3cPcN),cPcN)*c
+LcJ)+cPcN),cPcN)*cPcN(cLcJ)-cLcJ),cLcJ)4cPcN(cPcN)-cPcN)*cPcN(cLcJcLcJ)*cPcN)+cLcJ),cPcN(cLcJ)HcLcJ)+cLcJ(cLcJ)0cLcJ)5cP
+cN)+cLcJ).cLcJ)tb/eLeJ)+bPbN),c<(c:)c1mD,mF)b=,*,*)JD(B)FD(>)**)+,(@)+B):bPbNbPbNbPbNbPbNbPbNbPbNcDcBcDcBcDcBcDcBcDcBcDc
+BcDcBcDcBcDcBcDcB)>c4c2c4c.(*);P(N)2cTcN*)9nHnF)bVnH,nJ)b6nDnB)b8q8-*q>)b7nD,@:nJ)Vn@n>)eOq,q*q0q.)eNo4o2)kV86)5f,TfV(f8
+f6)2fLfJfHfFfP*fJfP.fFf8f6f<f:fPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNfPfNf@
+f>fTfRfTfRfTfR)bJiDiBiDiB)2iDiBiDiB)f;k0k.k0k.k0d*b4Zb(NP>@24(bTk.)bLk0k.)cPk0k.)WhDP>@24i6)cNgTgRgTgR)iWeD*bZc(0eF)b.gT
+(5+(8(4(4(,(i:)fEcL,cN)j/c@c>)v*,*)>cTcR)6c,c*)fH,).@>)*@>@>@>)*9*F)+@>@>(*)9,*)bCc@l0,nJ)Ko8-*o>)bN,*)Cc<,c>)b-,*)bX,*(
+,*)*,*,*,*,*,*,*(,*,*,*,*,*,*),,*,*,*,*(,*)+,*,*,*,*,*)+,*,*,*,*)*,*)/,@B),,*)1,*,@B)*,*).,*,*)-,*)/,@B),,*)1,*,@B)*,*).
+,*,*)Vc<)+c:)XoPm:l,l*c:)bViD*i>).,*)1k4*k.)7,*(,*)*,*)+,*)H,c<(*)*,*,)+c>)Bc<,*,c>)b+nD-*nJ)c/nD-*nJ)?n@n>(n@n>)6n@n>)5
+n@n>)QnD-*nJ)bZn@n>)*nD-*nJ)b9nP6b,,oF(nDnB)bJnHnFn@f.i6)-i<i:)bKnHnF)0n@n>)2nH*-*nJ)Un@(n>)bJnD-*nJ)+oToR)b;nD-*2n>)=nP
+nN)b5nD-*nJn@n>)b;nD-*nJn@n>)>,@>)+*)b0nH,nJnDnB)b9nH,nJ)1n@n>)L,*)7,*)*,*)bPnH,nJn@n>)cFnH*nB)-n@n>)b:nH,nJ)b+n@n>nD)*-
+*nJ)bGnH,b(oJ)dVnD-*nJ)bYnH*nB)b,nH,2,nB)b2nH,nJ)bNnD,nFnLnJ)bEn@n>)eq5nHnF)o6mL-,mZ)XrL-.s.)e-,)**)dZt8,t:)fl2c<0cB)b}F
+DB)cE,*)[s(60,0,:rN)Xc<c:)Ss4-+s>)NsD-+sN)Oc<,c>)h,n,)*0-*2n.)b@,(*)W,)/*)n[cLcJ)bmLuDuBuDuBuDuBuDuB)bj3*)4,(* 0)MT)=42)
+*R)Lb@b>)0bHbF)-b4(b2,*)*b4<bFc(VX(VX(VXbZTRTRTRTRTRTRb,,6RTRTRTRTRTRTRTRTRb,2RTRTRTRTRTR(TRTRTRTRTRTRb,b*0.)40.)VTR)*TR
+)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR(b0(Z(LR)*TR)+TR)*TR)*TR)*TR
+)*TR)*TR)*TR)*TR)*b,VPVTR)*TR)*TR)*b,,b.0LR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*b,b*TR)*TR)*TR)*TR)*TR)*TR)*b,b*)*TR)*TRTR)
+*TR)*TR),b,(b*b,b*b,(b*b,)*b*0,T6Jb(b*b,(b*b,)*b*)*b,(b*b,2R)*b,b*b,b*X0b*XV(b,b*b,2R)*b,)*b*b,b*X0b*)*b,b*0(.),b0(*,ZXV
+(X,)*Z)*b()*Z)*LR)*TR)*TR)*TR)*TR),TR),TR),TR)-TR),TR),b,,b.(0.b,b*TR)*TR)*TR)*TR),XV),b0)*Z)*LR)*b,(2R)*TR),b,,b.(0.TR)
+,TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*b,b*TR)*b,b*b,b*b,b*TR)*TR)*TR),TR),TR)*TR),TR).0)+X(b*b,(b*(b,
+b*b,)+b*b,b*b,b*b,b*b,b*)bG0)**,XV)**,XV*,)+.)+bH0.(B)*b(>bF)NbP.)*Bb*)c=0)4Xb*b,b*)*b,b*,*)+b,b*)*b<b:(b<b:XVb<b:XVPNPN
+)+b<>:4H>)*@6.0.)*@6.(.0:<.Hb:PN)Dc(bZ)8b@b:)+b8(b:b<b:,),b(b*b,b*XVb,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*,)**b8b2*b,b*b82
+b*(b,)*6NPNb,6NbPJ6(Nb,)+6NPNPNb,6)086(0(:40.0.)-b(Z(1*.0b*)b*bPbNbPbNbPbNbPbNb,b*bPbNbPbNb,b*b,b*bPbNb,b*b,b*)*b,b*b,b*
+b,b*b,b*b,b*).b,b*b,b*b,b*bPJ(b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*
+b,6N)*b,b*b,b*b,b*b,b*b,b*b,b*(PN)*PN)*b,b*PN)*b,b*b,b*)*PN)*PN)*b,b*PN)*PN)*DB)*b,b*b,b*)*b,b*)*PN)*PN)*PN)*PN)*b,b*PN)
+*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,)+LJ),LJL
+J)-LJLJ).LJ)*LJ)+b*)Ub,(b*)LbPbN(bPbNb,b*)*b,b*b,b*),b,)1b*)bVb,(Zb(Zb(Zb(Z*)bT,(*)b(b,b*)fI,):b(Z)*b(b*)/b,b*)6,*)B,*)e
+4b,(b*)iMb,)-b*)bRb,)-b*)b>b,(b*)6b,(b*b,)-b*)Hb,)3b*)eXb,)+b*(b,)*b*)2b,b*)B8)/,*6)dZb,b*):b,)*b*)bSb,)Ob*)SbPbN)m:b,)b
+Ib*)m=DB)c)b,(b*(b,(b*)iMb,)+b*)cXb,),b*)c1b,)*b*)*b,)+b*).b,b*)b<4Tb*)c4b,)*b*)bVb,b*)*b,(b*b,b*b,(b*b,b*b,b*b,b*b,(b*b
+,b*)*b,b*b,b*b,b*b,(b*b,b*(b,b*)/b,b*(b,b*b,b*b,b*)cA,).b()*b*b,)Ub*)0b,)*b*b,)+b*)+b,b*)Sc,6.8bVbX061*(.0)+c*c,68)*.4B0
+*FD)*28FDBD(,*0J(D)*BL.BH2@3*8)+4.(0.bR)4bLbJ(0.)GbP.0)*.BL),JLJ(L(JLJL(JH(FL(JL(.0(*8bZ)10.).,*(0)-Xb*(0XV(X(VXZ*0.0*,X
+Z,XVXV*,XR*XVXVXb*)2TR)*TR)*TR)*TR)*TR),TR)*TR)*TR)*TR)*TR)*TR),TR),TR)*TR)*TR),TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR),TR)*
+TR)*TR)*TR)*TR),TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR)*TR),TR),TR),TR),TR)*TR)*TR)*TR)*TR),TR)*TR)*TR)*TR),TR),TR),TR)*TR)*
+TR)*TR)*TR)*TR)*TR)*TR),TR),TR)*TR)*b,b*)*b,b*)*b,b*)*b,b*)*b,b*)*TR)*TR)*TR)*TR)*TR)*TR)20Xb*)+b,,b.TR)*TR)*TR),TR),TR)
+,TR),TR),TR),TR),TR),TR),TR),TR)*TR)*TR)*TR),TR),TR),TR),TR),TR)*TR)*TR)*TR)*TR),TR),TR),TR),TR),TR),TR),TR),TR),TR),TR)
+*TR)*TR),TR),TR),TR),TR),TR)*TR)*TR)*TR)*b0(Z(Xb*b,b*)>b<b:b<b:b<b:(b<b:(b<b:(b<b:(b<b:(b<b:)9b<b:b<b:b<b:(b<b:(b<b:(b<b
+:)?XVXVXV(XV(XV(XV(XV(XV)?b<b:b<b:b<b:(b<b:(b<b:(b<b:(b<b:(b<b:)9XVXVXV(XV(XV(XV)?PNPN(PN(PN)?PNPNPN(PN(PN(PN(PN(PN)b/b<
+b:(b<b:(b<b:)*b<b:)*b<b:)*b<b:)*b<b:)*b<b:)HXV(XV(XV)*XV)*XV)*XV)*XV)*XV)HPN(PN(PN)*PN)*PN)*PN)*PN)*PN);b<b:b<b:b<b:b<b:
+b<b:);b<b:b<b:XVXVXV)=b<b:b<b:b<b:b<b:)APNPNPNPNb,b*):XVXVPNPNPN)*D).XV)*Bb,b*)9D)-B)*b@b>)*b,),b*b,),b*)+D(B)1P)*2(4N)4
+b,)+b*).DL<:),4(:<.(8*)04,*,.(,)+0.)/bN).b0Z(b(Z.)b-0bHbF(bHbFb02,b.0bHbF(bHbFPVb,,NX)*V:(b8)*V:b8.Z.(b8),b6(bH(>)*@(bFb
+8b6PNb8b6T(Rb8(b6<X(24VL)+J:b0)*:Jb(TRb*)+b8V)+:)*b0HFb.(c(VX(Vb(*VX)*VX(VX(VX(VX(VX(VX(VX(VX(VX(VX(VX(VX(V,)EZ)E.)*b,b*
+),c(VXbZ)d4b,),b*b,),b*)kDb()/0.):0.(B.0(.0(.0(.0(.0(.0(.0(.0(*,(.(0(.(0(.(0(.(0(.(0(.(0(.(0(.(0(.(0(.-*(.(0.42424242424
+2424.02(42(42(42(42(42(42(42(42(42,02(4*68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(68(24(68(68(68b()
+=<:)*R)=42)*<)90.)10.)*Z)m-b()/0.)10.)10.(Z)m/b,)+b*)bZP(2)-B)hCbP).JL)8J(L).JL(JL),J),b*)Wb,b*b,)*b*(b,b*b,b*b,b*X0)*b*
+b,b*(b,b*)-bP8Z(LbNb,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*bPbNbPbNb,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b
+,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,)*b*)-b,b*b,b*)+b,b*)dD
+,):b((Z)+b()*Zb()+b*)bS,(*,*)*,*),,(*,)**,*,)**)*,)-*,*,*)+,*,)+*),,)**)*,*(,)-*,(*,(*)*,),*,*,)-*,(*,*(,(*,)**,*,*,*(,)
+e.*)7,*),*(,)Xb,b*,)*+*(,)**,*,*,*,*,)L*,)S*,*,*,)-*,).*(,).bP*bJ,TRTRTRTRT:(B,(*D(BD(B@(>,(*D(BD(B,(*,(*,(*,(*,T(V,(*@(
+>,(LJ(@(BDBD(BDBD(BDBD(BDBD(BDB,(@>)*TRTRP6*,)*>@<(.(0V,(@BXVXVPN)-bL(bJ)Pb,b*,b((Zb((Zb(Zb().Z(b((Zb(Z(b(Z)-b().Zb()+Zb
+(),Zb()Sb*(b<)5b:):b,),b*)*b,b*)R,)7<:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:(<(:(<(:(<(:(<(:(<(:(<(:(<(:(<(:(<(:(<(:
+(<(:(<(:(<(:(<(:(<(:)*b((F(:)+<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:<(:
+<(:<(:<(:<(:<(:<(:<8)+4)7b,)*b*)80.)3*)S0.)/VP)X4).0.):0.(J242424242424242864(24(24(2c(60(.1*)*.2),2*,(.-*(*)+86*,(DB(,)
+,*(,*8)*2(.0)+4(4)*,.*(4(.(0(++4(2,0*(+*4*(,(*,.(*4242,*4+*02,(0(.(0(.(02,*-*+*0)*.,*0.0.0,(20.-*.(0*,*(*,(,*,.4.,*(0(.*
+,)**,(0+*(,.4.)**0+*,0.-*2,*0,.(,)*.,(0++0),,*.(-*.,02,0*)+,(.0(.*(0(,.*(4.*(,)**4.0.(*,)**4.*,(0.0(2,024.*4.0.)*,*(,.,(
+*0+*0*)*0.*0*(*(,*,*(0+*4*,.*,0.,+*0,2,*,(*0(,.(-*.-*.,*(,(*4.(*(,(,*,.*(-*+*0+*4*(.4.024242,0(*,)*.0.)**(,*,*,)+-*.*0*0
+(bJ24242424242424242864(24(24(24(24(24(24(24(24(24,64(24(24(24(24(2bT0/*1*/*0)*0/*(0.0.(0.8.)50.024.0.0(.0.)*.0)*.0)-*,+
+*0.0.861*68(61*68(6-*)*.0)*.0)**,)*.0),.(0.0.0(.0(.(0.0.0(.0RT(RT.8.(0.0(.(0.)*.0(.JT)*.JT.0)+*,)+0.024.0.0)*.424682424*
+,2(0.(*,*,.),0RT.0(+*0(.0(0(.(0)+.)/.0)*.0)-0(.*,*4),.(0.4:8ZT0ZTbF242424242424242864(24(24(24(24(24(24(24(24(24,64(24(2
+4(24(24(24(24(24(24(24,64(24(2bL0(bV)sv7b,)Db*)1b,)*b*b,b*b,b*b,b*bPbNbPbNb,b*b,b*b,b*b,b*b,b*bPbNb,b*b,b*b,b*b,b*b,b*b,
+b*b,b*b,b*b,Zb(Zb(Z(*(b,Z(b(Z)+b(b*)+b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,Zb(Zb88bFb(b*)c9b,b*b,b*b,b*b0Z)*
+Xb*b,b*b,b*)*b0(Z(b((Z(b((Z(b((Z(X,b.0b((Z(Xb*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b0(Z(Xb*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b0(Z(Xb*b,
+b*b,b*b,b*b,b*b,b*XVbLbJ)/b,b*b,b*b,(b*b,b*b,b*b,b*b,b*)+b,b*b,b*(b,b*b,b*)*b,b*b,b*b0*VX,*VX,*VX,*VX,*VX,*VX,*VX,*VX)-b
+*b,)+LbNb,b*b,b*b,b*b,b*b,b*b0*VX(b*b,.0(b*b,b*b,(b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b(.)*Rb*(bHBL.bF)dSb,),b*)d1b,b*)/b,b*
+)gQbPJLJb*)-0XV+*bPbN)n-0)3.0)*X)1b*)*b,(b*b,L)*JLJ)*C*)GbPbN)2b,b*)<b,(LJTBb6Lb0Bb6Lb0Bb6Lb0Bb6Lb0Bb6Lb0Bb6Lb0Bb6Lb0Bb6
+Lb0Bb6Lb0Bb6Lb0Bb6Lb0Bb6Lb(JLJLJLJLJLJTBb6Lb0Bb6Lb0Bb6Lb0Bb6LXNb(Bb6Lb((J(TBb6Lb0Bb6Lb(JL(J(b*)HbXBb6LXNTJLJL*,JLJLJTBb6
+LJLb0(B(D.:6T(B(D26>b(.:6T.:6T(B(b6(bT(B(b6(bP:VDT*,*,*,)*,.)0,*0.)0,*0.),,*0.)b,,*0.),,*0.,*)2,*0.)0,*0.)0,*0.)0,*0.),,
+*0(.0.0.0.0*,(6)+42FLJL)/*6>@>@,*,*)*82BDBD),*,42BDBD),*,42BDBD),*,42*,42*,42*,),*,42)**,42*,)*BDBD),*,46>PNPNP242468(bF
+@>@>@>@>@)c;>T:<:<:<:<:4868)F4242).P,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.)0.0.0.0.2*,42*,42*,42*,42*,42*,42*,42*,42*,
+42*,42)0BDBDBDB:)5D)78>b(2bJ)9D)*X)*V)9X)*V)*X(42(*R)-X(*,)*V)-X)*V)*X)*V)*X)-V)*X(42)*V)*X)*V)*X(*,)*V)*X)*V)-X(42)-V)*
+X(*,),42(*,)*V)*X)242(*R)*X)-V)*X)*V)0X(4b.)3B(D)3X(*,)*V)*X(*,(42(*82(B:(X(42(42(*,(42(*,(42(*,(42(*,(*,(*,(42(42(42(42
+(4(24(24(242(42(42(4b.)-X(42(4b.)*X(4b.)*X)242(42(42(42(4b.)0X(42(4bJ)/bT(*,(*0*)*,*(.0)*.0)+.0,*)*0.,*),,*(,RT*)*NP(0.N
+T*),NP(,*(.0,*bR)*bX2,03*@R(<)*b>),b@(8JH(8(6)+F)-L(J(b*(bP(J)+.)*@b6b(.@(6(.)-T)*JL)*JL)+*bFb((LJLJLJLJLJL(JLJLJLJTBb6L
+b0B@:VDLJP:VDP:VDP:VDP:VDP:VDHNPNPNPNX:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDP:VDTBDBH6N<D*6:P*6:P*6:P,>
+*b6b()-Z(b(Z(b(Zb(Z)3b(Zb(Zb(*)=42)*,)+Zb(Z)Bb(Zb()-.08V).*,H4),268(/*8(6)+DB0.(HF(8),6(860<(.*.0)+86(L*,(*,(*,*,).*(,(*
+,*(,*)-,).*,)+*,),*,J)5b*)lWb,),b*)bDb,)Ob*)c?b,)Kb*)c@b,)Jb*)i3bH(B(L.BL.)*0.0.-*(J)*D-*)*JDB)+D)+0J)-DB)*DB(LJH*0.)*,*
+-*J)1b*)bVb,b*)9b,b*b,b*)*b,b*),b,b*b,b*b,b*b,b*b,b*).b,b*)m;b,)Zb*)c:b,)*.0)4.0(H(bJ)B,(*)bF,*)5b,b*b,b*(b,b*)/b,b*)-b,
+b*)+b,b*)2b,(b*)c5b,(b*)oGb,b*)l3b,)Gb*)eNb,(LJ(b*)b2b,)2L)+Jb*)h3b,LbN)fiSb,)Gb*)b.b,)@b*)Fb,b*)3b,b*)8b,b*)@b,b*)bN,(*
+)faJb,b.)+0),*)o@b8)=<:)*F)00R)y.b8)=<:)*V)=0.)*X)=<:)*V)<0.)*X)=<:)*V)=0.)*X)5<:)*V):0.)*X)=<:)*V)=0.)*X)9<:(V)=0.)*X)7
+<:(V)=0.)*X)=<:)*V)=0.)*X)=<:)*V)=0.)*X)=<:)*V)=0.)*X)=<:)*V)=0.)*X)=<:)*V)=0.)*X)=<:)*V)=0.)*L(TF28D2)*4*.24)*4>4)*4F2H
+7,:(LJ(<82>@>)*L2*(:(<:)*b(7*,*,4b0F28D2)*4*.24)*4>4)*4F2H7,:(LJ(<82>@>)*L2*(:(<:)*b(7*,*,4b0F28D2)*4*.24)*4>4)*4F2H7,:(
+LJ(<82>@>)*L2*(:(<:)*b(7*,*,4b0F28D2)*4*.24)*4>4)*4F2H7,:(LJ(<82>@>)*L2*(:(<:)*b(7*,*,4b0F28D2)*4*.24)*4>4)*4F2H7,:(LJ(<
+82>@>)*L2*(:(<:)*b(7*,*,4XbFH)00.)00.)00.)00.)00R)kA,*)80Xb*)+0Xb*0Xb*(0Xb*)/b,)M8)282*8686).<*,(:<)+0)2*,)1bVbX.),bJ*)k
+7b,)Ib*)d4b,b*)4PJ)*LJ)*<:)9b(Zb((Z)+<:)8<:)2b(Z),<:)6b((6J)+LJ)*<:);LJ)*<:)8*)e;842@>@>@>@>@>@>@>@>@:<4(Z)*@LJ(LJ(LJ(LJ
+(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(LJ(b(Z(LJ(LJ(LJ:b,b*b<)+<:b>c,.)*0.(0(.0)-.0)*.0,*.(0),.0),,2>)=<:)*
+0)-bF)*c,.)*0.(0(.0)-.0)*.0,*.(0(.0),.42)+0.0)*.0)+.0(,*.0),.024(60.0.,460.868686,*(,*)*,*)*86)*8686868(.*4.(0.).0)*.0.0
+(.bV)BbT(0(*),.0)ObR)BL(N)bl/L)00RTRTR),b,b*)kZb,(b*b,(b*)bJb,(b*b,(b*)bJb,(b*b,(b*)bJb,(b*b,(b*)bJb,(b*b,(b*)v*.)40(. ,
+)<4-1V).0)A.)b=0.0.0.0.0.0.0)*.0.0.0.0.0.0.0.0.0(.0.0.0.0.0.(0.0.0.0.0.0.0.)b20.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.
+)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.(0(.(0.)*0.)+0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.0.)*0.)*0.)*0(.(0
+.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.)*0.),0(.0.0(.0)*.)*0)+.0(.0)*.)*0(.0(.)*0.
+0.0(.0.(0.0(.)*0)*.0.0(.)*0.)/0(.0.),0)*.)*0)*.)*0.)*0.)*0.)*0.)*0.),0.),0.),0.)-0.),0.),0(.)+0.0.)*0.)*0.)*0.),0.),0)*.
+)*0.)*0)*.)*0.),0(.)+0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.0.0.0.)*0.)*0.),0.),0.)*0.),0.)
+20(.0(.(0.0)+.0.0.0.0.)fM0.0.)*0.)-0.)*0.(0.0.0.0.0.0.)+0)@.0.)V0.)+0(.0.)-0.0.0.0.0.0.0.0.0.0.0.0.),0.(0.0(.(0)+.0.0(.0
+)+.0),.0.0.0)H.)b*0.0.0.0.0.0.0.0.0.0.0.0.)*0.0.0.0.0.).0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0(.)*0.0.0
+.0.0.0.(0.)*0.)*0.0.)*0.0.)*0.)*0.)*0.0.)*0.)*0.)*0.0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.
+0.0.0.0.0.0.0.0.0)M.)dJ4-1V)c84-1V)d84-1V)gY4-1V)bN4-1V)bG4-1V)bB4-1V)bG4-1V)b.4-1V)bT4-1V)bO4-1V)bV4-1V)bW4-1V)bA4-1V)b
+:4-1V)M4-1V)eG4-1V)b94-1V)-0)O.)n30)bI.)s-4-1V);4-1V)f)4-1V)c(4-1V)d-4-1J-1V)cX4-1V)b@4-1V)c:4-1V)*4-1V)V0.0)U.)b50.(0.0
+)2.0)..)dR0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.),0.),0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.
+)*0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.),0.),0.),0.)*0.)*0.)*0.)*0.
+)*0.)*0.)*0.),0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)80(.0.)*0.)*0.),0.),0.),0.),0.),0.),0.),0.),0.),0.)
+,0.)*0.)*0.)*0.),0.),0.),0.),0.),0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.),0.),0.),0.),0.),0.),0.)*0.)*0.),0.),0.),0.),0.),0.)
+*0.)*0.)*0.)*0(.(0.0.)>0.0.0.(0.(0.(0.(0.(0.)90.0.0.(0.(0.(0.)?0.0.0.(0.(0.(0.(0.(0.)?0.0.0.(0.(0.(0.(0.(0.)90.0.0.(0.(0
+.(0.)?0.0.(0.(0.)?0.0.0.(0.(0.(0.(0.(0.)b/0.(0.(0.)*0.)*0.)*0.)*0.)*0.)H0.(0.(0.)*0.)*0.)*0.)*0.)*0.)H0.(0.(0.)*0.)*0.)*
+0.)*0.)*0.);0.0.0.0.0.);0.0.0.0.0.)=0.0.0.0.)A0.0.0.0.0.):0.0.0.0.0.)cY0.(0.)b40.0.).0.(0.0)*.)*0)*.(0(.)*0),.)+0)*.)*0.
+0.0.0(.0(.(0)+.).0)*.(0(.),0.).0.0.)Y0)E.)H0.)sG0)A.)bfP0)W.)W0.0)*.(0.0.0.0)+.0.(0.).0)+.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.
+0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)10.0.)+0.)nY0.0.0.0.0)*.0(.0(.0(.0(.0(.0(.0(.0(.0(.
+0(.0(.(0(.0(.0(.0)..0.0(.0.0(.0.0(.0.0(.0.0),.0.0.0)-.0)-.)50.0.0.0.0)*.0(.0(.0(.0(.0(.0(.0(.0(.0(.0(.0(.(0(.0(.0(.0)..0
+.0(.0.0(.0.0(.0.0(.0.0),.0.0.0)-.0)-.)*0.0.0.0.)j>0)*.)dI0.),0)+.)iV0.)*0(.)+0.)10(.)40.0.0.0.0)..)/0.0.0.)-0.(0.0(.0(.0
+(.)Y0.(0.0(.0(.)?0.0.0.0.0)*.0.0.0.0.0)*.0)*.)+0.),0.)*0.)*0(.)*0(.(0)+.):0(.)+0),.(0.0.0.(0.)sxE4-1V(0.0.0.0.0.0.0.0.0.
+0.0.0.0.0.0.0.0.0.0.0.0.0.0.)80.0.0.0.0.0.0.0.0.0.0.0.0.0.)c>0.0.0.0.)*0.0.0.)*0(.(0(.(0(.(0(.(0(.(0(.(0.0.0.0.0.0.0.0.0
+(.(0.0.0.0.0.0.0.0.0(.(0.0.0.0.0.0.0.)10.0.0(.0.0.0.0.)+0.0.(0.0.)*0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0),.0),.0.0.0.0.0
+.0.)*0.0)+.0.0(.0.0.0.0.0.0.0.0)-.)dN4-1V)54-1V)dB4-1V)94-1V)b=4-1V)gN4-1V)blV4-1V).0)A.)M0)-.)00)bW.).0)..)nE0)O.)c54-1
+N)K.)c@0)J.)yR0)Z.)bT4-1J-1V)-0)=.)h<4-1V)bX4-1V)b(4-1V)c>4-1V)dG4-1V)e?4-1V)bB4-1V)d,4-1V)b:4-1J-1J-1V)Q4-1V)b<0)G.)G4-
+1V)b;4-1V)gH4-1V)b74-1V)cW4-1V)b(4-1V)S4-1V)bX4-1V)eq94-1V)lC4-1V)bD4-1V)c)4-1V)bR4-1N)G.)b.0)@.)e}F0.)fA0)+.)oI0)A-2V)y
+.0)A.)A0)A.)@0)A.)A0)9.)>0)A.)A0)<.)A0):.)A0)A.)A0)A.)A0)A.)A0)A.)A0)A.)A0)A.)C0)@.)H0)@.)H0)@.)H0)@.)H0)@.)H0.4-1J-1J-1
+J-1J-1V)o:4-1V)bD4-1V)H4-1V)H4-1V)fE0)I.)Q4-1V)k/0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.(0.
+(0.(0.(0.0)-.0)b4.)00)b2.0(.0.)+0.)*0.0.0.)30.)*0.0.0.0(.(0.(0.).0)0.)bn14-1V0.0.),0.)bj3-4J2* -blbE -f0 -F -5`,
+  ],
+  [
+    `
+af`,
+    "",
+    `
+, z8  , ww4 , c< , -blbE -f0 -5b<b6-8 -5`,
+  ],
+  [
+    `
+am`,
+    "",
+    `
+        -fr/duT-j5e|N-|Kbh0-beh? -f0 -F -5`,
+  ],
+  [
+    `
+ar ar-sa`,
+    "",
+    `
+,)p4,)- eaL-.0c@0-04-1b88-,g@b@0c0ba(8h0--D-*0-3fjbP-bUcH-gZb@-b34-b)d0-5iT-*1*-cFfnk*)*cD-* eeD-**,* -**)C,)+*)c.,(*)1,
+(*)1,*)3,)9*)+,)g-,)c7,).*b0N6b<bF)6,(*)c10(*).*), yzL)/bPoDzlZ);yzL(86p0p.p@p>q8(zlZ(yzL)*yzJ)<yz4(b()+,)+,)+b8)+4)+6)+
+hX)+4)+h:)+*)+4)+0)+bP(*(4(B(bP(B(f<)+L)+@)+.)+bT(0)+b,zkNzkPzkNzkD)+*)+cL)*zn.zn0zn.zh,)+e,(*(0(*p>pP(>(8(b()+6(q6),p,p
+*p,p*p0p.p0p.p@p>p@p>p<p:p<p:pDpBpDpBqHqFqHqFqHqFq8q6q8q6q8),q6cDcBd<d:n@n>q8q6q8pRc,c*cXcVd(cZn(mZpTpRpToBPNbHbFbLbJlLl
+JoDoBoDo>LJlHlFo@o>o@nNTRkXk*RTk,jZVX*,k(gBe:e<dBdDd>d@gDfJe:e<fLfFf6f8e>e@e:e<fHf2eReTf4f.f0eJg2g4eLeFg6g8eHdZgVgXg*g,f
+Zg(e(dZgTgRgTfVgZh(d,d*fXfVfXf:kVkXi:i<hBhDh>h@bXbVcDcBf<f:f<d>k6k8j>j@j:j<HFd@d>d@cRkVkXk*k,jZk()*cTcRcTcBl2l4k:k<k6k86
+8cDcBcDbFm.m0b2b4bHbFbH(nNnPmVmXmRmTcRcT)+lZy~Zzb0zb.zm(zlZ)4yzLf@f>fDfBn@n>nPnNq8q6q8pRf(eZf,f*n(mZn8n6pTpRpToBdLdJdPdN
+lLlJm(lZoDoBoDo>dHdFdLdJlHlFlXlVo@o>o@gRgTgRgTfVfXfVfXf:kVkXbXbVcDcBf<f:f<d>HFd@d>d@cRn>n@(8i6i8i2i468)*cDcBcD(zlZzm(kRk
+TkNkPcRcTcBcD)+q6cDcBd<d:d@d>n@n>oLo2c,c*cXcVd(cZn(mZo4mVPNbHbFbLbJlLlJmXmRlHkVTRkXk*RTk,jZVXk(gBe:e<dBdDd>d@gDfJe:e<e6e
+8fLfFf6f8e>e@e:e<fHf2eReXf0eJg2g4eLeFg6g8eHdZgVgXg*g,fZg(e(d*gZh(d,cBi:i<hBhDh>h@bXbVcDFk6k8j>j@j:j<HFbTb2kVkXk*k,jZk((8
+l2l4k:k<k6k868X(m.m0b2b4zk:zm(nNnPmVmXmRmTcRcTbFoJn@n>oLo2n(mZo4mVlLlJmXmRlHlFmThNgDgBhPhJg@g>hLdNbXbVcDFH868XbHcRcTbFzk
+:)-zdXi,i*i,hBhDhBhDh>h@h>h@j:j<j:j<j6j8j6j8mVmXmVmXnNnPnNnPmRmTmRmTiBiDiBiDi>i@i>i@j6e>e@dFdHdBdDg@g>bBb@b>c8c6c<c:cPi,
+i*i,hBhDhBhDh>h@h>h@j:j<j:j<j6j8j6j8mVmXmVmXnNnPnNnPmRmTmRmTiBiDiBiDi>i@i>i@j6e>e@dFdHdBdDg@g>bBb@b>c8c6c<c:bDe>e@dFdHdB
+dDg@gBhPhJhLg>f4gBe:e<dBdDd>dDe>e@dFdHdBePf4f.f0n>yzJyzLyzJy|@PkXlJbHRNbHRNbHk,lJbLk(lJlLkVNlLk*bFlLjZVkXk*RkXk*(k,cTmVk
+,cTj:dBRe<e:TdDe:nPj:gDk*dDgDk*dDgDkVe<gD(gBgD(fJe:(e<e:(e<fL(g>dFk,g>dFk,g>e>nPj6g@jZdDg@jZdDg@(g>g@(fFe>mXi>e:k(fFe:k(
+f2f4k*eTf4k*eTf4(f2f4cThBg2kXeJeL(eJeL(eJeLcTh>eH(eFeHcTh>eHcTgRfZk(dZfZk(d*d,k*h(d,(Fj>k,Fj>mXd>j>mXd>k6(k8k6(k8j:k(Fj:
+k(FHk*j@Hk*k,k*RkXk*k,(k*mXcRkVTk,kVkX(jZVkXjZk((kVXl4b2kVm0b2(8k:k,8k:mXcBl2kX8l2kX8l2nPcB6cTcB6cT(cR(cTcR(mZd(mToBPnPo
+BPnPoBbLmToBbLmToBlLcToBlLcTnNkXcTnNTmXnNkXcTj:d>mTiBe:mXj6dFmXi>e>mXd>k6nPd>HcT(mVmX(nNnP(cRcTcR(cTfVd,cTcBk:mXfVd,k*j@
+j>k,eJeLcTf:cDcTcBl2Tk,jZmTd>k6kXcBcD(Fk6kX8l2TRTmXmVRnPcRkVnPgRe(cTpRcXmXf:cD(eJg2kXfJfL(gBd>mTcBl2nPiBf,eHh*c@eHr>mT(b
+ToJkXk>f(i(k*k,j2dDf,e*eLhZb@i4c6e*e,d@bF@i2fXHfJf,d@iBf,d@zl.yyTmT(bTzjBzdHe,d@bFzjBzk(i2fXHkVk8zhJy|<k8mRmTbTj2kTq6mTm
+:g@gDzi6yyTmT(bTzjByyTmTh:c*k,8ziFyyTmTh:c*mXcRzj.)5yzL)8@)+b8)-,)+L)+T)+,)+P(,(b0(,(b<)+,)+P)+,)+<)+,)+@)+,)+H)+X)+D)+b
+X)+H)+8)+X)+@(b0)-d>mR(mTmR(mTmRmTmRmTmRmTmRmTmRmTmR)/ ,(v4>-+0B,uN);,)0uHuJ(0*(*)<,)bHiDiBiDiB)2iDiBiDiB)=uL(80.0.uZv(u
+Zv(uZv(uZv(uZv(uZv(uZv(uZv(uZv(uZv(uZv(uZv(uZv(68686*)+<uZv(uZv(uZv(68uZ)1uLuJ)2uLuJ).uLuJ)b.uLuJ).uLuJ)*v0v.)2uLuJ)2uLu
+J)2uLuJ)2uLuJ).uLuJ)2uLuJ)**,*uPuN)4v,uZv(uZv(uZv(uZv(68uZ)1uLuJ)2uLuJ)2uLuJ)*uLuJ)*uLuJ)*v0v.),uLuJ),uLuJ)*v0v.)2uLuJ(u
+LuN,)0uLuJ(v(uZv(uZv(uZv(uZv(uZ)c;*,)1v(uZv(uZ)J*)-,uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ):uLuJ)*uL
+uJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)*uLuJ)Wv0v2v4v2,)JuLuJ)/uLuJ)VuLuJ)DuLuJ)/uLuJ);uLuJ)b(uLuJ)/uLuJ),uLuJ)5uL
+uJ),uLuJ),uLuJ),uLuJ(uLuJ(uLuJ)bVv0v.)*v0v.)@uLuJ(uLuJv0v.)9v0v.)*uHDv.),v0v.)+v0v.)-v0v.),*)5,(v4v2v4>(,(,(,)+0(v.)+uH(
+uF)bMuL(uJ)-v4v2(v4v2uPuNuPuNuXuVuXuVv0v.v0v.v4>0*4* 0)1cD5+85*-*8-*0--Nb<eJ(Zb(Zb(Zb(Z*e4,e6b,(c484b.5*B5*8,@b8,8,2,.bJ
+b(eJ)c0b,b*)eBfPfNfPfNfPcZb4Zb(NP>@24(bPfN)bLfPfN)cPfPfN)Wd4P>@24dZ)cNcDcBcDcB)gSc8c6(c4c2)*c<c:)*c4c2)*c4c2)*c<c:)*c8c6
+)*c4c2)*c4c2(c4c2)8c8c6).c8c6)*c4c2)<c@,(5+(8(4(4(,(e*)cO ,)10);.)10(.)*0)<.)gL0.0.0)4.)bL0.)cP0.)W0)-.)cN0.0.)iB0)5.)cO
+ -rQ0-e~8cq8TB,4-*0-<0-dG0-:deN-t*sL-beuL uL,uJuP-.v.-bKbD-,XH-cG -*c4-+c:-C<-R -5`,
+  ],
+  [
+    `
+as`,
+    "",
+    `
+,)+0( gh0-*fPe:b0 gn(bJbLos0 ,)- fog<*0-** ,)- 0)- ,)- -fr/ffT-7equP-*equR-6eqtTeqtN-:eqs@eqs:-8mZ-bZf4-kEgx.-bgYbz@-bdx
+G -f0 -F -5`,
+  ],
+  [
+    `
+az`,
+    "",
+    `
+,)b4,)O fHH@,bX@,g,<-+D@Tb0@cH,L1,dD,bH,c(eX@-/d<0c@,dDsf0,cL0g8-5TdL0jsvLkiwR80@80(b,8H80(n8,Tf4,d@,b,,e@,sq<f<--g<0,bH
+-+T, cc,cB-*c<c:eHc2cB0c<c:eHeN(-*)/*,)-*,)/ ,)/,)+*).,)+*)*,(*,)4*,)*,*)8*).,*),,)=,(*(,( wr,evtH8>08>2evt2wr*wr,wr*wr,
+wr*wr,wr*fogP0F@0>(evt:wr*wr,wr*wr,wr*wr,wr*wr(evtT(0fogZfoh(fogZfog<evt6wr*fogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogX
+fogVfogXfogVfogXfogVwr,wr*wr,wr*fogPfogNfogPfogNfog<*fog6fog8fog6wr,wr*wr,wr*(foh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfo
+h(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogDfogBfogDfogBfogDfogBfogDfogBfoh(fogZwr,wr*wr,wr*fogH60evt>evtP-*(fogVfog808-*(
+fogVfog@fog>fog@fog>wr(wqZfogXfogVfogXfogVfogPfogNfogPfogNfogXfogVfogXfogVfogPfogNfogPfogNwr(wqZfogXfogVfogXfogVfogXfogV
+fogXfogVfogXfogVfogXfogVwr(wqZfogPfogNfogPfogNfogPfogN(fogPfogN(fogXfogVfogXfogVfogXfogV(fogXfogV( ,)0b8b6b4b2b@b>bPbN)/
+bXbVc8c6b<b:c4c2)+b@b>b@b>(bDbBc8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b6d,d*d4d2c8c6c8c6(b4b2b4b2e(dZbPBb2b8b6b8b6b4b2b4b2bPbNbPb
+Nc(bZc(bZdDdBdDdBc(bZc(bZbPbNbPbNbHbFd(cZdDdB)/b4b2)-b4b2c0c.c0c.c4c2c4c2c4c2d8d6d8d6d8d6d8d6c4c2c4c2e(dZdHdFdHdFe(dZe(d
+ZdTdRdTdRdDdBdDdBdDdBd84dBd84dBdDdBdDdBd84dBd84 c<)+c2)*c4(c2c4c2c4c2c4c2c4(c2)*c4c2c4c2c4c2c4c2c4c2c4(c2c4c2)*c4(c2c4c2
+)*c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2)+c4c2)*c4c2c4c2(c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2c4c2b,b0).c2)/c4c2)*c4c2c
+4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2),c4c2)*c4c2), 4)+.)*0(.0.0.0.0(.)*0.0.0.0.0.0(.0.)*0(.0.)*0.
+)*0.)*0.)*0.0.0.)+0.)*0.0.(0.)*0.)*0.)*0.)*0.)*0.)*0.),0.0.(0)..)/0.)*0.0.)*0.)*0.)*0.)*0.0.)*0.)*0.)*0.0.)*0.),0.)*0.),
+ -frJevzLevzF-?evxXevxR-GevvDevv>-6evu@evu:-20*evtHevt>-:evs0evs*-b5evn0evn*-bEevgXevgR-Keve4eve.-b(eva4eva.-b7i8-d*u:-c
+*m8-bfaX -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+be`,
+    "",
+    `
+,)+,)+ csTb(f0b(fFb,b<b, b~L.0. ,)/ fog8,*,*,*, ,)/ c<(c2(c4(c2( 4(.(0(.( -fr/blP-:euoHeuoB-b<euj,euiZ-b6bxR-k=m8-bfaX -
+f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+bg ru`,
+    "",
+    `
+        -fr/blP-d*bxR-k=m8-bfaX -f0 -F -5`,
+  ],
+  [
+    `
+blo`,
+    "",
+    `
+,(,)bT baHse8s~>)/8)-4)<<)8bD)+8)*4)2<)0qD)/,)+u|H)- f,c@tn<--tp.c@tsH-+tuFc@hLc@0j0-*o8,ss<,PgT-/ue:c@o@,t0,slH-1i4tyNt
+n@1*tmJtsL0ts.k00j4o@ss@PgX1+ubVoDt4slL1,i4t{:c@tr0--trBtr41*ttNc@tsH-+ ,)+,)-*(,)+*(,):*(,)6*,)**,(*,)1*,)/*(,)-*,)**(,
+)+ wn,evx4,)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@)*fog>fog@fog>fog@fog>fog@fog>fogD)*fogBfogDfogBfogDfogBfog
+DfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog
+DfogBfogL)*fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJf
+ogLfogJfog<(fog:fog<fog:fog<fog:fog@(fog>fog@fog>fogD(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfo
+gBfogDfogBfogL(fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogH)*fogFfogHfogFfogHfogFfogHfogFfogHfogFfog
+HfogFfogH(fogFfogHfogFfogHfogFfog@)*fog>fog@fog>fog@fog>fog@fog> ,),c(bZc(bZdDdBdDdBe,e*e,e*)*b4b2b4b2c(bZc(bZ)*b4b2b4b2
+bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbV)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dX
+dVdXdVe,e*(c(bZdDdBe,e*(b4b2c(bZ(b4b2bPbNb@b>c8c6c(bZbHbFb8b6dDdBd(cZbXbV(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)*b4b2b4b2c(bZ
+c(bZdDdBdDdB(b4b2c(bZdDdB)*b4b2b4b2c(bZc( c<>D*,c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8*,c6c4c2c4c2c8c6c4c2c8c6c8c6c4
+c2c8c6c4c2c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2)Zc8*,c6c4c2
+c8c6c4c2c8c6c4c2)/c8*,c6c4c2c8c6c4c2 4)**,.,*0.,*0.,*0*,.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0.,*0*,.,*0.,*0.,*0.,
+*0.,*0.,*0.,*,*)Z0*,.,*0.,*0.,*)/0*,.,*0.,* -fr1e<e6-b+evx8evx.-?evv@evv:-VevrXevrR-Wevo8evo2-5evn8evn2-bIevgPevgJ-bfj+ 
+-f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+bn`,
+    "",
+    `
+,)* gh0-*  ,)* fog@., ,)* 0)* ,)* -fr/ffT-7equP-*equR-ZmZ-bZf4-kEgx.-bgYbz@-bdxG -f0 -F -5`,
+  ],
+  [
+    `
+bo`,
+    "",
+    `
+,)F,)bQ,)hT,(, jz<X0-+4c@e0D1*L,4-+4-/cL,D-*j:)/b()*0(<)/0)/H)/0)8,)54)68D(L0X)*,(0fN)20)b-b,(,)bO8(,)bT0)b<<4)b480(0),b
+:(. kaL8@P<,04b<e4<iNd0d.<Q*<,=*d*<,0DP-*c*<,L=*-*e(0-*40@0-*4-+0,b(d.0-+0H0,1*,b40d.0-*<@0-+0-+b4c>cZ0@0bD,d,bF,Ve2dDdB
+eHeFeLeJf<f:g8g6g<g:gLgFd@d>f(eZgHg:f,h6hDhBhHgZb.b0b*b,Zb()*,*0.<:@>DBb0b.b8b6b<b:bHbFcDcBcLcJd0d.d8d6d@d>h,gVb6b8b2b4b
+.b0.0*,)*4286<:PNb(Zb0b.b4b2b@b>c<c:cDcBd(cZd0d.d8d6gXf>cNcPcJcLcFcHbFbHbBbDb>b@b2b4b.b0>@6824)*XVb,b*bDbBbLbJf@fNdDdBgL
+j.)*,*0.b0b.b4b2b8b6bDbBbHbFc,c*c8c6c@c>cDcBcPcNdLdJdTdRe(dZe8e6e@e>i4i2iDiBiHi>.0*,)*b(Zb,b*b0b.b<b:b@b>c0c.c8c6c<c:dDd
+BdLdJe0e.e8d*b:b<b6b8b2b424.1*.42XVb,b*b0b.b<b:c8c6c@c>cHcFcXcVd,d*h0h.h4h*bBbDb>b@b:b<:<6824)*,*PNXVb(Zb4b2c0c.c8c6c@c>
+cPcNcXcVh(gZh,gVbJbLbFbHbBbDBD>@:<.0*,<:HFPNTRb,b*c(bZc0c.cHcFcPcNgDgBgTfZdHdFdLg2)*,*0.b0b.b4b2bDbBbHbFbLbJc,c*c8c6c@c>
+cDcBdLdJdTdRe(dZe0e.e8e6e@e>eHeFi4i2iDiBiHiFiLhBb.b0b*b,Zb()*,*<:@>DBb0b.b8b6b<b:bHbFcDcBcLcJd0d.d8d6d@d>h,fNbLbJdDdBdLd
+JdPdNdTdRe,e*e4e2eLeJeTeReXeVf(eZf@f>fHfFfLfJg4g2gLgFdTdReHeFePeNeTeFcNcPcJcLcFcHbFbHbBbDb2b4b.b0b*b,>@6824)*XVb,b*b4b2b
+<b:bDbBbLbJbTbRd4d2d<d:d@d>dDdBdXdVe<e:eDeBeHeFeLeJf0f.f@f>fTfRfXfVg<g*b,b*dHdFfHiJ)*,*0.b0b.b4b2bDbBbHbFc8c6c@c>cDcBdLd
+JdTdRe(dZe8e6e@e>i4i2iDiBiHi>.0*,)*b(Zb,b*b0b.b<b:b@b>c0c.c8c6c<c:dDdBdLdJe0e.e8dVhDhBhHgZb.b0b*b,Zb()*,*0.<:@>b0b.b8b6b
+<b:bHbFcDcBcLcJd0d.d8d6h,gVb6b8b2b4b.b0.0*,)*4286<:b(Zb0b.b4b2b@b>c<c:cDcBd(cZd0d.d8d6gXfNdLdJdPdNeLh.)*,*0.b0b.b4b2b8b6
+bDbBbHbFbLbJc8c6c@c>cDcBcPcNdLdJdTdRe(dZe8e6e@e>eHeFi4i2iDiBiHh>b.b0b*b,Zb()*,*0.<:@>DBXVb0b.b8b6b<b:bHbFcDcBcLcJcTcRd0d
+.d8d6d@d>h,h*h@h*bBbDb>b@b:b<:<6824)*,*0.PNXVb(Zb4b2c0c.c8c6c@c>cPcNcXcVd,d*h(gZh,fRe<eJdLdJdPdNdLdJdPdNg,fNf,eNf@eRb.f0
+dZb.f4dVb*e<d> 4.)M,*)*,*).,*).,*).,*(,*),,*(,*)*,(*(,*),,*(,*,*(,*)+,*)*,*(,*).,*)*,)-,*(,*(,.,*(,*(,*)3,*(,*(,*)4,*(,*
+(,*)0-*.,*(,*(,*).,*)-,*(,*(,*)/,*(,*,*)-,*),,*(,*(,*)-,*),,*(,*(,*)2-*.,*(,*,*).,(*)/,*(,*,*)2,*(,*),,*)*,*,*)*,*,*(,*,
+*).,(*),,*)+,*),,(*)*,*(,*,*),,*)-,*(,*(,*).-*.,*(,*(,*)1,*(,*(,*)2-*+*,*(,*(,*).,*).,*(,*(,*)/,*)-,*(,*(,*).,*),,(,*,*)
+*-** bdx(bPe.bcg.,)-bch@elnL-*elp2bduFbds0(bds.)1fpfX,eloJHelo(v6TPnTX1*b<qBu(u*,jR({D{>i8bHnTX0bD{:{@zZi,0@b8nL0(eX}Ji,
+0bPj,eH0(eT~.fD(xHv:b(<Pf4(o(l.e((h0fJ8H(eP~.{<{6fD(xDv6@Db0f4(nXjNcL(h,*}Z{8{2fD(x@v2b8Tf4(nTl*b<cL(h(fF8xJ{4r2u0,ell.0
+h242elp4elmJ0bBb.elo8elo6elo@elo>elo<elo:eloDeloBeloHeloFeloLeloJelo8Xelp2eloXeloVelp(eloZeloX8elp2elrTelr>ek}(ek|Zek}(t
+HsF(sHsB,(s@s:,(s8s2-0FLe((nDn>,(n<n6,(n4n.-1JPjL(cLcF,(cDc>,(c<c6-0elo2elm0elm.elm0b(zR(}H}B,(}@}:,(}8}2-.<|X}2-,e0(x4x
+.,(x,wZ,(wXwR-.lD(kTkN,(kLkF(kHkB--8k<kF-+8(jDj>,(j<j6,(j4j.--8j(j2-+bD(gXgR,(gPgJ,(gHgB-2eljBelm0elm.elm0d0|6(|8|2,(|0|
+*(|,{Z-.<{L{F{H{Z,FL-+iH(r@r:,(r8r2(r4r.-0FLm4eP~>fD(x<v.X<Tf4(nPkZfPD(eLe2yJ{0rZbTf4(nLbF(bHbB,(b@b:(b<b6-.8b,Zb(b6,F|B
+fD(x8v*b8Xf4(nHkVfPeD-*}:{,b>ePu:pHvN({(zV,(zTzN(zPzJ-,<zDzR-,cL(w8w2,(w0w*,(w(vV-.ekxBekz8ekz6ekz8tLq:(q<q6,(q4q.,(q,pZ
+-0d,(m8m2,(m0m*,(m(lV-0FLeldNell0ell.ell0dTelo:elk@uZ(yXyR,(yPyJ,(yHyB-.<y4yB,FL-*i<(p8p2,(p0p*,(p(oV-/8oHoR,JP,fL(i<i6,
+(i4i.,(i,hZ-.8hPhZ,FL,elfZelmXelmFeliXeliVeliXe(elmFeli@eli>eli@e0elmFeliDeliBelm4elm2eliDell*elpHdJellVelpHdJd4elp>elq,
+R ,)+uH--uZ),v0v.(v,0-0vR)c.uH)*uFuH)*uF)k4 0(c4c2).c4c2)*c4c2c4,c6)3c4)*c2)d-c4c2)=c4c2)d/c4c2)>c4c2)Yc4c2)c)c4c2)Ec4c2
+)Ac4c2)?c4c2)E ,)n* -bW0-j0D0-i20-e|Ilj(bccZ*bcd00eksD-.eksVekt(,eksVekt(-b9eky.eky4-Dek{2ek{8-+ek{:ek{@,ek{:ek{@-,ek{Fe
+k{L-/ek{>Fek|0-1ek|*Fek|P,ek|*Fek|P-b5elbZFelcL-JeleBeleH-7elfFelfLelfBelfH-IelhZeli,-9elj2elj8--eljBeljH,eljBeljH-+eljJ
+0eljH,eljBeljH,eljB0elj@elj60elj4-4elk20elk0-+elk6,0elk0-*elk.elk4-IelmFelmL,elmFelmLellRellXellN-*ellLell2-+h.41.PFPFPF
+PFP13elo(,elnB1,Lelm8elm.elm4,ellZ-,lpV-cyMhD-bcrR ,uH--uV-e*eT-2fB-b+ -*c4,c2-C -5`,
+  ],
+  [
+    `
+br`,
+    "",
+    `
+0)A,)bA f0)8c@)0c>)Zc@)B fDc@o@,t0,slH-1i4ty6oDt4slL1,i4t~6cDcBf(eZt@t>tDtBbiLbiJbiPbiNtu<tu:tu@tu>tuDtuBtuHtuFtuLtuJtuP
+tuNtuTtuRtuXtuVtv(tuZtv,tv*t~8si>bs6bs8bpRbpTbb:bb<bb6bb8m.m0m*m,r~Dr~Br~Hr~Fr~Lr~Jr~Pr~Nr~Tr~Rr~Xr~Vsa(r~Zsa,sa*sa0sa.s
+a4sa2si@~Pu{Bu{Duy*uy,ujFujHujBujDtu:tu<tu6tu8biJbiLbiFbiHbiBbiDbi>bi@bi:bi<bi6bi8bi2bi4bi.bi0bi*bi,bhZbi(~Nt~6f(eZtDtBb
+iPbiNtu@tu>tuHtuFtuPtuNtuXtuVtv,tv*t~8si>bpRbpTbb6bb8m*m,r~Hr~Fr~Pr~Nr~Xr~Vsa,sa*sa4sa2si@~Puy*uy,ujBujDtu6tu8biFbiHbi>b
+i@bi6bi8bi.bi0bhZbi(~N ,(,)6*,)/*(,)6*(,)6*(,)6*,)/*,)/*,)/ fog8)*fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fo
+g8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6f
+og8fog6fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog
+:fog<fog:fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<f
+og:fog<fog:fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog
+<fog:fog<fog:fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:f
+og<fog:fog<fog:fog<fog:fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog: ,)*b@b>b@b>bDbBbDbBc(bZc(bZdDdB
+dDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVd
+XdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.d
+XdVdXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe, c@*,c6c4c2c
+8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2)9c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c
+6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2)
+[ 4*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*)9,)**,*,*,*,*,*,*,*,*,*,*,*,*,*,*,)**,*,*,*,*,*,*,*,*,*,*,*,*,*,*,)**,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*)[ -frJevzL,evzJ-bfnV -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+bs sr-latn sr-latn-ba sr-latn-rs`,
+    "",
+    `
+,)>,)T,)* u0,<,4,g,,c0,f<-0sq(,h0,txB)*,(H),0),<DL)*,H)*0)*<DfX)*c@)*j0,o4,sr(,dH-+t{Z(c@ b~0Te,beN,xJc@pD,o<bc>c@pD,o<v
+T(RTe,beJv2pHo<~ZpHo<vT(RTe,eVTe,e*)1bx*bx,buFbuHbuFbuH ,):,)+*).,)**(,)**).,(*,(*(,)7*)* fog<(*(4(4(,(:)*0)*,)*6fog:fog
+<fog:fogPfogNfogPfogNfog<*-*(0)*fogFfogHfogFfogHfogFfogL)*fogJfogLfogJfogLfogJfogP,>*-*0(fogFfogHfogFfogL(fogJfogLfogJfo
+gP,>fog:fog8fog6fog<fog:fog<fog:fog8fog6fog<fog:fogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogTfogRfogTfogRfogTfogR
+fogTfogRfog@)* ,);c0c.c0c.c(bZc(bZ)/b@b>b@b>bDbB)*b@b>b@b>bDbB)/b@b>bDbB(b@b>bDbB)*c0c.c0c.c0c.c0c.c0c.c0c.c0c.c0c.dPdNd
+PdNdDdBdDdBdDdBdDdBe,e*e,e*)* c<c2c4c2c4c2c4c2c4c2cD/*8/*8/*(c2)*c4c2)*c4)*4.0.0c>c8c6c8c6c@.0c>c8c6c8c6c4(c2)7c4c2c4c2c
+4c2).c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c@.c6 4.0.0.0.0.0+*0+*0+*0.)*0.)*0)+*,*,.,*,*0*,.,*,*0(.)70.0.0.).0.)*0.)*0.)*0.)*0.)
+*0+* -frJevzL,evzJ-1evz,,evz*-b[evr4evr.-Levo@evo:-bWevgTevgN-bLeva,eu~Z-b7i8-d*u:-c*m8-bfaX -f0 -*c4-,c>-C -5`,
+  ],
+  [
+    `
+bs-cyrl`,
+    "",
+    `
+,(,( cuLc@cBc@ b~D( 0)+ xx(xwZxx(xwZxx(xwZxx(xwZ ,b<b:b<b:b<b:b< XN)*PN)* 4.)*0.)* -fr/blP-N0-c6bxR-k=m8-bfaX -f0 -F -5`,
+  ],
+  [
+    `
+ceb fil`,
+    "",
+    `
+,(,)I q,c@mB)8c@)0qD,tb,-- f@c@nX-/p(,b(,uPrxX,tp:o(1+p,b,uPry(rxZ)/ ,)+,)3*,(*,)-*,)0 fog8(,)*fog:fog<fog:fog<fog:fog<f
+og:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog8,fog:fog<fog:fog<(fog:fog<fog:fog<fog:fog<fog:fog
+<fog:fog<fog:fog8,fog:fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6 ,),b@b>b@b>b<b:b<b:c(bZc(bZc0c.c0
+c.bDbBbDbBb4b2b4b2(c8c6c8c6(b@b>b<b:c(bZc0c.bDbBb4b2(c8c6c0c.c0c.dDdBdDdBe,e*e,e*dTdRdT c<c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8
+c6c4c2c8c6c4c2c8c6c4c2c4,c6c4c2)8c4c2)*c4c2)*c4c2)*c4c2)* 4.0*,.,*0.,*0.,*0.,*0.,*0.,*0(.,*)80.)*0.)*0.)*0.)* -fuEevo,,e
+vo*-bfk[ -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+chr`,
+    "",
+    `
+        -fr/pv8-bJp|R-d|QgP-bboX -f0 -F -5`,
+  ],
+  [
+    `
+cs`,
+    "",
+    `
+,)1,)b/ uH,fP,D,c0,s~4,txB)9b0,DL)9b0,DfXc@iD,D,o4,sq<,4,4,dH-+ fDc@o@,t0,s4rx<-1i4sc6)*by>c@o@,t0,s4rx<-1i4sc6)< ,)/,(*
+(,)+*,)2*),,)+*,)2*)*,)9 fog8(0(,(,(*fogBfogDfogBfog<)*fog:fog<fog:fog<fog:fog<fog:fog8,fog:fog<fog:fog<fog:fog<fog:fog<
+fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@-*2)*fog:fog<fog:fog<fog:fog<fog:fog8,fog:fog<fog:fog<fog:fog<fo
+g:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@-*6fog6fog8fog6fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfog
+DfogBfog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogHfogFfogHfogFfogHfogFfogHfogF ,)0c(bZc(bZ)*b@b>b@b>bDbBbDbB(c(bZ
+c(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)-b@b>b@b>bDbBbDbB(c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)+c0c.c0c.c0c.c0c
+.c0c.c0c.dPdNdPdNdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBe,e*e, c<c2c4c2c4c2c4c2c4c2)*c<*,c:c8c6c<c:c8c6c40c:c8c6c<c:c8c6c<c:c8c
+6c<c:c8c6c<c:c8c6c8c6c4)+c2c4c2)*c4c2)+c4c2)*c4c2)*c4c2)*c4c2)*c4c2)/c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c
+2)* 4.0.0.0.0.)*0*,.,*0.,*0(.,*0.,*0.,*0.,*0.,*,*0)*+*,*)*,*)+,*)*,*)*,*)*,*)*,*)/0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)* -
+frJevzLevzF-b:evu8evu2-cRevj,eviZ-HevgHevgB-bLeu~Teu~N-bfh: -f0 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+cy`,
+    "",
+    `
+0)d> f0)8,)50)+@)70)70)80)80)8b0)0,).0(@)/0)/0)00)00)0 fDc@o@,t0,slH-1i4t|*c@n,,taL-1tqRc@tp4,tr6c@pP--ta@-/ttZc@nX-/p(,
+b(,soL,trNc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4ty6oDt4slL1,i4tyFn0taP1,to:tp8toRpT1*taD1+trBo(1+p,b,soPtp6
+oDt4slL1,i4ty6oDt4slL1,i4ty6oDt4slL1,i4 ,(,)6*(,)3*(,(*(,)/,(*)+*(,)5*(,)6*(,)6*(,)6*,)/*,)-*,*,)+,*(*,).*,)/*,)/*,)/ fo
+g8)*fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6
+fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@)*fog>fog@fog>fogH
+)*fogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogF(fogHfogF(fogHfogFfogHfogFfogHfogFfogHfogFfogD)*fo
+gBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogL)*fogJfogL
+fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogP)*fogNfo
+gPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogT)*fogR
+fogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfog8(fog
+6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@(fog>fogH(
+fogFfogHfogFfogHfogFfogHfogFfogHfogF(fogHfogFfogHfogFfogD(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogL(fogJf
+ogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogP(fogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN
+fogT(fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogR ,)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXd
+VdXdVe,e*)*bDbBbDbBc(bZc(bZdDdBdDdBe,e*e,e*c0c.c0c.dTdRdTdR)*c(bZc(bZ)*b4b2b4b2c0c.c0c.bDbBbDbBdDdBdDdBdDb2c6dDb2c6e,e*e
+,e*dTdRdTdR)*b@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.bDbBbDbBb4b2b4b2c8c6c8c6)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.d
+XdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c
+0c.dXdVdXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(bDbBc(bZdDdBe,e*c0c.dTdR(c(bZ(b4b2c0c.bDbBdDdBdDb2c6e,e*dTdR(b@b>b<b:c(
+bZc0c.bDbBb4b2c8c6(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe, c@*,
+c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8
+*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,
+c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2
+c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2)c3 4*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*
+0.,*0*,.,*0*,.,*0.,*0.,*0.,*0.(,*(0.,*0.,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.
+,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*)c3 -frJevzLevzF-1evz(evyV-Levw4evw.-0evvHevvB-b-evr4evr.-bHevkPevkJ-:ev
+j<evj6-b*evf4evf.-bfiI -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+da`,
+    "kf-upper",
+    `
+,)T,)d,,)* p,-*P@080@-*P@080b<,eT-+c4,hL-/0,4,bP--d8,uk@vs.)b2b,(@)*X)Gb,(@)*l((,(i<(,(d@(,(b,(,(e@(,(sn((,(iL(,(,(,(,(,
+(d0(,(d8(,(bH(,(,(,(T(,(ue6(c@ f(c@h8--c,--c,--p<,b4-+bX,<-+cL,r80ruX,m4-?bs8tx>424e<b{RjP--c01*p@b80c(@0cPr80rv(m813sf.
+424e<eF0.0.42424242424242420.0.4242424242420.0.424242424242424rFr,qZr(qZr( ,).,*).,*)+,(*(,);*)*,);,)-*)-*(,)-,);+*)+,*,
+)1,)**)**(,)*,)1.)+,)T,)+*)+,). fog80.evyVevz((eva.eFpBevu40.evyVevz((eva.eFpBeJ(evz((evmNl.l0l.xP)*xg2xg4xg2xg4xg2xg4xg
+2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog8fog6fog8fog6fog8fog6fog@fog>fog@fog>fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog
+:fog@)+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@f
+og>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog
+>fog@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(
+fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog
+@fog>(fog@fog>(fog@fog>fog<(eva.)*xg2fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fo
+g@fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(
+fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog<(eva.)*xg2fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2xg4xg2xg4xg2xg4xg2fog<f
+og:fog<fog:fog<fog:fog<fog:xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog@fog>fog8fog6fog@fog>xg4xg
+2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog@fog>fog8fog6fog@fog>fog<fog:fog<fog:fog<f
+og:fog<fog:fog<fog:(fog<fog:(fog<fog:(fog<fog:(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2(fog@fog>(fog@fog>(fog
+@fog>( uLuF(uL*uFuHuF(uHuF(uL*uFuHuF(uH(,(uJuHuFuH,(*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6t8s6s8s6c6c8c6c8c6b4b2b4b2b4b2b4b2b4b
+2b4t<s6s8s6c6)+b8b6b4b2b@b>bXbVbPbNbHbFb8b6b4b2b@b>bXbVbPbNbHbFc8c6c8c6b<b:b<b:c4c2c4c2bDbBbDbBbPDc6bPDc6c(8c6c(8c6bH:b2
+bH:b2d,d*d,d*d4d2d4d2c(bZc(sHuF(dLdJdLdJdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>b<.b2b<.b2
+b<*b6b<*b6b<bHcZb<bHcZb<DbVb<DbVdDc.b:dDc.b:bHt(,*,*t:b2(b8b6b4b2b@b>bXbVbPbNbHbFc8c6b<b:c4c2bDbBbPDc6c(8c6bH:b2d,d*d4d2
+c(sHuF(dLdJdDdBd(cZb@2b2b@.b6b@bDcZb@@bVdDc*b>b<.b2b<*b6b<bHcZb<DbVdDc.t4,*,*t:t<s:c2c4s<s:c2c4s<s:s@s>s<s:s@s>s<r6r<r:r
+8r6r<r:r8r6r<r:r8r6r<r:r8s:s@s>s<s:s@s>s<qVdJdLqXqVdJdLqXqZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRqPr*dBdDr,r*dBdDr
+,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4dBc(8c6c(8c6c(8 c<).b:bLcB)/c4(c2c4c2(c4c2(c4c2c4
+c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c44*,c>c@c>c@c>c@c>c@c>c@c>c<c:c<c:c<c:c<c:c<c:c<c:c@c>c<c:c@c
+>c<c:c@c>c<c:c@c>c<c:c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>c<c:c@c>c<c:c@c>c<c:c4(4c>c<c:c@c>c<c:c@c>c<c:c@c>(c<c:(c@c>(c<c:
+(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>c4),c2c8(c6c8c6c8c6c8c6c8c6c8c6c8c6
+c8c6c8c6c8c6c8c6(c8c6(c8c6(c8c6c8c6c8c6)*c8c6c8c6c8c6c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6)/c4c2c4c2),c4c2c4
+c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2(c4c2)/c4c2c4c2),c4c2(
+c4c2)/c@c>(c<c:(c8c6( 4)/.)10.0.0(.(0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0(*,.0.0.0.0.0.,*,*,*,*,*,*0.,*0.,*0.,*0.,
+*0.(,*(0.(,*(0.(,*(0.,*0.,*0.,*0)*.,*0.,*0.,*0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.0),.)bD0.0.),
+0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.(0.)/0.0.),0.(0.)/0.(,*), -fyC0-Oeuz,-*euz.-bfg4 ,uH,uF-f.
+ -*c4-+c:-2bLbF-8 -5`,
+  ],
+  [
+    `
+dsb`,
+    "",
+    `
+,)A,)cG u0,<,b(,cX-+b4,<,<,bT,4,sw(,h(-+txB);0L(8(,)*D)*L);0L(8(,)*D)*fX)*c@)*dP,d<(,(b4(,(D)*,)*o4)*,)*b0,sk,-+d8(,(,(,
+(,(,(b0(,(4(,(4)*,)*dH)*,)*,)*,)*cL, fDc@o@,t0,r<Te,rt8-1i4sc6ReXeVeXeVTe,eVTe,b}Bc@o@,t0,r<Te,rt8-1i4sc6ReXeVeXeVTe,eVT
+e,eVTe,eVTe,e*(ReXeVeXeVeXeVeXeVTe,eVTe,eVTe,eVTe,e*)-ReXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVTe,eVTe,eVTe,eVTe,eVTe,eV
+Te,e*( ,);,)-*(,)+*)*,)2*)4,)+*)*,)2*)2,)b= fog<(*(0(0(,(,(0(*(4(*(Ffog:fog<fog:fogXfogVfogXfogVfogTfogRfogTfogRfogD)*fo
+gBfogDfogBfogDfogBfogDfogBfog<*,0fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog
+@4(,(0*,0*,B)*fogBfogDfogBfogDfogBfogDfogBfog<*,0fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog
+DfogBfogDfogBfog@4(,(0*,0*,Jfog:fog8fog6fog<fog:fog<fog:fog8fog6fog<fog:fog@fog>fog@fog>fogLfogJfogLfogJfogLfogJfogLfogJ
+fogPfogNfogPfogNfogPfogNfogPfogNfogXfogVfogTfogRfogXfogVfogXfogVfogTfogRfogXfogVfogXfogVfogTfogRfogXfogVfogXfogVfogTfogR
+fogXfogVfog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJ
+fogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogXfogVfogTfogRfogXfogV
+fogXfogVfogTfogRfogXfogVfoh,foh*foh(fogZfoh,foh*foh,foh*foh(fogZfoh,foh*foh,foh*foh(fogZfoh,foh*foh,foh*foh(fogZfoh,foh*
+fog@fog>fog@fog> ,)<c0c.c0c.c(bZc(bZc(bZc(bZ)*b@b>b@b>bDbBbDbB)+c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)5b@b>b@b>bD
+bBbDbB)+c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)3c0c.c0c.c0c.c0c.c0c.c0c.c4c2c4c2c0c.c0c.c0c.c0c.c0c.c0c.c0c.c0c.c0
+c.c0c.c0c.c0c.c0c.c0c.dPdNdPdNdPdNdPdNdPdNdPdNc0c.c0c.dTdRdTdRe(dZe(dZdDdBdDdBdDdBdDdBe,e*e,e*e,e*e,e*dTdRdTdRdTdRdTdRdD
+dBdDdBdDdBdDdBe,e*e,e*e,e*e,e*dDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBe,e*e,e*e,e*e,e*e,e*e,e*dDdBdD c<c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c<*,c:c8c6c<c:c8c6c4)*0c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c8c6c4)3c2c4
+c2)*c4c2)-c4c2)*c4c2)*c4c2)*c4c2)*c4c2)7c4c2c4c2c4c2).c4c2)*c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2)*c4c2)*
+c4c2)*c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2)* 4.0.0.0.0.0.0.0
+.0.0.0.)*0.)*0.)*0*,.,*0.,*0)+.,*0.,*0.,*0.,*0.,*,*0)2+*,*)*,*)-,*)*,*)*,*)*,*)*,*)70.0.0.).0.)*0.0.),0.0.),0.0.0.).0.0.
+0.).0.)*0.)*0.)*0.0.),0.0.),0.0.),0.0.),0.0.),0.0.0.).0.0.0.).0.0.0.).0.)* -frJevzL,evzJ-?evy(evxV-Vevu@evu:-Qevr8evr2-M
+evo@evo:-b6evj<evj6-HevgX,evgV-bLeva4,eva2-bfh: -f0 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+ee`,
+    "",
+    `
+,);,)c0 gPc@q0,eD4D,4c8x4rk4HhTq,-+bsPfbj<fwyB)54)/8)-4)<@)=b4).4)+8)*4)2@)2vo0)- gXc@tH--tc@--t|.c@tn<--tp.c@tsH-+tuFc@
+hLc@0j0-*o8,ss<,PgT-/udBc@rP-/o,,sqT-1tt>tL1*tcD1*tyJtn@1*tmJtsL0ts.k00j4o@ss@PgX1+ub*rT1+o0sqX1,twJc@tsH-+ ,)5,)+*)+,)3
+*(,)-*(,)+*(,):*(,)5,)-.,)-*,)**,(*,)1*,).,)*.(,)+ fogL(4(evm2mRbDb8b4sXevbP.D0>fogJfogLfogJfogLfogJfogLfogJfog@+*)*fog6
+fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fogD)*fogBfogDfogBfogDfogBfogDfo
+gBfogDfogBfogDfogBfogP)*fogNfogPfogNfogPfogNfogPfogNfogT)*fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfo
+gTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfoh,)*foh*foh,foh*foh,foh*foh,foh*
+foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*(foh,foh*(foh,foh*(foh,foh*(foh,
+foh*(foh,foh*(fog8(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fogD(fogBfogDfogBfogDfogBfogP(fogNfogPfogNfogT(fogRfogTfo
+gRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfoh,(foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,f
+oh*foh,foh*(foh,foh*(foh,foh*(fogP)*fogNfogPfogNfogPfogNfogPfogN ,)6c(bZc(bZbPbNbPbN),b4b2b4b2c(bZc(bZbDbBbDbBb@b>b@b>dD
+dBdDdBe,e*e,e*)*c(bZc(bZdDdBdDdBe,e*e,e*)*b4b2b4b2c(bZc(bZ)*b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdB
+d(cZd(cZbXbVbXbV)*b4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBdPdNdPdNc(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZ(b4b2c(bZbDbBb
+@b>dDdBe,e*(c(bZdDdBe,e*(b4b2c(bZ(b4b2bPbNb@b>c8c6c(bZbHbFb8b6dDdBd(cZbXbV(b4b2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ)
+*b4b2b4b2c(bZc( c<c2c4c2c4)->*,(@c2)*c4c2)*XTD*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2
+c8*,c6c4c2c8c6c4c2c8*,c6c4c2c4c2c8c6c4c2c8c6c8c6c4c2c8c6c4c2c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4
+c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6(c4c2)b;c8*,c6c4c2c8c6c4c2 4.0.0)-.)+0.)*0.)*0.0*,.,*0.,*0.,*0
+.,*0.,*0.,*0*,.,*0.,*0.,*0*,.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0.,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.(,*(0.(
+,*)b;0*,.,*0.,* -frTevyXevy>:-,evyHevy>-/XR-2evx0evwZ-2@:-,0-*evvHevuFV-3evuPevuF,evuHevuB-Gevs4evs.-WevoH,evoF-9b,Z-4ev
+m<evm2-bMevf@evf:-M82-*evc<evc2-bfhS -;0*0-eN -*c4,c2-C -5`,
+  ],
+  [
+    `
+el`,
+    "",
+    `
+        -fr/bdD-UbgV-i:dH-bff0 -f0 -F -5`,
+  ],
+  [
+    `
+en-us-posix`,
+    "",
+    `
+,)l9,)- c@-C1*-F1*-B1*f(--0-00--4-,4--0-00--4-,0-84-;4-08-+0--<--8--4-94->cH,b,,c4-70-+<-/48,4-+<-C4,D-5z@rm(-cYD-bMbn0,
+xPeymH,o,0c@0c00frmV(c@(be(, o,bz<bz:bz<k*( ,)bM,)d8,)3*)-,(*),,(*)I,)+*(,(*(*,)/,(*)1,)+*)+,(*)7,(*)/,(*)9,)/*)/,(*)-,)
+-*)5,)+*)I,);*)-,)1*)/,);*)+,)1*)/*,(*)/,)+,( fogP-bMe>foj.foj0foj.foj0foj.foj0foj.foj0foj.foj0foj.foj8foj6foj@foj>foj@f
+oj>foj@foj>foj@foj>fojPfojNfojPfojNfojPfojNfojPfojNfok0fok.fok4fok2fok4fok2fok4fok2fok4fok2fok4fok2fokLfokJfokLfokJfokLf
+okJfokLfokJfol(fokZfol@fol>fol@fol>fol@fol>fol@fol>fol@fol>fol@fol>folHfolFfolPfolNfolPfolNfolPfolNfolPfolNfom,fom*fom,f
+om*fom,fom*fom,fom*fom@fom>fomDfomBfomDfomBfomDfomBfomDfomBfomDfomBfon(fomZfon(fomZfon(fomZfon(fomZfon8fon6fon8fon6foj0f
+oj.fol@fol>foj0foj.fol@fol>foj0foj.fol@fol>foj8foj6folHfolFfoj8foj6folHfolFfoj8foj6folHfolFfoj8foj6folHfolFfoj<foj:folLf
+olJfoj@foj>folPfolNfoj@foj>folPfolNfoj@foj>folPfolNfoj@foj>folPfolNfoj@foj>folPfolNfojHfojFfolXfolVfojHfojFfolXfolVfojHf
+ojFfolXfolVfojHfojFfolXfolVfojLfojJfom(folZfojPfojNfom,fom*fojPfojNfom,fom*fojPfojNfom,fom*fojPfojNfom,fom*fojPfojNfojTf
+ojRfom0fom.fojXfojVfom4fom2fok(fojZfom8fom6fok(fojZfom8fom6fok(fojZfom8fom6fok0fok.fom@fom>fok0fok.fom@fom>fok0fok.fom@f
+om>fok4fok2fomDfomBfok4fok2fomDfomBfok4fok2fomDfomBfok@fok>fomPfomNfok@fok>fomPfomNfok@fok>fomPfomNfokDfokBfomTfomRfokDf
+okBfomTfomRfokDfokBfomTfomRfokDfokBfomTfomRfokHfokFfomXfomVfokHfokFfomXfomVfokLfokJfon(fomZfokLfokJfon(fomZfokLfokJfon(f
+omZfokLfokJfon(fomZfokLfokJfon(fomZfokLfokJfon(fomZfokTfokRfon0fon.fol(fokZfon8fon6fol(fokZfol,fol*fon<fon:fol,fol*fon<f
+on:fol,fol*fon<fon:fok4fok2fomDfomBfokLfokJfon(fomZfoj0foj.fol@fol>fojPfojNfom,fom*fok4fok2fomDfomBfokLfokJfon(fomZfokLf
+okJ(fon(fomZ(fokLfokJ(fon(fomZ(fokLfokJ(fon(fomZ(fokLfokJ(fon(fomZ(foj0foj.(fol@fol>(foj0foj.(fol@fol>(fojHfojFfolXfolVf
+ojXfojVfom4fom2fok4fok2fomDfomBfok4fok2(fomDfomB(fom0fom.fojHfojFfolXfolVfok0fok.fom@fom>foj0foj.(fol@fol>(foj0foj.fol@f
+ol>foj0foj.fol@fol>foj@foj>folPfolNfoj@foj>folPfolNfojPfojNfom,fom*fojPfojNfom,fom*fok4fok2fomDfomBfok4fok2fomDfomBfok@f
+ok>fomPfomNfok@fok>fomPfomNfokLfokJfon(fomZfokLfokJfon(fomZfokDfokBfomTfomRfokHfokFfomXfomVfojLfojJfom(folZfoj0foj.fol@f
+ol>foj@foj>folPfolNfok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2fomDfomBfok4fok2(fomDfomB(fol(fokZfon8fon6foiT8foj.fol@fo
+l>foj4foj2folDfolBfoj4foj2folDfolBfoj4foj2folDfolBfoj8foj6(folHfolF(foj<foj:folLfolJfoj<foj:folLfolJfoj<foj:folLfolJfoj<
+foj:folLfolJfoj<foj:folLfolJfoj@foj>(folPfolN(foj@foj>(folPfolN(foj@foj>folPfolNfoj@foj>folPfolNfoj@foj>(folPfolN(fojDfo
+jBfolTfolRfojHfojFfolXfolVfojLfojJfom(folZfojLfojJfom(folZfojLfojJfom(folZfojLfojJfom(folZfojLfojJfom(folZfojPfojNfom,fo
+m*fojPfojN(fom,fom*(fojXfojVfom4fom2fojXfojVfom4fom2fojXfojVfom4fom2fok(fojZfom8fom6fok(fojZ(fom8fom6(fok(fojZfom8fom6fo
+k(fojZfom8fom6fok,fok*fom<fom:fok,fok*fom<fom:fok,fok*fom<fom:fok0fok.fom@fom>fok0fok.fom@fom>fok0fok.fom@fom>fok0fok.fo
+m@fom>fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok8fok6fomHfomFfok8fok6fomHfomFfok@fok>fo
+mPfomNfok@fok>fomPfomNfok@fok>(fomPfomN(fok@fok>fomPfomNfokDfokBfomTfomRfokDfokBfomTfomRfokDfokB(fomTfomR(fokDfokB(fomTf
+omR(fokDfokB(fomTfomR(fokHfokFfomXfomVfokHfokFfomXfomVfokHfokFfomXfomVfokHfokFfomXfomVfokLfokJfon(fomZfokLfokJfon(fomZfo
+kLfokJfon(fomZfokLfokJ(fon(fomZ(fokLfokJ(fon(fomZ(fokPfokNfon,fon*fokPfokNfon,fon*fokTfokRfon0fon.fokTfokRfon0fon.fokTfo
+kRfon0fon.fokTfokRfon0fon.fokTfokRfon0fon.fokXfokVfon4fon2fokXfokVfon4fon2fol(fokZfon8fon6fol,fol*fon<fon:fol,fol*fon<fo
+n:fol,fol*fon<fon:fom(folZfomXfomVfon0fon.fon8fon6foj0foj.fol@fol>foj0foj.fol@fol>foj0foj.(fol@fol>(foj0foj.(fol@fol>(fo
+j0foj.(fol@fol>(foj0foj.(fol@fol>(foj0foj.(fol@fol>(foj0foj.(fol@fol>(foj0foj.(fol@fol>(foj0foj.(fol@fol>(foj0foj.(fol@f
+ol>(foj0foj.(fol@fol>(foj@foj>folPfolNfoj@foj>folPfolNfoj@foj>folPfolNfoj@foj>(folPfolN(foj@foj>(folPfolN(foj@foj>(folPf
+olN(foj@foj>(folPfolN(foj@foj>(folPfolN(fojPfojNfom,fom*fojPfojNfom,fom*fok4fok2fomDfomBfok4fok2fomDfomBfok4fok2(fomDfom
+B(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fok4fok2(f
+omDfomB(fok4fok2(fomDfomB(fok4fok2(fomDfomB(fokLfokJfon(fomZfokLfokJfon(fomZfokLfokJ(fon(fomZ(fokLfokJ(fon(fomZ(fokLfokJ
+(fon(fomZ(fokLfokJ(fon(fomZ(fokLfokJ(fon(fomZ(fol(fokZfon8fon6fol(fokZfon8fon6fol(fokZfon8fon6fol(fokZfon8fon6fojXNfoj.f
+oiXfoiVfog@,*,.*8,d8fojZfok(fojZfom8fom6fom8fom6foj0foj.(fol@fol>( ,)bNb8b6b4b2b@b>bXbVbPbNbHbFc0c.b8b6b4b2b@b>bPbNb8b6b
+4b2b@b>bPbNbXbVb8b6b4b2b@b>bXbVbPbNb8b6b4b2b@b>bPbNb4b2b8b6b4b2b@b>bXbVbPbNbHbFc0c.b8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbNbXbVb
+8b6b4b2b@b>bXbVbPbNb8b6b4b2b@b>bPbNb4b2bPbNc8c6c8c6b<b:b<b:c4c2c4c2b4b2b4b2b@b>b@b>c(bZc(bZbDbBbDbBbDbBbDbBc8c6c8c6b<b:b
+<b:c(bZc(bZc4c2c4c2bDbBbDbBb@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.b@b>b@b>bXbVbXbVc8c6c8c6b<b:b<b:c4c2c4c2c(bZb@b>b@b>c0c.c0c.b
+4b2b4b2c0c.c0c.bDbBbDbBb4b2b4b2c0c.c0c.bDbBbDbBc8c6c8c6b<b:b<b:bTbRbTbRb4b2b4b2c0c.c0c.bDbBbDbBb4b2b4b2b@b>b@b>c0c.c0c.b
+DbBbDbBc0c.c0c.bDbBbDbBbXbVbXbVc8c6c8c6b<b:b<b:bHbFbHbFbTbRbTbRc4c2c4c2b@b>b@b>b@b>b@b>bPbNb4b2b4b2c(bZc(bZbDbBbDbBd8d6d
+8d6d8d6d8d6bDbBbDbBbDbBbDbBbDbBbDbBbDbBbDbBbPDc6bPDc6bPBb2bPBb2bP2bBbP2bBbP>b6bP>b6bPDc6bPDc6c(8c6c(8c6bDbBbDbBbDbBbDbBc
+4c2c4c2c4,c6c4,c6bDbBb4b2b4b2b8b6b8b6bH:b2bH:b2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d*d4d2d4d2d,d*d,d*d
+4d2d4d2d,d*d,d*d4d2d4d2dPdNdPdNdPdNdPdNbDbBbDbBc(bZc(bZc0c.c0c.bPDc6bPDc6bX<c6bX<c6c(bZc(bZc(8c6c(8c6c8c6c8c6(dLdJdLdJc(
+bZc(bZdDdBdDdBe,e*e,e*c0Vb2c0Vb2c(bZc(bZdDdBdDdBe,e*e,e*c0c.c0c.dTdRdTdRc8Zb6c8Zb6c8b*b2c8b*b2dTdRdTdRe(dZe(dZc0Nb:c0Nb:
+c(bZc(bZc8c6c8c6c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe(dZe(dZbPBb2bPBb2b4b2b4b2dDdBdDdBe,e*e,e*dDdBdDdBdDb2c6dDb2c6e,
+e*e,e*dTdRdTdRb4b2b4b2c(bZc(bZdDdBdDdBc(bZc(bZdDdBdDdBe,e*e,e*dTdRdTdRbXJb2bXJb2bX.bNbX.bNc8Zb6c8Zb6c8b*b2c8b*b2b4b2b4b2
+c(bZc(bZc(bZc(bZdDdBdDdBdDb2c6dDb2c6e,e*e,e*c(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZc(bZc(bZdDdBdDdBe,e*e,e*dTdR
+dTdRdHdFdHdFe(dZe(dZdTdRdTdRbXJb2bXJb2c8BbNc8BbNbXbVbXbVdDdBdDdBb8b6b8b6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBc(bZc(bZbPbNbPbN
+c(bZc(bZb@b>b@b>dDdBdDdBe,e*e,e*e,e*bPbNbHbFbHbFdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>b<
+.b2b<.b2b<*b6b<*b6b<bHcZb<bHcZb<DbVb<DbVdDc.b:dDc.b:dDdBdDdBd(cZd(cZbXbVbXbVb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdD
+c*b>dDc*b>d(cZd(cZdDdBdDdBdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>d8c*b2d8c*b2d8bZb6d8bZb6
+d86cZd86cZd8b:bVd8b:bVd84dBd84dBdDdBdDdBd(cZd(cZd8c*b2d8c*b2d8bZb6d8bZb6d86cZd86cZd8b:bVd8b:bVd84dBd84dBb8b6b8b6dDdBdDdB
+d(cZd(cZbXbVbXbV(bHbFc,c*)0uDuBuDuBuDuBuDuBc(8c6c(8 0)wQbP(J)-b*)5 ,)74-1V),0)A.)H0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.
+0.0.0.0.0.0.0.)b*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.)*0.)*0
+.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.)*0.)*0.)*0.)*0.)
+*0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.),0.),0.)*0.)*0.)*0.).0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)
+*0.)*0.)*0.)*0.)*0.),0.),0.)*0.),0.)+0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.),0.),0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.)
+*0.)*0.)*0.),0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.)
+,0.),0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)20.)*0.)*0.),0.),0.),0.)
+,0.),0.),0.),0.),0.),0.),0.)*0.)*0.)*0.),0.),0.),0.),0.),0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.),0.),0.),0.),0.),0.),0.)*0.)
+*0.),0.),0.),0.),0.),0.)*0.)*0.)*0.)*0(.)20.0.),0.), -o5fmj8fmj.,fmj0fmiZ-jIflaDfla:fla@fla6fla<fla2fla8fla.-ex*ev},-Cfl
+cRflcXflcNflcT-FfmnZfmo,fmo6fmo<-Bflh.flh4flh*flh0eweR-bfo; -f0 -F -5`,
+  ],
+  [
+    `
+eo`,
+    "",
+    `
+,)3,)R u8,b@,D,b0,d(,b0,wV8,0L0b,8,0L0g8c@eD,eD,b@,eH,i(,sm4,4-+e4,b0--c<g(,T, b~4),86),86)-8)+6)18)-68)+ ,)?,)D,( fog8(
+,(,(,(,(,(:--:--:fog6fog8fog6fog<fog:fog<fog:fogHfogFfogHfogFfogLfogJfogLfogJfogLfogJfogLfogJfogHfogFfogHfogFfog@fog>fog
+@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogHfogFfogHfogFfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfog@fog>fogLfogJfog
+LfogJfogLfogJ(fogLfogJ( ,)@c0c.c0c.c0c.c0c.c0c.c0c.c4c2c4c2d8d6d8d6dPdNdPdNdDdBdDdBc0c.c0c.dXdVdXdVdDdBdDdBdHdFdHdFe(dZe
+(dZdTdRdTdRe,e*dDdBdDdBd84dBd84 c<c2c4c2c4c2c4c2c4c2c4c2c4)-c2)-c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4
+c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2), 4.0.0.0.0.0.0)-.)-0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0.), -frJev
+zLevzF-b+evv@evv:-6evu<evu6-@evsDevs>-cZevgLevgF-Keve(evdV-bfi; -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+es`,
+    "",
+    `
+,(,)1 q,c@mBc@qD,tb,-- b~8)1 ,)+,)/ fog8),fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6 ,),c0c.c0c.dDdBdD
+dBe,e*e,e*dTdRdT c<c2c4c2c4c2)*c4c2)*c4c2)*c4c2)* 4.0.0.)*0.)*0.)*0.)* -fuEevo,evnZ-bfk[ -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+et`,
+    "",
+    `
+,)U,)b/ gXc@fLb8,@Hb8,@hL,bT--gL-/0,fP-+snP-+bP,d0--fP,ud*b,(80(<Db,(80(<kH,gT,b@,d@(,(b,,e@(,(d@,sj@,h@,b0--c,-+T,d8(,(
+bH(,(-*T, b~L:<86eHe66:<86eHe66(8(6(:<:<)*:<:<8(6(8(6)-8)+6(:<:<:<:<), ,)3,)+*(,)C*),,*)-,*,)M,)+*(,( fog<(4*0,.*0,>(,fo
+g:fog<fog:fog<fog:fog<fog:fog@(8fogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogHfogFfogHfogFfogLfogJfogL
+fogJfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fogD
+fogBfogDfogBfogH*0:@(fogNfog@0*0:@(fogNfog@0fogFfogHfogFfog8fog6fog8fog6fogPfogNfogPfogNfogDfogBfogLfogJfogDfogBfogLfogJ
+fogPfogNfogPfogNfogDfogBfogLfogJfogDfogBfogLfogJfog8fog6fog8fog6fogHfogFfogHfogFfog8fog6fog8fog6fogPfogNfogPfogNfogPfogN
+fogPfogNfogPfogNfogPfogNfog@fog>fog@fog>fog@fog>fog@fog>fogHfogFfogHfogFfogDfogBfogLfogJfogDfogBfogLfogJfogDfogB(fogLfog
+J(fogDfogB(fogLfogJ(fogPfogNfogPfogNfogPfogN(fogPfogN( ,)4b4b2b4b2c(bZc(bZ)*c8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b6c8c6c8c6c8c6
+c8c6c8c6c8c6b4b2b4b2bPbNbPbNc(bZc(bZb@b>b@b>dDdBdDdBe,e*e,e*d8d6d8d6)-b4b2).b4b2(c4c2c4c2c0c.c0c.c4c2c4c2d8d6d8d6d8d6d8d
+6d8d6d8d6c4c2c4c2c4c2c4c2dPdNdPdNdLdJdLdJdDdBdDdBdHdFdHdFe(dZe(dZdTdRdTdRdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBdDdBdDdBd84dBd8
+4dBd84dBd84dBdDdBdDdBd84dBd84 c<c2c4)+c2)+c4c2c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2)*c4c2)*c4c2)*c4c2)*c4)-c2c4c2)/c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4
+c2)*c4c2)*c4c2)*c4c2c4c2),c4c2(c4c2)/c4c2)*c4c2), 4.0)+.)+0.0.)*0.)*0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.
+)*0.)*0)-.0.)/0.)*0.)*0.)*0.0.),0.)*0.0.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.),0.(0.)/0.)*0.), -fwVeveP-*eveR-Zevb,
+-+evb2-bfhK -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+fa`,
+    "",
+    `
+,)M,)/ eaL--4c(80-,0,cD-*e4-,b40-+P,0-+0fmrD,fnaZ)*cD-*k(L eeD-**), ,)B,*)-,*)2 yz8etl,etl*)+p8dVdXb@(zm*),y{(J(l<),dX)+
+zkFzkHb@)-zm*zkHeszL(,etl*)-p8 ,(uH8.42(uNuH0D0*.*B,02,0-*(*2(m.m80,2,2(m.m,uF)*uH1*,)** 0),c8c6)GbPJb*)+c4,c6( ,)W -fr/
+cq8-+0etl,etkV0--etk@etk:JP-cJ8,0-S0-4Zb,--40-4deN-t*sL-beuL ,uH-.uZ-bUnH-,nR-d4 -*c4,c2-C -5`,
+  ],
+  [
+    `
+fa-af`,
+    "",
+    `
+,)M,)1 eaL--4c(@-,0,cD-*@b0LbX<X40-+80840,0qqD,q~Z)*@c(-+k(L eeD-**). ,)B,*)-,*)4 fog<*etk6oToRq,bJdJf<(zm*),y{()*bPc<b8
+f40cXH)+zk:zk<@(b4)+zm*zk<zjB(fof@etk6(d4l0@b4)*bJ ,(uH(40/**0@0*.*6*46)-0uNuL(m.m<2,0*.(m.m,(,uJuH42uFuH<)*uZ 0),c8c6):
+c4c2)9c8c6c4,c6c4 ,)Y -fr/cq8-+0-*0--etk<etk6etk<etk6-:82-*0--b(V-+TN-/1*-.4.,0-482-*0,0,.4-b20-X0-:0-7deN-t*sL-beuL ,uH
+--uV-bUnD-,nN-d4 -*c4,c2-C -5`,
+  ],
+  [
+    `
+ff-adlm`,
+    "",
+    `
+0)cG ku~D(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(
+,(,(,(,(,(,(,(,(,(,(,(,( ku~Df4f.f8f2f4f.f0f*f,eZf(eVeXeReTeNePeJeHeBeHeBe@e:e<e6e<e6e8e2e4e.e0e*e,dZe(dVdTdNdTdNdPdJdLd
+FdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcHcBcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c(bVc(bVbTbNbPbJbPbJbLbFbHbBbDb>b@b:b<b
+6b4b.b4b.b0b*b,Zb(VXRTNPJLFHBD>@:<6824 ,)cG fog<(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(f.(0(
+0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0(0( ,)9uHuF)*uHuFuHuF)4uHuF)VuHuF)*uHuFuHuF)4uHuF)D 0)cG 4)
+b7.)b7 -k}1eanH,eanFeanL,eanJeanP,eanNeanT,eanReanX,eanVeao(,eanZeao,,eao*eao0,eao.eao4,eao2eao8,eao6eao<,eao:eao@,eao>e
+aoD,eaoBeaoH,eaoFeaoL,eaoJeaoP,eaoNeaoT,eaoReaoX,eaoVeap(,eaoZeap,,eap*eap0,eap.eap4,eap2eap8,eap6eap<,eap:eap@,eap>eapD
+,eapBeapH,eapFeapL,eapJeapP,eapNeapT,eapReapX,eapVeaq(,eapZeaq,,eaq*eaq0,eaq.-bacN ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+fi`,
+    "",
+    `
+,)T,)S p,-*b408H-*b408bD,e<,c,,g0c8-/0,4-+L,T--d8,hXucDvs.(b,@(X(b,@(l((,(i<,d@,b,,e@,sn((,(iL--d0(,(d8,bH-+T, b~L0.(eHe
+F0.(eHeF0.0.)00.0.).0.0.)/ ,)3,)<,(*)0*),,*)+,)D,(*(,( fog<*-*(eva2eva0*-*(eva2yRwl:wl<wl:ww4ww2ww4ww2xbHxbFxbHxbFxgPxgN
+xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:woXwoVwoXwoVxgPxgN(xgPxgN(fog8fog6fog8fo
+g6fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>xgPxgNfog8,*0eva2(xg2fog<*0eva2(xg2fog<fog:fog8fog6fog<fog:fog8fog6xg4
+xg2xg4xg2fog@fog>fog@fog>xg4xg2xg4xg2fog@fog>fog@fog>fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg
+2fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog>fog@fog>(fog@fog>(xg4xg2xg4xg2xg4xg2(xg4xg2( ,(uHuFuH(uF(uHuFuH(uFv(uZv
+(uZuTuRuTuRuPuNuPuNuL*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6b6c8c6c8s8s6s8s6c6uXuVuXuVuLt.bBuLt.bBb4b2b4t<t:t<t:t<t:t<t:b2c8c6c8
+c6uLuJ)+uH(t:b2)*uH(t:b2c4c2c4c2c4c2c4s<s:s<s:c2d8d6d8r8r6r8r6d6c4c2c4c2dLdJdLdJdLdJdLqXqZr(qZr(qFqHqFqHqNqPqNdRdDdBdDdB
+dDdBdDdBdDdBdDdBd84dBd84r,r*r,r*r,r64r,r64 c<)-c2)-Tb<b:RTb<b:RTb<b:RTb<(c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*Tb<b:RTb<c2TR
+(c4c2)*c4c2)*c4c2)*c4c2)*TRc4)-c2).c4c2c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2),c
+4c2)*c4c2), 4)-.)-0.)*0.)*0.)*0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.),0)-.).0.0.),0.)*0.)*0.)*0.)*0.0.),0.)*0.
+)*0.)*0.0.),0.)*0.),0.)*0.), -fsS0-e+0-c:euz,-*euz.-bfg4 ,uHuB-LrT-,s*-e= -*c4c.-C -5`,
+  ],
+  [
+    `
+fo`,
+    "",
+    `
+,)V,)d.,)* p,-*P@080@-*P@080b<,D,e4-+c4,hL-/0,4,bP--d8,uk@vs.)b28P(@)*X)G8P(@)*l((,(i<(,(d@(,(b,(,(e@(,(sn((,(iL(,(,(,(,
+(,(d0(,(d8(,(bH(,(,(,(T(,(ue6(c@ f(c@h8--c,--c,--p<,b4-+bX,<-+cL,r80ruX,m4-?bs8tuZc>424e<b{RjP--c01*p@b80c(@0cPr80rv(m81
+3scJc>424e<eF0.0.42424242424242420.0.4242424242420.0.424242424242424rFr,qZr(qZr( ,).,*).,*)1,);*)*,);,)-*)-*(,)-,);+*),,
+*,)1,)**)**(,)*,)1.),,)T,)+*)+,). fog80.evyVevz((eva.eFpBevu40.evyVevz((eva.eFpBeJ(evyX(,)+eva.)*xg2xg4xg2xg4xg2xg4xg2xg
+4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog8fog6fog8fog6fog8fog6fog@fog>fog@fog>fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fo
+g@)+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>
+fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>fo
+g@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog
+@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fo
+g>(fog@fog>(fog@fog>fog8,(eva.)*xg2fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@
+fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fo
+g@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog8,(eva.)*xg2fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2xg4xg2xg4xg2xg4xg2fog<fo
+g:fog<fog:fog<fog:fog<fog:xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2
+xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog@fog>fog8fog6fog@fog>fog<fog:fog<fog:fog<fo
+g:fog<fog:fog<fog:(fog<fog:(fog<fog:(fog<fog:(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2(fog@fog>(fog@fog>(fog@
+fog>( uLuF(uL*uFuHuF(uHuF(uL*uFuHuF(uH(,)+,(*(*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6t8s6s8s6c6c8c6c8c6b4b2b4b2b4b2b4b2b4b2b4t<s
+6s8s6c6)+b8b6b4b2b@b>bXbVbPbNbHbFb8b6b4b2b@b>bXbVbPbNbHbFc8c6c8c6b<b:b<b:c4c2c4c2bDbBbDbBbPDc6bPDc6c(8c6c(8c6bH:b2bH:b2d
+,d*d,d*d4d2d4d2c(bZc(sHuF(dLdJdLdJdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>b<.b2b<.b2b<*b6b
+<*b6b<bHcZb<bHcZb<DbVb<DbVdDc.b:dDc.b:bHt,*,*,*t:b2(b8b6b4b2b@b>bXbVbPbNbHbFc8c6b<b:c4c2bDbBbPDc6c(8c6bH:b2d,d*d4d2c(sHu
+F(dLdJdDdBd(cZb@2b2b@.b6b@bDcZb@@bVdDc*b>b<.b2b<*b6b<bHcZb<DbVdDc.t8*,*,*t:t<s:c2c4s<s:c2c4s<s:s@s>s<s:s@s>s<r6r<r:r8r6r
+<r:r8r6r<r:r8r6r<r:r8s:s@s>s<s:s@s>s<qVdJdLqXqVdJdLqXqZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRqPr*dBdDr,r*dBdDr,r*r
+0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4dBc(8c6c(8c6c(8 c<).8bJR).c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c44*,c>c@c>c@c>c@c>c@c>c@c>c<c:c<c:c<c:c<c:c<c:c<c:c@c>c<c:c@c>
+c<c:c@c>c<c:c@c>c<c:c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>c<c:c@c>c<c:c@c>c<c:c4(4c>c<c:c@c>c<c:c@c>c<c:c@c>(c<c:(c@c>(c<c:(
+c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>(c<c:(c@c>c4)-c2c8(c6c8c6c8c6c8c6c8c6c8c6c8c6c
+8c6c8c6c8c6c8c6(c8c6(c8c6(c8c6c8c6c8c6)*c8c6c8c6c8c6c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6(c8c6)0c4c2c4c2),c4c2c4c
+2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2(c4c2)/c4c2c4c2),c4c2(c
+4c2)/c@c>(c<c:(c8c6( 4)0.)00.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0(*,.0.0.0.0.0.,*,*,*,*,*,*0.,*0.,*0.,*0.,*
+0.(,*(0.(,*(0.(,*(0.,*0.,*0.,*0)*.,*0.,*0.,*0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.0)-.)bE0.0.),0
+.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.(0.)/0.0.),0.(0.)/0.(,*), -fyC0-Oeuz,-*euz.-bfg4 ,uH-*uJ-f.
+ -*c4-+c:-2bLbF-8 -5`,
+  ],
+  [
+    `
+fr-ca`,
+    "kb-true",
+    `
+        -blbE -f0 -F -5`,
+  ],
+  [
+    `
+fy`,
+    "",
+    `
+,)< gTc@hLc@0j0-*o8,ss<,PgT-/  ,(,): wr()*wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(
+wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZ uL)*t:t<t:t<sRsTt.t0t.t0sRsTs6s8s6s8sFsHsFsHsZt(t6t8t6t8r*r,r*r,rFrHrFrHsJsLsJ c<c2c4c
+2),c4c2)*c4c2c4c2)*c4c2),c4c2)*c4c2)*c4c2)*c4c2)* 4.0.),0.)*0.0.)*0.),0.)*0.)*0.)*0.)* -blbE ,uHuB-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+gl`,
+    "",
+    `
+,(,)1 q,c@mBc@qD,tb,-- b~8)1 ,)+,)/ fog8),fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6 ,),c0c.c0c.dDdBdD
+dBe,e*e,e*dTdRdT c<c2c4c2c4c2)*c4c2)*c4c2)*c4c2)* 4.0.0.)*0.)*0.)*0.)* -fuEevo,evnZ-bfk[ -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+gu`,
+    "",
+    `
+,)* g{T-*  ,)* fog8(, uLuF( 0)* ,)* -fr/fp@,eqm4,eqm2-b7wR-e;f@-i-gx.-bgYbz@-bdxG ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+ha`,
+    "",
+    `
+,)-,)bX ~HLb,c,fvzTDfw{R)<d<)8,)=c<)0,)2boX)< gTc@hLc@0j0-*o8,ss<,PgT-/ue:c@o@,t0,slH-1i4tzVc@rP-/o,,sqT-1tuRoDt4slL1,i4
+tx>rT1+o0sqX1,tvZc@hLc@0j0-*o8,ss<,PgT-/ ,)/,):*(,)6*(,)5,)-.,)/*,).,)*.(,): wk<bDgTrLeu~T,eu~V)*xg>xg@xg>xg@xg>xg@xg>xg
+@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>fog@)*fog>fog@fog>fog@fog>fog@fo
+g>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD)*fogBfogDfogBfogDfogBfogD
+fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogB(fogDfogB(fogDfogB(fogDfogB(
+fogDfogB(fogDfogB(fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD(fogBfogDfogBfogDfogBfogDfogBfogD
+fogBfogDfogBfogDfogBfogDfogB(fogDfogB(fogDfogB(xg@)*xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg
+>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg>xg@xg> ,)0b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVb
+XbV)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBdPdNdPdNc(bZc(bZdDdBd
+DdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZ(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b4b2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ)*b4b2b
+4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbX c<)*0F(P24cBc8c6c8c6cDcBc8c6cDcBcDcBc8c6cDcBc8c6c8
+c6cDcBc8c6cDcBc8c6cDcBc8c6cDcBc8c6c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4
+c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6(c4c2)Rc@24c>c4c2c4c2c@c>c4c2c@c>c@c>c4c2c@c>c4c2c4c2c@c>c4c2c
+@c>c4c2c@c>c4c2c@c>c4c2 4)+.(,*,*),,*)*,*,*)*,*),,*)*,*)*,*)*,*)*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0
+.,*0.,*0.(,*(0.(,*(0.(,*)R,*,*),,*)*,*,*)*,*),,*)*,*)*,*)*,*)* -fr?HB-.ev{(evzR-4D>--evyDevy:-bI4.,0-cPevgDevg>-=eveXeve
+R-b/4.,0-bfh> -f0 -*c4-,c>-C -5`,
+  ],
+  [
+    `
+haw`,
+    "",
+    `
+,)eD f88A*b48@gT-/4-,4-+X-/4-,c0-1b(-0c0--bP1-dD,b,c@-,1,b0-+bP-3<0b<-1xTq~,bPXkP8c@-1b0-+c4-/c<1,eP-T1.bl,cm0c)*jqLDcp~
+,,hX,b|oPc@eo}<ev,c)Arm8cA+bHb<  ,).,)b8,)+*(,(*)7,)+*(,(.)+,(,)+*)+,(*(,)1*)*,(*)-,)1*)/,);*(,)..(,)-*)D0.)*0( fog8-*ev
+dNevdH-*.fog6fog8fog6fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xcLxcJxcLxc
+JxcLxcJxcLxcJfog8fog6fog8fog6fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog
+8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog
+<fog:fog<fog:fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJfog@fog
+>fog@fog>xcLxcJfog<fog:fog<fog:fog@fog>fog@fog>xcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(fog@fog>fog@fog>fog@fog>(fog@fog>(fog8f
+og6fog8fog6fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>xcLxcJxcLxcJfog8fog6fog8fog6f
+og@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>(fog@fog>(fogD),fogBfogDfogBfog8fog6(fog8fog6(fog8fog6(fog8fo
+g6(fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6(fog8fog6(fog<fog:fog<fog:fog<fog:(fog<fog:(fog@fog>(fog@fog>(fog@fog>(fog@fo
+g>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(xcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6f
+og8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog<fog:fog<fog:fog<fog:fog<fog
+:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fo
+g>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(xcLxcJxcLxcJxcLxcJ(xcLxcJ(x
+cLxcJ(xcLxcJ(xcLxcJ(wkHvfFfnbDfnlRfnlTfnlNfnlP(ev|Rev|TevtBevtDev|Rev|Tev|Rev|T(fogBfogDfogBfogD)DfnlRfnlTfnlNfnlP)+evkF
+wrFfn}4evu>eJ ,)/b8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbNb8b6b4b2b@b>bXbVbPbNb8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbNb8b
+6b4b2b@b>bXbVbPbNc8c6c8c6b<b:b<b:c(bZc(bZc4c2c4c2bDbBbDbBbXbVbXbVc8c6c8c6b<b:b<b:c4c2c4c2c(bZc8c6c8c6b<b:b<b:bTbRbTbRbXb
+Vc8c6b<b:bHbFbTbRc4c2d8d6d8d6d8d6bDbBbDbBbDbBbDbBbDbBbPDc6bPBb2bP2bBbP>b6c4c2c4c2c4,c6c4,c6d,d*d,d*d4d2d4d2d,d*d,d*d4d2d
+4d2d,d*d,d*d4d2d4d2d,d*d4d2c0c.c0c.bPDc6bPDc6bX<c6bX<c6c(bZc(bZc(8c6c(8c6),c@c>bPbNc8Zb6c8Zb6c8b*b2c8b*b2dTdRdTdRe(dZe(d
+Zc0Nb:c0Nb:e(dZe(dZbPBb2bPBb2bXJb2bXJb2bX.bNbX.bNc8Zb6c8Zb6c8b*b2c8b*b2dHdFe(dZdTdRbXJb2c8BbNdDdBdDdBd(cZd(cZbXbVbXbVb@2
+b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bVb@@bVdDc*b>dDc*b>d(cZd(cZdDdBdDdBdDdBdDdBd(cZd(cZb@2b2b@2b2b@.b6b@.b6b@bDcZb@bDcZb@@bV
+b@@bVdDc*b>dDc*b>d8c*b2d8c*b2d8bZb6d8bZb6d86cZd86cZd8b:bVd8b:bVd84dBd84dBdDdBd(cZd8c*b2d8bZb6d86cZd8b:bVd84dB)8bPbNbPbN)
+P c<)+c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)Bc4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2)*c4c2)*c4c2c4c2(c4c2(c4c2(c4c2(c4c2)*c4c2),c4
+c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2)*c4c2),c4c2),c4c2)*c4c2),0bP60bFXVXb0c2),c4c2),c4c2)*c4c2)*c4c2),c4c2)*c4
+c2),c4c2),c4c2),c4c2),c4c2),c4c2c4c2c4c2c4c2(c4c2(c4c2)*c4c2)*c4c2)*c4c2),c4c2),c4c2),c4c2),c4c2),c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2),c4c2),c4c2),c4c2),c4c2),c4c2),c4c2),c4c2),c4c2),c4c2),c4c2c4c2c4c2(c4c2(c4c2(c4c2(c4c2(0bHbF868b(Rb@.0.N(Z(b(*VX
+*Vb4(VXVXVXVXVXVXVXVXVXVXVXVXV,LJb@>@(02,0. 4)+.)*0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)B0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.
+)*0.0.)*0.)*0.)*0.0.0.0.0.0.0.)*0.0.)*0.)*0.0.(0.(0.(0.(0.)*0.),0.)*0.)*0.)*0.)*0.)*0.)*0.0.0.)*0.),0.),0.)*0.)-0.)-0.),
+0.),0.)*0.)*0.),0.)*0.),0.),0.),0.),0.),0.0.0.0.(0.(0.)*0.)*0.)*0.),0.),0.),0.),0.),0.)*0.)*0.)*0.)*0.),0.),0.),0.),0.),
+0.),0.),0.),0.),0.),0.0.0.(0.(0.(0.(0.)/0.0)-.(0.)*0.0(.0.0.0.0.0.0.0.0.0.0.0.0.(0.0),.0)* -fr1ev|H-*evdNxV-c(0-dXevdXev
+dN-Hs:s@-bfhN -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+he he-il`,
+    "",
+    `
+        -fr/ckL->cm6-rIbT-be{8 -f0 -F -5`,
+  ],
+  [
+    `
+hi`,
+    "",
+    `
+,)* f|8-*  ,)* fog8(, uLuF( 0)* ,)* -fr/e|X,eq~P,eq~N-nQgx.-bgYbz@-bdxG ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+hr`,
+    "",
+    `
+,)>,)T,)* u0,<,4,g,,c0,f<-0sq(,h0,txB)*,(H),0),<DL)*,H)*0)*<DfX)*c@)*j0,o4,sr(,dH-+t{Z(c@ b~0Te,beN,xJc@pD,o<bc>c@pD,o<v
+T(RTe,beJv2pHo<~ZpHo<vT(RTe,eVTe,e*)1bx*bx,buFbuHbuFbuH ,):,)+*).,)**(,)**).,(*,(*(,)7*)* fog<(*(4(4(,(:)*0)*,)*6fog:fog
+<fog:fogPfogNfogPfogNfog<*-*(0)*fogFfogHfogFfogHfogFfogL)*fogJfogLfogJfogLfogJfogP,>*-*0(fogFfogHfogFfogL(fogJfogLfogJfo
+gP,>fog:fog8fog6fog<fog:fog<fog:fog8fog6fog<fog:fogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogTfogRfogTfogRfogTfogR
+fogTfogRfog@)* ,);c0c.c0c.c(bZc(bZ)/b@b>b@b>bDbB)*b@b>b@b>bDbB)/b@b>bDbB(b@b>bDbB)*c0c.c0c.c0c.c0c.c0c.c0c.c0c.c0c.dPdNd
+PdNdDdBdDdBdDdBdDdBe,e*e,e*)* c<c2c4c2c4c2c4c2c4c2cD/*8/*8/*(c2)*c4c2)*c4)*4.0.0c>c8c6c8c6c@.0c>c8c6c8c6c4(c2)7c4c2c4c2c
+4c2).c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c@.c6 4.0.0.0.0.0+*0+*0+*0.)*0.)*0)+*,*,.,*,*0*,.,*,*0(.)70.0.0.).0.)*0.)*0.)*0.)*0.)
+*0+* -frJevzL,evzJ-1evz,,evz*-b[evr4evr.-Levo@evo:-bWevgTevgN-bLeva,eu~Z-b7i8-d*u:-c*m8-bfaX -f0 -*c4-,c>-C -5`,
+  ],
+  [
+    `
+hsb`,
+    "",
+    `
+,);,)bO u0,<,b(,cX,bL,D,bT,4,sw(,h0,txB);0b(,D)*L);0b(,D)*fX)*c@)*dP,eL,D,o4,b0,sk,-+eT,4,4,dH)*,)*,)*,)*cL, fDc@o@,t0,r
+<Te,rt8-1i4sc6)*RTe,b}Bc@o@,t0,r<Te,rt8-1i4sc6)*RTe,eVTe,eVTe,e*);RTe,eVTe,eVTe,eVTe,e*( ,)7,)+*(,)+*)*,)2*)/,)+*)*,)2*)
+-,)O fog<(*(0(0(,(,(0(*(>fog:fog<fog:fogPfogNfogPfogNfogD)*fogBfogDfogBfogDfogBfogDfogBfog<*,0fogBfogDfogBfogDfogBfogDfo
+gBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog@4,0*,:)*fogBfogDfogBfogDfogBfogDfogBfog<*,0fogBfogDfogBfog
+DfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog@4,0*,Bfog:fog8fog6fog<fog:fog<fog:fog8fog6fog<f
+og:fog@fog>fog@fog>fogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogLf
+ogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogXfogVfogTfogRfogXfogVfogXfogVfogTfogRfogXfogVfogXfogVfogTfogRfogXfogVfogXf
+ogVfogTfogRfogXfogVfog@fog>fog@fog> ,)8c0c.c0c.c(bZc(bZ)*b@b>b@b>bDbBbDbB)+c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)
+0b@b>b@b>bDbBbDbB)+c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*).c0c.c0c.c0c.c0c.c0c.c0c.c4c2c4c2c0c.c0c.c0c.c0c.dPdNdPd
+Nc0c.c0c.dTdRdTdRe(dZe(dZdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBe,e*e,e*e,e*e,e*e,e*e,e*dDdBdD c<c2c4c2c4c2c4c2
+c4c2c4c2c4c2c4c2c4c2)*c4c2)*c<*,c:c8c6c<c:c8c6c4)*0c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c8c6c4).c2c4c2)*c4c2)-c4c2)*c4c
+2)*c4c2)*c4c2)*c4c2)2c4c2c4c2c4c2).c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2).c4c2c4c2c4c
+2).c4c2)* 4.0.0.0.0.0.0.0.0.)*0.)*0*,.,*0.,*0)+.,*0.,*0.,*0.,*0.,*,*0)-+*,*)*,*)-,*)*,*)*,*)*,*)*,*)20.0.0.).0.)*0.)*0.)
+*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.0.).0.0.0.).0.)* -frJevzL,evzJ-?evy(evxV-Vevu@evu:-Qevr8evr2-c(evj8evj2-HevgTevgN-bLeva
+,,eva*-bfh: -f0 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+hu`,
+    "",
+    `
+,)9,)fE,)f0,)H q@@c(@g@,c<,hL-/g(,bhB)=,)54)<<)<0)<,(8)5,)<,)*<)=L)2,).4)2<)20)2,(8).,)2,)*<)2t,(,(d@(,(b,(,(e@(,(svP(,(
+,(,(,(,(gD(,(bH(,(,(,(T(,(ue.)=,)K4)<<)<0)<<)5,)<@)=L)2,)94)2<)20)2<).,)2@)2e.)=c@)2 g<c@rP-/o,,sqT-1tvVc@tH--tc@--tz:c@
+hLc@0j0-*o8,ss<,PgT-/ud*c@hLc@0j0-*o8,ss<,PgT-/ud*c@hLc@0j0-*o8,ss<,PgT-/sk24bwZc@tH--tc@--tz:c@hLc@0j0-*o8,ss<,PgT-/sk2
+4e<b|Vc@rP-/o,,sqT-1ttZrT1+o0sqX1,tt>tL1*tcD1*twVk00j4o@ss@PgX1+uaFk00j4o@ss@PgX1+uaFk00j4o@ss@PgX1+sk24buBtL1*tcD1*twVk
+00j4o@ss@PgX1+sk24e<bz>rT1+o0sqX1,r~.4242424242424242424242424242424242424242424byNb4b2v@v>vHvFvPvNvXvVbg,bg*tx(twZtx0tx
+.tx8tx6tx@tx>txHtv.b4b2t,t*t4t2t<t:tDtBbdLbdJtuHtuFtuPtuNtuXtuVtv,tv*tv4txFbLbJxPxNxXxVy,y*t{Ht{Ft{Pt{Nt{Xtz2BDtLtJtTtRu
+(tZu0u.be8be6tv4tv2tv<tv:tvDtvBtvLtvJtvTtv*bLbJv<v:vDvBvLvJty4ty2ty<ty:tyDtwRBDr8r6r@r>rHrFrPrNbbXbbVtsTtsRtt(tsZtt0tt.t
+t8tt6tt@tx:b<b:lDlBx8x6x@x>bhPbhNt{4t{2udXudVue,ue*ue4ue2ue<ubVb<b:lDlBlLlJuXuVbf<bf:txTtxRtyHtyFubDubBubLubJubTubRuc(ue
+*b(Zl0l.wXwVx,x*bh<bh:tzTtzRudDudBudLudJudTudRue(ubBb(Zl0l.l8l6uDuBbf(beZtx@tx>ty4ty2ub0ub.ub8ub6ub@ub>ubHudVTRl(kZwPwNw
+XwVbh4bh2tzLtzJud<ud:udDudBudLudJudTub:TRl(kZl0l.u<u:beTbeRtx8tx6ty,ty*ub(uaZub0ub.ub8ub6ub@udBDBwHwFwPwNwXwVtz@tz>tzHtz
+FtzPtx6DBu4u2u<u:uDuBtx,tx*tx4tx2tx<tzN<:kDkBw8w6w@w>bgPbgNtz4tz2ucXucVud,ud*ud4ud2ud<uaV<:kDkBkLkJtXtVbe<be:twTtwRtxHtx
+FuaDuaBuaLuaJuaTuaRub(ucZBDtLtJtTtRu(tZu0u.be8be6tv4tv2tv<tv:tvDtvBtvLtvJtvTtt:BDr8r6r@r>rHrFrPrNbbXbbVtsTtsRtt(tsZtt0tt
+.tt8tt6tt@tv2b4b2t,t*t4t2t<t:tDtBbdLbdJtuHtuFtuPtuNtuXtuVtv,tv*tv4tv.bLbJv<v:vDvBvLvJty4ty2ty<ty:tyDtwRBDr8r6r@r>rHrFrPr
+NbbXbbVtsTtsRtt(tsZtt0tt.tt8tt6tt@tuVb<b:lDlBlLlJuXuVbf<bf:txTtxRtyHtyFubDubBubLubJubTubRuc(ubFb(Zl0l.l8l6uDuBbf(beZtx@t
+x>ty4ty2ub0ub.ub8ub6ub@ub>ubHub>TRl(kZl0l.u<u:beTbeRtx8tx6ty,ty*ub(uaZub0ub.ub8ub6ub@ub*DBu4u2u<u:uDuBtx,tx*tx4tx2tx<tx6
+<:kDkBkLkJtXtVbe<be:twTtwRtxHtxFuaDuaBuaLuaJuaTuaRub(uaBBDr8r6r@r>rHrFrPrNbbXbbVtsTtsRtt(tsZtt0tt.tt8tt6tt@txFbLBb.bLtLv
+:bLtTvBbLu(vJbLu0vRbLbe8bfZbLtv4twVbLtv<tx*bLtvDtx2bLtvLtx:bLtvTtv*bLBb.bLr8sZbLr@t.bLrHt6bLrPt>bLbbXbdFbLtsTtuBbLtt(tuJ
+bLtt0tuRbLtt8tuZbLtt@tv.bLBb.bLr8sZbLr@t.bLrHt6bLrPt>bLbbXbdFbLtsTtuBbLtt(tuJbLtt0tuRbLtt8tuZbLtt@ ,)/,)1*(,)5,)-.(,)3*(
+,):*(,):*(,):*)+,)3*(,):*(,*(,)5,)-.,).,)*.,)-*,)1*,)1*,)1*)*,)-*,)1*(,*,).,)**)G,)+*)+,)+*,).,)*.,).,)*.,)-.,).,)**,)-.
+,).,)**,)0*,)1*,)0*,)1*,)0*,)1*,)-*,)-*,)0*,)1*,).,)*.,).,)*.,).,)*.,)-.,).,)**,)1*,)1*,)1*,)-*,)1*,).,)*.,).,)*.,).,)*.
+,).,)* fogP4242(4)*fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogPfogNfogPfogNfog8)*fog6fog8fog6fog8fog
+6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6(fog8fog6(fog8fog6(fog8
+fog6(fog8fog6(fog8fog6(fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog
+:fogD)*fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDf
+ogBfogDfogBfogDfogBfogDfogBfogDfogBfogH)*fogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfog
+HfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogL)*fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJf
+ogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogP(,)*fogRfogTf
+ogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogX)*fogVfogXfogVfogXfogVfogXfogVfog
+XfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh
+()*fogZfoh,)*foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh
+*foh,foh*(foh,foh*(foh,foh*(foh,foh*(foh,foh*(foh,foh*(fog8(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6
+(fog8fog6(fog8fog6(fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fogD(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog
+DfogBfogDfogBfogDfogBfogDfogBfogH(fogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogL(fogJf
+ogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogP(,(fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfo
+gRfogX(fogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh()*fogZfoh,(foh*foh,foh*foh,foh*fo
+h,foh*foh,foh*foh,foh*foh,foh*foh,foh*(foh,foh*(foh,foh*(foh(fogZfoh(fogZfoh(fogZfoh(fogZfogPfogNfogPfogNfogPfogNfogPfog
+Nfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogPfogNfogPfogNfogPfogNfogPfogNfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fog
+Zfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN(fogPfogN(fogPfogN(fogPfogN(foh(fogZfoh
+(fogZfoh(fogZfoh(fogZfoh(fogZ(foh(fogZ(foh(fogZ(foh(fogZ(fog8)+fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog
+6fog8(fog6(fog8(fog6(fog8(fog6(fog8)+fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6(fog8(fog6(fog8(
+fog6(fog<)+fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog
+@fog>(fog@fog>(fog@fog>(fog<)+fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>
+fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fogD)+fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD
+(fogBfogD)+fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogH)+fogFfogH(fogFfogH(
+fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH)+fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fo
+gFfogH(fogFfogH(fogFfogH(fogFfogL)+fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL)+fog
+JfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogT)+fogRfogT(fogRfogT(fogRfogT(fogRf
+ogT(fogRfogT(fogRfogT)+fogRfogT(fogRfogT(fogRfogT(fogRfogT(fogRfogT(fogRfogX)+fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfo
+gX(fogVfogX(fogVfogX(fogVfogX(fogVfogX)+fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX
+(fogVfoh,)+foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*(foh,(foh*(foh,(foh*(foh,)+foh*foh,(foh*fo
+h,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*(foh,(foh*(foh,(foh*(fog8)+fog6fog8(fog6fog8(fog6fog8(fog6fog8(fog6f
+og8(fog6fog8(fog6fog8(fog6(fog8(fog6(fog8(fog6(fog<)+fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog<(fog:fog@(fog>fog@fog>f
+og@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fogD)+fogBfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogD(fog
+BfogD(fogBfogD(fogBfogD(fogBfogD(fogBfogH)+fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFfogH(fogFf
+ogH(fogFfogL)+fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogL(fogJfogT)+fogRfogT(fogRfo
+gT(fogRfogT(fogRfogT(fogRfogT(fogRfogX)+fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX(fogVfogX
+(fogVfoh,)+foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*foh,(foh*(foh,(foh*(foh,(foh*(fog@)+fog>fog@(fog>fo
+g@(fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>(fog@(fog>(fog@(fog>(fog@)+fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>f
+og@(fog>fog@(fog>fog@(fog>(fog@(fog>(fog@(fog>(fog@)+fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>fog@(fog>
+(fog@(fog>(fog@(fog>( ,)+uH)+uFc8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b6c8c6c8c6)*b4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBdPdNdPdNc(bZc(b
+ZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZ)*b4b2b4b2c(bZc(bZbDbBbDbBb@b>b@b>dDdBdDdBe,e*e,e*)*b4b2b4b2bPbNb@b>b@b>bPbNc8c
+6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbV)*b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZb
+XbVbXbV)*b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbVuHuF)*b4b2b4b2c(bZc(bZbDbBbDbBb@b>b
+@b>dDdBdDdBe,e*e,e*)*b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbVuHuFb4b2)*b4b2b4b2b@b>b
+@b>c0c.c0c.bDbBbDbBdPdNdPdNc(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZ(b4b2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ
+(b4b2c(bZbDbBb@b>dDdBe,e*(b4b2bPbNb@b>c8c6c(bZbHbFb8b6dDdBd(cZbXbV(b4b2bPbNb@b>c8c6c(bZbHbFb8b6dDdBd(cZbXbV(b4b2bPbNb@b>
+c8c6c(bZbHbFb8b6dDdBd(cZbXbVuHuF(b4b2c(bZbDbBb@b>dDdBe,e*(b4b2bPbNb@b>c8c6c(bZbHbFb8b6dDdBd(cZbXbVuHuFb4b2(b4b2b@b>c0c.b
+DbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZc4s<s:c2c4s<s:c2d8r8r6d6d8r8r6d6d8r8r6d6d8r8r6d6c4s<s:c2c4s<s:c2dHr(qZdFdHr(qZdFe(qHqFdZe
+(qHqFdZdTqPqNdRdTqPqNdRdDr,r*dBdDr,r*dBd84r,r64dBd84r,r64dBdDr,r*dBdDr,r*dBd84r,r64dBd84r,r64dB)+b4b2(b@b>(c0c.(bDbB(dPd
+N(c(bZ(dDdB(b4PbZ(bD@bZ(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(bD@bZ(dDbBbZ)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*(b4b
+2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*(b4b2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ)+b
+4b2(b@b>(bPbN(c8c6(c(bZ(b8b6(dDdB(d(cZ(bXbV)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(b@b>(bPbN(c8c6(c(bZ
+(b8b6(dDdB(d(cZ(bXbV)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(b@b>(bPbN(c8c6(c(bZ(b8b6(dDdB(d(cZ(bXbV)+b
+4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*)+b4b2(b@b
+>(bPbN(c8c6(c(bZ(b8b6(dDdB(d(cZ(bXbV)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(d
+DdB(b4PbZ(bD@bZ(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(bD@bZ(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(
+bD@bZ(dDbBbZ)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*(b4b2b@b>c0c.bDbBdPdNc(bZdDdBb4PbZbD@bZdDbBbZ)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(
+b8b6(dDdB(d(cZ(bXbV)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXb
+V)+b4b2(c(bZ(bDbB(b@b>(dDdB(e,e*)+b4b2(bPbN(b@b>(c8c6(c(bZ(bHbF(b8b6(dDdB(d(cZ(bXbV)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(
+b4PbZ(bD@bZ(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(bD@bZ(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(bD@b
+Z(dDbBbZ)+b4b2(b@b>(c0c.(bDbB(dPdN(c(bZ(dDdB(b4PbZ(bD@bZ(dDbB c<(c2(c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c@.0c>c8c6c@c>
+c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>(c8c6(c@c>(c8c6(c@c>(c8c6(c@.0c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>
+c8c6c@.0c>c8c6c8c6c@c>c8c6c@c>c@c>c8c6c@c>c8c6c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@.0c>c8c6c8c6c@c>c8c6c@c>c@c>c8c6c@c>
+c8c6c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@.0c>c8c6c8c6c@c>c8c6c@c>c@c>c8c6c@c>c8c6c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c4
+(4.0c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@.0c>c8c6c8c6c@c>c8c6c@c>c@c>c8c6c@c>c8c6c8c6c@c>c8c6c@c>c8c6c@c>c8c6
+c@c>c8c6c4)*c2c@.0c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>c8c6c@c>(c8c6(c@c>(c8c6(c@c>(c8c6)d1c4c2c4c2),c4c2c4
+c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2(c4c2)/c4c2c4c2),c4c2(c4c2)/cD*,*c>cD*c>cD*c>cD*c>cD
+*c>cD*c>cD*c>cD*c>(cD*c>(cD*c>(c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:)*c<c:)*c<c:)*cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>
+c@(c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>(c@c>(c@c>(c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c8(c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6(c8c6(c8c
+6(cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(cD*,*c>cD*c>cD*c>
+cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c
+>cD*c>cD*c>c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>c<c:c<c:(c<c:(c<c:(c<c:
+(c<c:(c<c:(cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(cD*,*c>c
+D*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>(cD*c>(cD*c>(c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:)*c<c:)*c<c:)*c4c2c4c2(c4c2(c4
+c2(c4c2(c4c2(c4c2(c4c2(c4c2)*c4c2)*c4c2)*c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)Ac4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(
+c4c2(c4c2(c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4
+c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(
+c4c2(c4c2)*c4c2)*c4c2)*cD*,*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>cD*c>(cD*c>(cD*c>(c<c:c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c:(c<c
+:)*c<c:)*c<c:)*c4c2c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)*c4c2)*c4c2)* 4(.(0.0.0.)*0.)*0.)*0.)*0.)*0*,.,*0.,*0.,*0.,*0
+.,*0.,*0.,*0.(,*(0.(,*(0.(,*(0*,.,*0.,*0.,*0.,*0.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0
+.,*0.,*0.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0.,*0)**,.,*0.,*0.,*0.,*0.,*0.,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0
+.,*0)*.0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.(,*(0.(,*)d10.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.(0.)/0.0.),0.
+(0.)/0)+.0(.0(.0(.0(.0(.0(.0(.(0(.(0(.(,*,*(,*(,*(,*(,*(,*(,*(,*)*,*)*,*)*0)+.0(.0(.0(.0(.0(.0(.0.0.0.0.0.0.0.(0.(0.(,*,
+*(,*(,*(,*(,*(,*(,(*,*,*,*,*,*,*,*(,*(,*(0)+.0(.0(.0(.0(.0(.0(.0(.0(.,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(0)+.0(.0(.0(.0(.0(.
+0(.0(.0(.,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(0)+.0(.0(.0(.0(.0(.0(.0(.0(.,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(0)+.0(.0(.0(.0(.0(.
+,*,*(,*(,*(,*(,*(,*(0)+.0(.0(.0(.0(.0(.0(.0(.0(.,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(0)+.0(.0(.0(.0(.0(.0(.0(.(0(.(0(.(,*,*(,
+*(,*(,*(,*(,*(,*(,*)*,*)*,*)f,0)+.0(.0(.0(.0(.0(.0(.0(.(0(.(0(.(,*,*(,*(,*(,*(,*(,*(,*(,*)*,*)*,*)M -frJevzLevzF-1evz(,e
+vyZ-UevvHevvB-b-evr4evr.-Levo@evo:-9evn0evn*-bEevgXevgR-=evf8evf2-5eve8eve2-b(eva8eva2-bfh: ,uHuB-f. -*c4-,c>-C -5`,
+  ],
+  [
+    `
+hy`,
+    "",
+    `
+, dsT  0 yq@c( ,( 0c4 ,( -fr/ch@-QckB-qSd8-be{O -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+ig`,
+    "",
+    `
+,)5,)eN t{(,k4-+T,L-+T,ue.)88)O1*)<4)L,8)80b,)08)<1*)24);,8)00o4,bL,d<,d@,b,,e@,ss<--b{D)< fDc@o@,t0,slH-1i4t|2@b0T@b0n8
+,g,,n(,sj0--c,-1gD-1b(0saJbzFDbXDt@,s}D-+d0-1b0tzN0c80hLc@0j(-,o8,q8sb(-1<,L,gT-/si.b{2c@o@,t0,slH-1i4saBbxNoDt4slL1,i4t
+yN@b0n<g0n,sj41*c01,gH1,b(0saJbx.DtDs}H0d41,b0tx60k00j,0o@q8sb,1,@L,gX1+si.bxNoDt4slL1,i4saB)*c.(c0)/c.)-bx>DbXDt@,s}D-+
+d0-1b0 ,)-,)+*(,(*(,)6*)-,)I*),,)8*)+,)1*,)=*)*,)6*(,)/*)*,)9*)*,)0*(,),*,)3*(,)/*,)9*)+,)8 fogT(2(@)*foh*foh,foh*foh,fo
+h*foh,foh*foh4)*foh2foh4foh2fog8)*fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fo
+g8fog6fog8fog6fog8fog6fog8fog6fog<-*.-**fog>fog@fog>fogDfogBfogDfogBfog@fog>fog@fog>fog<fog:fog<fog:fog<fog:fog<fog:fog<
+fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfogD
+fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog@fog>fogDfogBfogH-**,(fogNfogPfogNfogLfogJfogLfogJfogLfogJfogLfog
+JfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogX,*,(fogZfoh(fogZfoh(fogZfog
+XfogVfogXfogVfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogT,fogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfo
+gXfogVfogXfogVfoh(fogZfoh(fogZfogXfogVfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh,,)*foh
+.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh4V(f
+og6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<-**fog>fogDfogBfog@fog>fog<fog:fog<fog:fog<fog:fog@fog>fo
+g@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog@fog>fogDfogBfogH-*(fogNfogLfogJfogLfogJfogPfog
+NfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogX,(fogZfoh(fogZfogXfogVfoh(fogZfoh(fogZfogT,fogVfogXfogVfogXfogVfogXfogVfogX
+fogVfoh(fogZfogXfogVfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh,,(foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.fo
+h0foh.foh4FfogFfogHfogFfogTfogRfogTfogRfoh4foh2foh4foh2foh,foh*foh,foh*foh4foh2foh4foh2foh,foh*foh,foh*fogTfogRfogTfogRf
+ogTfogRfogTfogRfogTfogRfogTfogRfogL,*,(fogNfogPfogNfogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogPf
+ogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN ,).b@b>b@b>d8d6d8d6)*d8d6d8d6)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNb
+PbNc0c.c0c.dXdVdXdVe,e*).b@b>b@b>b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBe,e*e,e*c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVb8b6b8b
+6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBe,e*bHbF)-b@b>b@b>b4b2b4b2c(bZc(bZb8b6b8b6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBbHbF),b4b2b4b
+2bPbNb@b>b@b>b@b>b@b>bPbNc8c6c8c6(b8b6b8b6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBc(bZc(bZbHbFbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbX
+bV)+b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)+b@b>b@b>bDbBc(bZdDdB
+e,e*c(bZdDdBbPbNc0c.dXdVb8b6b4b2bPbNc(bZdDdBe,e*bHbF)+b@b>b4b2c(bZb8b6b4b2bPbNc(bZdDdBbHbF)*b4b2bPbNb@b>b@b>c8c6(b8b6b4b
+2bPbNc(bZdDdBc(bZbHbFbHbFb8b6dDdBd(cZbXbV)*b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(c4c2c4c2c0c.c0c.c4c2c4c2d8d6d8d6d8d6d8d6c4c2
+c4c2dDdBdDdBe,e*e,e*dTdRdTdR),b@b>b@b>b4b2b4b2c(bZc(bZb8b6b8b6b4b2b4b2bPbNbPbNc(bZc(bZdDdBdDdBbH c<c2c4c2c4c2c4c2)*c4c2)
+*c4c2c4c2)*c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8)**)*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c
+8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c4c2c4,(*(,c6c4c2c8c6c4c2c8c6
+c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8(*(,c6c4c2c4c2c8c6c4c2c8c6c4c2c8c6c8c6c4c2c4,c6c4c2c8c6c4c2c8c6c4c2c8c
+6c4c2c8c6c4c2c8c6c4c2c4c2c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2
+c4c2c4c2)cDc4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c8(*(,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c
+6c4c2c8c6c4c2c4c2 4.0.0.0.)*0.)*0.0.)*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0)**)*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*
+0.,*0.,*0.,*0.,*0.,*,*,*0)**(,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0(*(,.,*,*0.,*0.,*0.0.,*0(.,*0.,*0.,*0.,*0.,*0.,*,*,*0.,*
+0.,*0.,*0.,*0(*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0.)cD0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0(*(,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.
+,*,* -fr?ev{Dev{>-b6evv@-*evvB-BevtHevtB-;evs0,evs.-WevoH-*evoJ-9evn@evn:-bEevh4evh.-KeveDeve>-bfi; -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+is`,
+    "",
+    `
+,)R,)cM oT4-*485+1*484-*485+1*4b@,pP,4,bP--d8,syT,b(,bo@vs.)+8(8(@)*@(8(H)+8(8(@)*@(8(kL)+,)+b@(,(bH(,(f0(,(d@)*,)*b,(,(
+e@)*,)*eL(,(si4)+,)+bP(,(,(,(b8(,(f8(,(,(,(,(,(d0)+,)+bP(,(b8(,(,)*,)*bH)*,)*,(,(T(,(4(,( b~0D0e4eVeXeVeXeVDe<eVeXeVeXeV
+D0e4eVeXeVeXeVDe<eVeXeVeXeVD0e4eVD0e4eVeXeVeXeVeXeVeXeVeXeVeXeVDe<eVDe<eVeXeVeXeVDe<eVDe<eVeXeVeXeVD0e4eVD0e4eVeXeVeXeVe
+XeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVD0e4eVD0e4eVeXeVeXeVeXeVeXeVDe<eVDe<eVDe<eVDe<eVeXeVeXeVeXeVeXeVeXeVeX ,)A,)7*)F,
+)bQ,)-*)+,)+*)+ fog8D0.:,.48(2,>D0.:,.48(2,evz:(evz@fogRfogTfogRfogTfogRfogTfogRfoh(fogZfoh(fogZfogTfogRfogTfogRfogXfogV
+fogXfogVfogXfogVfogXfogVfogHfogFfogHfogFfogLfogJfogLfogJfoh(JD0J0(,(,86,(,(>D0J0(,(,86,(,(>fog6fogTfogRfoh(fogZfog8fog6f
+og8fog6fogTfogRfoh(fogZfog8fog6fog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfogDfogBfogLfogJfogLfogJfogLfogJf
+ogLfogJfogHfogFfogXfogVfogHfogFfogHfogFfogXfogVfogHfogFfogLfogJfogLfogJfogLfogJfogLfogJfogHfogFfogXfogVfogHfogFfogHfogFf
+ogXfogVfogHfogFfog@fog>fog@fog>fog@fog>fog@fog>fog8fog6fogTfogRfoh(fogZfog8fog6fog8fog6fogTfogRfoh(fogZfog8fog6fog@fog>f
+og@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfogDfogBfogLfogJfogLfogJfogLfogJfogLfogJf
+ogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfog8fog6fogTfogRfoh(fogZfog8fog6fog8fog6fogTfogRfoh(fogZf
+og8fog6fog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogDfogBfogDfogBfogDfogBfogHfogFfogXfogVfogHfogFfogHfogFfogXfogVfogHfogFf
+ogHfogF(fogXfogV(fogHfogF(fogHfogF(fogXfogV(fogHfogF(fogLfogJfogLfogJfogLfogJfogLfogJfogLfogJ(fogLfogJ(fogLfogJ(fogLfogJ
+(fogPfogNfogPfogNfogPfogNfogPfogN ,uHuF).uHuF)*uHuF).uHuF(uH)*s6s8s6c6c8c6c8c6b4b2b4b2b4b2b4t<t:t<t:b2c8c6c8c6d8d6d8d6d8
+d6d8d6(uHuF)5uHuF)5c4s<s:c2c4c2c4c2c4s<s:c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2d8d6d8d6d8d6d8d6d8d6d
+8d6d8d6d8d6d8d6d8d6c4c2c4c2c4c2c4c2c4c2c4c2c0c.c0c.c0c.c0c.dLqXqVdJdLdJdLdJdLqXqVdJdLdJdLdJdTdRdTdRdTdRdTdRe(dZe(dZe(dZe
+(dZe(dZe(dZe(dZe(dZdHdFdHdFdHdFdHdFe(dZe(dZe(dZe(dZdTdRdTdRdTdRdTdRdDr,r*dBdDdBdDdBdDr,r*dBdDdBdDdBdDdBdDdBdDdBdDdBdDdBd
+DdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBd84dBd84dBd84dBd84dBd84dBd84dBdDdBdDdBdDdBdDdBd84dBd84dBd84dBd84dBdDdBdDdBdDdBdD c<)3
+c2)3c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)7c2)6c4c2c4c2c4c2c4c2)0c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2
+c4c2).c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2c4c2c4c2)0c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4
+c2c4c2c4c2c4c2)0c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2(c4c2(c4c2)2c4c2c4c2),c4c2(c4c2)/c4c2c4c2), 4)3.)30.0.)*0.)*0.)*0.
+)*0.)*0.)*0.)*0.)*0)7.)60.0.0.0.)00.0.),0.0.),0.0.),0.0.0.).0.0.),0.0.0.).0.0.),0.0.0.0.)00.0.),0.0.),0.0.),0.0.),0.0.),
+0.0.),0.0.0.0.)00.0.),0.0.),0.0.0.).0.(0.(0.)20.0.),0.(0.)/0.0.), -fr>ev{Hev{B-=evz(evyV-Kevw8evw2-XevsHevsB-bZevkPevkJ-
+c/evc4evc.-Deva,eu~Z-b.euzH-*euzJ-bfg4 ,uHuB-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+ja`,
+    "",
+    `
+,)n5,)o1,)d3 bay<,c@c(cDd(D,b@4X0<c@b0d<m40-bM4-*dT-[bbHjD-+rm(,0@-*b,bDM*c(8d,DHXc(d0c8b4LbkHbHcX@0bHbD4b<e,bHTnTf8c0<c
+84@8b0Hb(Db<e(b<c,b4c(iDq4ba08f4b8be,bPHTDT0fLbgLbLc(bPh@bPb@bLe<|TP,T0TiX,D04j(Pb(9*ePb4b<g0boLf0Hb{8<,g8b4b(bHd(,8d0c<
+p(bT,c<tTb}8f,,g0bT0E*e(04c@nTcj0g(}<X<8Hb<0c8dXqH<0zXPdTDLH0<g@s,DdPb8cPTs4Db8z08c<b4g4c(m(k4lDrDk4bo0c,e<k(@cDfTP{HDM*
+b4b08g,8@cp@,c4bg,cLvP,g<dDbnHb1*cLcT8cXm,Xf0t,s@pTd,o0jHTclTLm(lT4dHi0X8DhDcH@b,8mDdX8o,4b@t<dLDf<P4Pc8ba<baPdL,bHM*d<8
+b8<b(c,b0HeDb@b}uPj0f0b(j@<dc8-bQ4-+0-10-T4-F8--4--4--4-*8-.0-.cnpXczm8,4,0-10--484-+4-+<5*-*H,jzmN)*,)*,)*,)*,)*,)*,)*,
+)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,
+)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,(,)*,)*,)*T)*,)
+*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)
+*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)
+*,(,)*,)*,)*,)*,)*,)*,)*sX)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*eoyT)*,)*,)*,)*,)*,)*,)*,)*,)*,)*0)*,)*,)*,)*,)
+*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,(
+eqcZ)*<)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*4)*0)*0)*D)-4)-4)-4)-4)-d8)*<)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*4)*0)*0)*D)-4)
+-4)-4)-4)-bD)*,)*,)*,)* bb|8,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h
+4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h
+4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h
+4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,*,h4h6,h4h6,h4(-*.-*.-*.-*.-*.-*.-*.-*.-*
+.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*
+.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-**,.-*.-*.-*.-*.-*.-*.
+-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.
+-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-**,hN86<:hHhF86<:hHhF86<:hHhF
+86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhB4286hDhF
+86<:hHhB4286hDhF86<:hHhB4286hDhF86<:hHhB4286hDhF86<:hHhB4286hDhFhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJ
+hPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJ
+hPhNhHhFhLhJhPhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJ
+hPhJhDhBhHhFhLhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhP ,)7,*)2,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*)=
+,*(,)+*,(*)l(0),.(-**(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*0,.*,*-*+*,*-*+*,*0,.*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+
+*,*(,*-*+*,*-*+*,*-*+*,*(,*(,*(,*(,*(,*-**(,+*,*-**(,+*,*-**(,+*,*-**(,+*,*-**(,+*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*
+(,*(,*(,*(,*(,*(,*(,*(,*(,(,+*,*(,*)*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,(-*2(,)*,.(,)*,.(,(-*2(,)*,.(,)*,.(,)*,.(,)*,.(,)*,.
+(,)*,.(,)*,.(,)*,.(,*(,)*,.(,)*,.(,)*,.(,*(,*(,*(,*(,*(,)*,*(,.(,)*,*(,.(,)*,*(,.(,)*,*(,.(,)*,*(,.(,*(,*(,*(,*(,*(,*(,*
+(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,)*,.(,*(,)*,*(,*(,*(,.(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(
+,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(
+,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,(,*-*.(,*(,*-*.(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*)*,*-*
+.(,*(,*-*.(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(, fpa8(d:U*H0-+4,4-*fo~>boz40d2(,(,(0
+(,(,(box>boxD(boxBboxH(boxFboxL(boxJboxP(boxNboxT(boxRboxX(boxVboy((boxZboy,(boy*boy0(boy.boy4(boy2boy8(boy6boy<)*boy:bo
+y@(boy>boyD(boyBboyH--(boyZboz(boyZboz,(boz*boz,boz*boz0(boz.boz0boz.boz4(boz2boz4boz2boz8(boz6boz8boz6boz<--(0(0(-.(,0-
+*dNbox.box@4cTbo{Bbo{Hbo{Fbo{Pbo{Nbo{Tbo{Ruy,(uy*boxPP~*,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<bFeab8b|b6guXbuk8bumVbun4j8d6b2c
+0g.l4cVf@,nZc4lTe2gJl(h6b0gJ4b*mLb,e.8d@@,iVj(-*f*e4X-+pFgHj,n.k,d0pFpL,d.iRdJmTjBk(c@kZf0b.dVl(,c*:eVb,d*bFdJoPjNb4Rj@,
+l>lDm>DVj4k.Zk@e<c:c@-+kRdJoH-*jRjXkRc8d:m(,f6bVh6jPeT,gNc@g2kHo6kLBlRb@c8c@jT,f2b2c,hVhDeTk.bHi6j(6c0g,,fBl6b8i(h*,Nc**
+b00g,g<e2fVeTcPg8h*<gBcVlH>PfJc:D@c*dFk<i6g(j(fRgNdBq4dRiBm@m:m@hJd6b::f.hT,bNc*cHl8,oNfHg.d2sHkFgFc0f<b@i8,r>d@XcD8,b.,
+c8e4dBLi6gHe0bNgX,sBhLd@bPlRrD,s2lDi.hP:e:Nc.gHg>*oP-+r2<h,jT,i>bLm*bDr<,jVfVeHd4i,,f:f@qZdXhH0i6@foeVq0l(tt,tsZ6kZ@,jTc
+b(dcBbRj(yPtxP-1uy.>db0-*c|6zLve0b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlVk4k.bc<b{2b{(ulHb,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,
+bTL8LDwlNcl8cl2cl<cyJuH,|Vbow8dR-*0,c<1*bJb:-*0-H1*-.<vRjF,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<xm20rs:df:dfDrs8bXqkRbtB0*0cb@
+d8fjz8b,B@c0d2c(<BbBb,b2bPbJcH@c6.b@N0bTbVb(,bVb@4c*DcLfn|2fnzLfnzF*fnyTfnyN*fn{0fn{**fny0fny**fnz<fnz6fnz(Neae.)+bowZbo
+x()-bowZbox((,)+box*box,)-box*box,(,)+box.box0)-box.box0(0)+box6box8)-box6box8(,)+box:box<)-box:box<(,)+box>box@>@box>bo
+x@box>box@box>box@box>(box@box>box(D)+boxBboxD>@boxBboxD(boxBboxDboxBboxDboxBbox,D)+boxFboxH>@boxFboxH(boxFboxHboxFboxHb
+oxFbox0D)+boxJboxL:<boxJboxLboxJboxLboxJboxLboxJ(boxLboxJbox8@)+boxNboxP:<boxNboxP(boxNboxPboxNboxPboxNbox<@)+boxRboxTRT
+boxRboxT(boxRboxTboxRboxTboxRbox(X)+boxVboxXRTboxVboxX(boxVboxXboxVboxXboxVbox,X)+boxZboy(RTboxZboy((boxZboy(boxZboy(box
+Zbox0X)+boy*boy,NPboy*boy,(boy*boy,boy*boy,boy*box8T)+boy.boy0NPboy.boy0(boy.boy0boy.boy0boy.box<T)+boy2boy4b2b4boy2boy4
+(boy2boy4boy2boy4boy2box(b8)+boy6boy8b2b4boy6boy8(boy6boy8boy6boy8boy6box,b8)+boy:boy<b2b4)+boy:boy<b2b4boy:boy<(boy:boy
+<boy:boy<boy:box0b8)+boy>boy@b.b0boy>boy@(boy>boy@boy>boy@boy>box8b4)+boyBboyDb.b0boyBboyD(boyBboyDboyBboyDboyBbox<b4)+b
+oyFboyHbFbL)+boyJboyLbFbL)+boyNboyPbFbL)+boyRboyTbBbH)+boyVboyXbBbH)+boyZboz(bZc(boyZboz((boyZboz(boyZboz(boyZbox(c(boyZ
+boz((boyZboz(boyZboz(boyZbox(c,)+boz*boz,bZc(boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz,boz*box,c,)+boz
+.boz0bZc(boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c,)+boz2boz4bVbXboz2boz4(boz2boz4boz2boz4bo
+z2box8bXboz2boz4(boz2boz4boz2boz4boz2box8c()+boz6boz8bVbXboz6boz8(boz6boz8boz6boz8boz6box<bXboz6boz8(boz6boz8boz6boz8boz
+6box<c()+boz:boz<c:c@)+boz>boz@c:c@)+bozBbozDc:c@)+bozFbozHc6c<)+bozJbozLc6c<)+bozNbozPcNcP)+bozNbozPcNcX)+bozVbozXcNcP)
++bozVbozXcNcX)+bo{*bo{,cJcL)+bo{*bo{,cJcP)+bo{.bo{0d.d4)+bo{2bo{4d.d4)+bo{6bo{8d.d4)+bo{:bo{<d*d0)+bo{>bo{@d*d0)+bo{Bbo{
+DdBdD)+bo{Bbo{DdBdH)+bo{Fbo{HdBdL)+bo{Nbo{Pd>dD)+bo{Rbo{Td>dD)+bo{Vbox0box.box0(box.box0box.box0box.box08)+box>box@>L)+b
+oxJboxL:6)-bowZbox()-bowZbox,)-box*box,)-box*box0)-box.box0)-box.box8)-box6box8)-box6box<)-box:box<)-box:box@>@)+box>box
+@box>box(@box>box@box>box@box>box@box>(boxD>@)+boxBboxDboxBbox,@boxBboxD(boxBboxDboxBboxH>@)+boxFboxHboxFbox0@boxFboxH(b
+oxFboxHboxFboxL:<)+boxJboxLboxJbox8<boxJboxLboxJboxLboxJboxLboxJ(boxP:<)+boxNboxPboxNbox<<boxNboxP(boxNboxPboxNboxTRT)+b
+oxRboxTboxRbox(TboxRboxT(boxRboxTboxRboxXRT)+boxVboxXboxVbox,TboxVboxX(boxVboxXboxVboy(RT)+boxZboy(boxZbox0TboxZboy((box
+Zboy(boxZboy,NP)+boy*boy,boy*box8Pboy*boy,(boy*boy,boy*boy0NP)+boy.boy0boy.box<Pboy.boy0(boy.boy0boy.boy4b2b4)+boy2boy4b
+oy2box(b4boy2boy4(boy2boy4boy2boy8b2b4)+boy6boy8boy6box,b4boy6boy8(boy6boy8boy6boy<b2b4)+boy:boy<b2b4)+boy:boy<boy:box0b
+4boy:boy<(boy:boy<boy:boy@b.b0)+boy>boy@boy>box8b0boy>boy@(boy>boy@boy>boyDb.b0)+boyBboyDboyBbox<b0boyBboyD(boyBboyDboyB
+boyHbFbH)+boyFboyLbFbH)+boyJboyPbFbH)+boyNboyTbBbD)+boyRboyXbBbD)+boyVboz(bZc()+boyZboz(boyZbox(c(boyZboz((boyZboz(boyZb
+oz(boyZbox(c(boyZboz((boyZboz(boyZboz,bZc()+boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,boz*bo
+z0bZc()+boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz4bVbX)+boz2boz4boz2box8bXboz2boz4(b
+oz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz8bVbX)+boz6boz8boz6box<bXboz6boz8(boz6boz8boz6boz8boz6box<bXboz6boz8(bo
+z6boz8boz6boz<c:c<)+boz:boz@c:c<)+boz>bozDc:c<)+bozBbozHc6c8)+bozFbozLc6c8)+bozJbozPcNcP)+bozNbozPcNcP)+bozNbozXcNcP)+bo
+zVbozXcNcP)+bozVbo{,cJcL)+bo{*bo{,cJcL)+bo{*bo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{8d.d0)+bo{6bo{<d*d,)+bo{:bo{@d*d,)+bo{>bo{DdB
+dD)+bo{Bbo{DdBdD)+bo{Bbo{HdBdD)+bo{Fbo{Pd>d@)+bo{Nbo{Td>d@)+bo{Rbo{X)+bo{Vbox0box.box0(box.box0(box.box0box.box@>@)+box>
+boxL:<)+boxJbo{Dbo{Bbox(dDbo{Bbo{D(bo{Bbo{Dbo{Bbo{Hbo{Fbox,dDbo{Fbo{H(bo{Fbo{Hbo{Fbo{Pbo{Nbox8d@bo{Nbo{P(bo{Nbo{Pbo{Nbo{
+Tbo{Rbox<d@bo{Rbo{T(bo{Rbo{Tbo{RboxH>@)+boxFboxXRT)+boxVboy(RT)+boxZboyDb.b0)+boyBboyPbFbH)+boyNboz(bZc()+boyZboz,bZc()+
+boz*boz0bZc()+boz.boz4bVbX)+boz2boz8bVbX)+boz6bozDc:c<)+bozBbo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{8d.d0)+bo{6bo{<d*d,)+bo{:bo{@
+d*d,)+bo{>bo{Td>d@)+bo{Rbox()-bowZbox,)-box*box0)-box.box8)-box6box<)-box:bozPcNcP)+bozNbozXcNcP)+bozVbo{,cJcL)+bo{*boy<
+b2b4)+boy:box()-bowZbox,)-box*box0)-box.box8)-box6box<)-box:box@>@)+box>boxD>@)+boxBboxH>@)+boxFboxL:<)+boxJboxP:<)+boxN
+boxTRT)+boxRboxXRT)+boxVboy(RT)+boxZboy,NP)+boy*boy0NP)+boy.boy4b2b4)+boy2boy8b2b4)+boy6boy<b2b4)+boy:boy@b.b0)+boy>boyD
+b.b0)+boyBboyHbFbH)+boyFboyLbFbH)+boyJboyPbFbH)+boyNboyTbBbD)+boyRboyXbBbD)+boyVboz(bZc()+boyZboz,bZc()+boz*boz0bZc()+bo
+z.boz4bVbX)+boz2boz8bVbX)+boz6boz<c:c<)+boz:boz@c:c<)+boz>bozDc:c<)+bozBbozHc6c8)+bozFbozLc6c8)+bozJbozPcNcP)+bozNbozXcN
+cP)+bozVbo{,cJcL)+bo{*bo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{8d.d0)+bo{6bo{<d*d,)+bo{:bo{@d*d,)+bo{>bo{DdBdD)+bo{Bbo{X)+bo{Vbox0
+box.box0(box.box0box.box0box.box08box>box@box>box@box>box@box>(box@box>box(DboxBboxD(boxBboxDboxBboxDboxBbox,DboxFboxH(b
+oxFboxHboxFboxHboxFbox0DboxJboxLboxJboxLboxJboxLboxJ(boxLboxJbox8@boxNboxP(boxNboxPboxNboxPboxNbox<@boxRboxT(boxRboxTbox
+RboxTboxRbox(XboxVboxX(boxVboxXboxVboxXboxVbox,XboxZboy((boxZboy(boxZboy(boxZbox0Xboy*boy,(boy*boy,boy*boy,boy*box8Tboy.
+boy0(boy.boy0boy.boy0boy.box<Tboy2boy4(boy2boy4boy2boy4boy2box(b8boy6boy8(boy6boy8boy6boy8boy6box,b8boy:boy<(boy:boy<boy
+:boy<boy:box0b8boy>boy@(boy>boy@boy>boy@boy>box8b4boyBboyD(boyBboyDboyBboyDboyBbox<bHboyZboz((boyZboz(boyZboz(boyZbox(c(
+boyZboz((boyZboz(boyZboz(boyZbox(c,boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz,boz*box,c,boz.boz0(boz.bo
+z0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c,boz2boz4(boz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz4boz2b
+ox8c(boz6boz8(boz6boz8boz6boz8boz6box<bXboz6boz8(boz6boz8boz6boz8boz6box<2box.box0(box.box0(box.box0box.box@box>box(@box
+>box@box>box@box>box@box>(boxDboxBbox,@boxBboxD(boxBboxDboxBboxHboxFbox0@boxFboxH(boxFboxHboxFboxLboxJbox8<boxJboxLboxJb
+oxLboxJboxLboxJ(boxPboxNbox<<boxNboxP(boxNboxPboxNboxTboxRbox(TboxRboxT(boxRboxTboxRboxXboxVbox,TboxVboxX(boxVboxXboxVbo
+y(boxZbox0TboxZboy((boxZboy(boxZboy,boy*box8Pboy*boy,(boy*boy,boy*boy0boy.box<Pboy.boy0(boy.boy0boy.boy4boy2box(b4boy2bo
+y4(boy2boy4boy2boy8boy6box,b4boy6boy8(boy6boy8boy6boy<boy:box0b4boy:boy<(boy:boy<boy:boy@boy>box8b0boy>boy@(boy>boy@boy>
+boyDboyBbox<b0boyBboyD(boyBboyDboyBboz(boyZbox(c(boyZboz((boyZboz(boyZboz(boyZbox(c(boyZboz((boyZboz(boyZboz,boz*box,c(b
+oz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz
+0boz.boz4boz2box8bXboz2boz4(boz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz8boz6box<bXboz6boz8(boz6boz8boz6boz8boz6bo
+x<bXboz6boz8(boz6boz8boz6bo{Dbo{Bbox(dDbo{Bbo{D(bo{Bbo{Dbo{Bbo{Hbo{Fbox,dDbo{Fbo{H(bo{Fbo{Hbo{Fbo{Pbo{Nbox8d@bo{Nbo{P(bo
+{Nbo{Pbo{Nbo{Tbo{Rbox<d@bo{Rbo{T(bo{Rbo{Tbo{R 0@B)6uHuF)3cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ)*cL
+cJ(cLcJ(cLcJ).cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN)>cLcJ)*cLcJcLcJcLcJcLcJ(cLcJuHuF)l=cLcJ)-cLcJ)-cLcJ)-cLcJ)-cL
+cJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)*cLcJcLcJcLcJcL(cJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*c
+LcJcLcJcLcJcL(cJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ
+),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)-cLcJ)*cLcJ(c
+LcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)*cLcJ(cLcJcLcJcLcJ(cPc
+N(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLc
+JcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ
+)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJcLcJ(cLcJcLcJcLcJ),cLcJ)-cLcJ)/cLcJ)-cLcJ)
+-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJcLcJ(cLcJcLcJcLcJcL(cJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJc
+LcJ)-cLcJcLcJ(cLcJcLcJcLcJcL(cJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(c
+LcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJcLcJ(
+cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(
+cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLc
+JcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)+cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJcLcJ(cLcJ(cLcJcLc
+JcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)+cLc
+JcLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLc
+J(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcL
+cJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcN
+cLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLc
+J(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cL
+cJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJc
+LcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPc
+NcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cL
+cJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcL 0(,)4*)**,*,*,*,*,)L*,)S*,*,*,)-*,).*(,)h+T)=42)*R)P*)0,
+)c.,bT)EbR)6L(Rc<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c
+<c:c<c6*c8c2c8c6c8c6(c4c2c8c6c8c6(c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c8c6c8
+c6(c4c2)**,)**,)*c4c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c8c6c8c6(c4c
+2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4
+c2(c4c2)*c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c
+2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c
+2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4
+c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c6c<c:c<c6*c8c
+2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4
+c2c4c2(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2)*c8c6(c8c6)*c4c6c<c:c<c6*c8c6c<c:c<
+c6*c8c6c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c
+<c6(c4c2c8c6c8c6(c4c2c8c6c8c6)*c4c2)*c4c2)*c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c8c6c8c6)*
+c4c2)**,)**,(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c8c6c8c6)*c4c2(c
+8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(
+c4c2*c8c6c<c:c<c6(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2(c4
+c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c
+4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4
+c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2*c8c6c<c:c<c6(c4c2c8c
+6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4
+c2*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2)*c4c2(c8c6(c8c6*c8c6c<c:c<c6*c8c6c<c:c<c6)*
+c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6,c0c.c0c.c0c2,c0c.c4c2c4c6,c0c.c4c2c4c6,c0c.c0c.c0c2,c0c.c
+0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.
+c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2(c4c2c8c6c8c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c
+6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c
+4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2
+c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c
+2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8
+c6(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(
+c4c2c8c6c8c6(c4c2c4c2)*c8c6(c8c6)*c4c2)*c4c2)*c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2)**,)**,)*c4c2(c8c6(c8c6)*c4c2(c
+4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6
+)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c
+4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c8c6(c8c6)*c4c2)*c4c2)*c4c2)*c4c2(c4
+c2(c4c2)*c4c2(c4c2(c4c2)*c4c2)**,)**,)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c
+4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2
+(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c
+4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6 ,):0.0.0.0.0)*.0(.0(.0(.0(.0(.0(.0(.0(.0(.
+0(.0(.(0(.0(.0(.0)..0.0(.0.0(.0.0(.0.0(.0.0),.0.0.0)-.0)-.)*0.0.0.0.)gG4-1V).0)A.)K0),.)00)bT.).0)..)b*0.0.(0.)/0.0.(0.)
+/0.0.(0.)/0.0.(0.)/0.0.(0.0.0.(0.0.)*0.)+0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.)*0.)+0.(0.0.(0.0.(0.)*0.(0.0.(0.
+0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.)00.0.(0.
+0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*
+0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.0.(0.0.0.(0.0.0.(
+0.0.0.(0.)/0.0.(0.)/0.0.(0.)/0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.)/0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.(0.)*0.)>0.0
+.0.)00.0.0.)00.0.0.)00.0.0.)00.0.0.(0.0.0.(0.(0.)*0.)+0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.)*0.)+0.0.0.(0.(0.(0
+.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.
+)10.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0
+.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.0.0.(0.0
+.0.(0.0.0.(0.0.0.)00.0.0.)00.0.0.)00.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.)00.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.(0.(0.(0.)
+80.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)c20.0.0.)b40.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.
+(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(
+0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0
+.0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0
+.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0
+.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.
+(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.
+(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)* -fg*dc~4bumXbuk6guVb|b8exm*-t>v
+kX-gBbrxLp@fg0eaPbwg@b{oZktHbw8ie:brnLkd6bb:h|VwkZcu4iwLg{N{x(bl*v|TbpfFo|Vmq0cv>gdNbrJbji<pzTxr*kHzt(bue6xj,klDbjr2c{Xd
+w4dcDbk,bjq<bpPblx*uw.d@fTgPq,fp@bxDoHeTbxTekHfTk,d}DckDgpLee(c8ehDdw8i(cfXcy@ybXrxVejLdDnkPckiZb8ho@bfy8nyXu{FbeaLcb|Bs
+t@~v,tiBicLo*wj<cfiFcig4cfk>dXbu4co(es(buk@bhw>rc4ds<onLbLf(bmPb}xJcf{8b~v:sgTnu(n{Tn|PcglBcel,baiJbinBbgl@bel8bntRuqF|F
+szDxb0um,b}iRfc2v}<boi,jm:bytFghNb{y4fjHqo:su8caa.bmDer,d{4fw8x(xDdv(pHeTgcPcjTdj8z|8sd6ep@bzLhn8bc|:g|8bcHbat@btvFbhiLb
+y<gx,bil>sqZby:erDz@{LccXc~PbbXc|@gXhs@byHbh<mPg(mPbjDki4dw,iTcgTjjTbw8jlXcabZlu0ftThoXbabJf{(fDfo8jTcn8cy4dkH{Xs8bpt<|y
+Bih0rj(dRcm8b}vFnyLul<bn|Vjm0e|(}ePwp>ikPbke8cjhJc{Dlb<ltTk|Lbcw8,cguBdl6iHbRi8dBcsTbc,bv8cm@bn(z,eP{f,qxF{HcTc~0biHboy0
+bi{:fl0bdp8bcyJbgTgn8e4d0kXkTc.c~PddPbqa>brmDc{Tj4fo0n{>broVk|Let@bx{(bhp*lsXw@dq0e}Dih4cmTsTcez6ckf@td6boo.bcPlDfp<zXfL
+kTf>bhTgXr@caTbrh8bqf6byHedHcn8ek4be8gu4enPem4lk(yXisDchtNuPfdDdqRfy0bh8du,g}@du8jt<k{Tdc(ca,ib@fz,bjv2bix,qfZblj2odX|dL
+jw8bzf*djDcbJjfLdoTbp(daX6dc<go<e|XbrPniDtkPqe6bs<bp0du<w@is(,b}v*k}0blb(,bp}:uv0pg:jPbp2bph4bjsByp>cr0jkDce@ivXs,tDtk<d
+~8fsDb{pNch|(cdcVr|@~<bjmXhtPcif6bf{,iv8llPbvDbxqNcbvLbqnZx{,}PgrFbhbNbmoHzdLckmVx,bvDin(icRv4b8jiXhe2cc<bn4bn,b4gHb~o@b
+|cJb}(mThXj,bu@bkHcd0kDp8b~4cP~LcePk,h>ew4bidD,bfzJdx0pTp4b{P~eP|uFs(btX}DfgLbeDbk8dl,dsPj4.cHrDbo8bm,tyVbo}Fez@he,~HsvH
+cn@zXxbNbbb8ln0hyXbl4jTbDgu<ckaBdr@bvXv0bgPbbLbpDsLw<bjHmPbh,dm4c~<bg6b(bcDbhXBbiXkkZlw@jTiPhu8dq<{d6{xXc|<zv>bgo@oXcgPr
+,bjPkXif@bePfcXckn2bp(n(hb(bx,f|@h8b}Tfl8giLctPdo,fyPhePctTw(bfh2}k4qw8b}l6>biLp~Lbt@}q4qiBopFbtiXcgmZgw8bda,ep,ilTb|a6e
+0n,ckgTcge:jTgf(b~tHbzrJelHbw0ei8e8j<c|@dd,gcLg<k(b~PdFo@u|:but0cgfZhc4bo<ejPb,fDjkLvrLdjHde<et0bb~Vjr0bdo8ckjN8,uD<},m8
+bge4bga.n<chuLcgv.iLl,bkXcj8dx@cf,c<x,dHc4ciHb|(ed8chLe~Xe@evDieDb(}Pcv8kbXcy@dc8bnP|Hcfk6ckHipPjcDcj4lj.jn4b{DbryLbsv2s
+a8bib.bz4dqLcdk4k}2k}8bqk.d@ht0e~(gLbpDcp<ef4zTd}8wHb~Ddu@n~(cf|*byj(ls0cjf6dd,qJ{zPu@ecDj}PkcTjoDb,PccvBnk4bcsXbmpZbcbH
+bgkJjn,bp}4e|<ccb2ydHbem8bq{Bb6gm0uh<moVbhgHglZsiBipVbciHwa>seNuhDud*bib(b{fB}DbncPdzPjb2nf8bv(bxl2bqe8no2bfu.w4be4u*dj@
+bqTyrPyj:bmTfmPdPxH|8b*g(bv(kHbe(|(bnHe{DgmLeqTctDk4kD|,mTdi(f0c}@cy8nTbcHcyDhs8fd4xi*lgHksTcdzJnk0b{(jp8bdzDbkdBue:ci|0
+bpb>cgTbmyL~y*~y0s{Rs{XckdF}4b>fH|LrTe0cu(bfXw(cj@dy4cl@hDy0lHev@{8hdXbkdDbjo:es,iTe}<ghZiy0hs8bv(bi4buTbi,c{8b|@b~Dbt<d
+yPcha2b~4c4jdLs@mw(kXbnmPbiwRiyXeh@zuDr}*jb,cbx>bl8dg8cgcXcdrFch8bm(b~}<b{}Rn(cvDcp<cdPfpPdz(jk,kgLg{2g,ctTyi(soBcyPdw4d
+n8byLgtH,ckn*kHdnPxTRey@e{<c8z<gwLbrDim4d}DqfX<|,e{0b}cRchdLcgzRt(f,j,2~<dDbb4cDg<oHcgl,cf~B2bf8bnPh<bp0bs(Pf,b~y<b|v*bL
+o8b4c0dPk,bd(zHbcLfPsXbl@w8g(tLl(p0k<}8cmPr8g,sHk<bnm@bgm>by(buXcp8f(cPk<jXbz<bZrD0q(h4rD}Heg0bPcvD}HnXde8s(zXw~VxuDbtPp
+4i|X-*ciFcfeFjDbb@bHdzPi|8kz8zjDc{,ne(chgVx(bv8ch,bau@ui4kp8bg,bio.du>qt,ljVsa*vLbzc(bjy6zvXbcaJbi|4cdcVgtDk8bbHbkLfn,bg
+Ldt<Jbx<kDeoHg{Lhd8~~LedFcgj:pPduD}LhcPb}f8b|v*iuTd~HgrXdnPqgLif<jrRbngJgl8d|HpwNJwDXcsDc|<bdDbv8dm@cq(ba<d}4cx0ccXcc4~p
+4|wNfg<bLbezTbvaFva(fu0ecTfsTf}Hb}wJd}8n~TvgH}i0ch~BeqXbykTbxsFo|@ut@bim:haXekR}k8bc~0cik2cl4bzPnkTbx,z0tHql8w0bx,teLbhw
+Nbpc,}k*bexFbjRqHia@giPbl<g(cd,dyLw|Pol0|}2bc}Dbtq>bl|<hm4duDbulJbulPci}>cuDcgi(bzb>dc@w,coDiaTbvPbi@gaPdc@gqTesPyXd|Dgr
+(boy>{(ec4yj2*j0fXcg4bo@>bqTceq@,cbm6.fDcbh(b~fJbq,ePbr,gHco(bxh4caaNjd4b@e0bmXbtj,bqb>bqbDbjo6fr@mPbdo0bafNdXc{4j4{{@bd
+w6pa0d@2fHm4sb0qs.icHchTbjz6ym:p@gTbmHiiTqPexLbn,cy8ea<c{,bkVep0ch0bbLcw,bem4-+xyFjrTbbb*bn|(bkXrt2pf8~x.ro4bpdJbvo@im0c
+ge>dgX~PbkDwPen<lw8o,f|8utTbnh:bgjTh|Vbhu*uaPxv0bdx6bf|@fyBde4z|<b~o:gpDbgt4beuZju,blkHbagJco(j{@c|Lbk8ik2iq(bz|Vcm,htDj
+wLhs(bn8|sHn@bl4od6beqVdePbrHpz:erDgjTb~|<btsRds0gg8zDf{Pgq,knLdgDmzTcirBck8n@giDgsHft(ruPvg8bzmFcp*o8cfy(b~jVbpHlu*op@b
+tPitTle,b@dmLbe0|Xb}4{aTxzBdeTba(chTcf,w@v8|8dLefTeaBb|xZm8br,cim<b{g:ceHe{@dz8bjHes4kkLqsPv,byq*eh0ci4prDboeT}~:bx6bbwZ
+vp8{y.brf(gt@bzs2k}LibPpg@db,gnPuqTcctFlz0fl,cxTb},b}XqHsDgzDfy0qcTqL|<fmLcas:ePnyLds8k4f}Lnb2|q@be@voZ{|Th0es8bteN}Xcgh
+<b|f>}Lt<bogPcm0b~}RkTboTg0dPq0wXi@bFwTcu,hTnPbhLi<b~p4b~nZPcgHLj@pHctH<h@qHbFchT<buu4bujJ{Lz,bg,d<cj(rDl,i8ckTbJfXd~Xbg
+(bj,q8kHoP{a4yzJboDt@cy,cyXpTt@ct(nHbe<ePbTf(bn4qPebTu8be,rTbmT~8hx0cla2bXf,csLuDej0lLo8ca4cx,cj8dpLcePRe}0es8cnLeu8ifVx
+p(fbTbm4bxgRbl0b{tPbrc*fc<ci@fh,l|Dbo<|l4tiZtj,vp2hiTbpd2kw.oPd:ejPef(bpTbHb~s4byw6br@cf@oLcd@qPdl(kDgkPn8bk,cc0oPdiTbad
+,zkZclTdoXrDs{P,nyRbmTebDikDckmFcs(fh<lTcu0vu4voNbcsPhqPe~@ff@bb,ygBn{@k~TfqNbu{VcuZbwpXbwcBcu(fvHewTbwz<bl}2gi@eyLc|0hk
+<gy0{HbvXHcjL~xFbd{Hbx{RjDhb0b{LbdiDhqXboo6dlHbjXxx,rj4bmRlq6wu>jjNbwf@ck~F}v@et4m~.rm:k0s4frPfeHqPbu4ct,gTr@iLb~4t:btaT
+bobZdw@bkjHbgh*fr4de(betBbl~XufDss>d8g0elTbgHmuHibNbncJr{Dgj8siXbs|Rcm,bdXda0kLbhXbtmTbc~Nb|Pcc@cb,j~Pq}PpyNn8te>bdiZok,
+sLo8biNbetDnw6{XnmXj~4vlZ~{<vs2bsx2b|Lbu<cDgy0k(bPbsPdyXdTb|<c}@cDd~4k0dBenRghPbsHf(jvZsdTbcHciXn<xLbs<{qTzz2cyTej8b|<|8
+ch0*b~0c.caDf|XcdyRct@v{(btL{|6ber(e|,cr<ej6bdu:brPdwDgcTc~XqBck,ie,co0*di@hDoTcsTqDf8hmHdw(jy@erVnvLciyFbk4be(c<dg2erPc
+u<j4vkXtn.wXhv.lw(d<b~<dDfNk(}(bbP}Lh~Bke,fTejXckX~x2bdnHbb(dlTcf4ba@dVceHcqPb,{<h0bcXck,ul0oa:jTc~Tcl<da8cdrBgl(h~,}k<c
+wLg}Pcr0bzx.p8bq(~Xlc8cn(dqLftXbn|Dn|FbzvBkm(bmmXbed:vfTbhaFbqh,bry*pq<hl>bTq8ha0c|Hbf{8b{tNijHbHqx,{lDbqk:cj@bhPgr(bzc<
+btiNxmXwh6bi~DdnPnHceyVhc4dl<bbxDbbe:bk<bhTpPba@y0edDe~(bh(qq(sHbh0ew4dt,c{De8fa,hyXcpRdr4cgh.cgh4bcf>tnLfw@fk0blx6bcTym
+Vbq4fg4gdPfDeTilPcsHduHtu@jbLbcrJyr<g|2bm|Rbqc@bolZ*dyBb{j0oVbrqBbe~0ba}.zlXsf4behRbso<bjz6bgwDbogZ}|Pbwp>ef8cfTbd,j{0u(
+cb<ep<ceDlDb|TguXcy8s0ceTb}Xo0fe8doThs4bw|*bnLfwXfqTx,df4bf@bp|Hsk6bvc:beg4bfgDb{wFbe4fgXfbPig<d{,ez,cj<ek0h},icHzyZgd:b
+hu<bcc.ii(jyTto.uThvTbfq>yu@bf{TckjRkl<d|PcmLc~@bmXbtfL,usJbu,f~Dbr,fx8bl{.feHcs8oo4}@hkLq}Hcip*n@dbTfkDb|Pd0iXpPe(fHi8b
+}(|,ddLmPgz0co8cuXbzHio<t8g<fd0ddDf0b{PoTebXlwPhkZhl,chgBoc@q}DntJes8gcPwi<gfLbuHbfxVrw6oeHs,bdv4dk4{p:xhXbswRnr0dvNfj4w
+q*{|XgcBbfa8jhZgdNsu@bhgRfgPuoFbh,b{Hbae,bafXcgfNbxwDkoLcirRnTy4bXbpHbut,bs}ZddLc}0ci(n4cXi,e(bi4bz8mLn4edDdgDkvH|Ho,d{H
+ds<gr4bbTct<bqLp,lTs0moHbo~.hkVo4r0h~(gv<ekHbchPkp2bdaJv}Vjj@ecXbhs@kHcaPb{hRftLccuTb~j:cbLncXpn0jf>u~(b}Hib@g},ckh6yjXd
+eDbmwXioFcaa:cj8djHdDbcXcl0c}Hb{jXbtt2ft8hk@mdPh{0ctDw0chTyb:bHbcjNkd8b|g8cbz.f}0ns6bb0iDd<cic8cfmZcu(8yPb},bg8p<c}(br4b
+h@c}0r@kHdTmfPh}2nPtNckDbd8pr.tj8dkHbx8T.bnPuLbhyBbntDz(n@dsLbe@sc4pw6bu4b@dw,biDbyTb}Pee>b~s6bx<~@df<dn4fb8cmXhiPjk4daL
+fl@ct4ks8b~Hbra:b{d,ced:kq0d(lwTbonXbfy*ceTcc4oiRf|HvmDbatNb{XutRbfcHplJldVb{qTwnVber.b~zLbmlZvz6fa4d|Dd|8geL||0do,gq4b}
+uNp{@bhy@bttZbsmLbywNcrBc|Xbo{,fbXye:kzNbmb4bhd>bmkLxrVii2~e:stLbddTgmHbgxJbpl@b~mVcrHbmuXbw|Fbuh@qyHwj2berJb{|(ckx>ckxD
+cbyFclXbv|0ccz2ir4ft<bhpLya.i|@iJzw:bft(psRbl*qiZbl@c}L|Pld8kdXbkbJob<oaNhxT}ZitXmv(mk8djXePr,ma8fk>cpBbfuFec4bvDbck<~yZ
+eqXhPf|8dy@{dFbcvDc}<zoLcjs:moXdq4qXbq0b{,nfXee>nk(cBms0bu8b{pJgo4ce(me,v(gv@boLw|@bpiNbpp0hvHe}Vhp:l~RbwFk~Dbp|>cr0z(nf
+DeiDehHbpc<bb{N~<e~8cw@jb(bf|*gy(cn8lrPeo@s~Pfw@ch}BbgeXdb6dbTejDev2otRku*babDkk2be4bgt4mbFbbv2hc8x|4icHcfsNblzPzjBvsXwo
+8gxDcbl6bo8bkx0nhHcbn6ckP~DmLb@iq@fiLbjDbtPec<bDezHmPbc0bjHiuLdd0dd<fxTou:bbw<bllBbeaLzPbqwFcw4my8bm,bxPlcLbn(bo~6dTu4ej
+Xeo@{XbbLblLe0eHco<bvh,bpcBht0bhn@bew:bew@~t>bg(bc0gyPccLbo0di8nv@,brrZqk0bh|2jvDdf4gv8du@ha8cuLhy8}l8btl*qb(bdrFcg|PeuF
+bvzZbab<b~8c{R~i:p8sn<fqTshLbfaFmq>qLbapHgi.svDbvtNbreLzcJcb8cf0fcTehHnhLbx@bv(bjx:eg,pmTdy(ih0oj4m:mp6b~DsuXccm:jf@fi<g
+rPcg0zl4h0ju,bok.nk8bc~*t<hk0bb(baTbh0ilRklHqTbl(cbDcq0fHtTf{<bosPbciVfnTjD}<hw@v(k0jLqnXjgBcat*rvHfxTuiHb{(z4j}HbqiJlnT
+bsgHydJvTbq}Bcv<ljDbjBhuHqc8hfDgn,nTynJmsBczTiz4zl.bab0bgn,cd|*byPbw@bz0h}0uLmi4ui.ba|Xj8i0vyDirH|t2|t8ckb:bs0fpTflPb|pL
+b{|Bhp@vu>brs@nt(uDjeH,cizRgkTzt,cfLbdg.bciTl|Dij2bhmNheDcchDbbx:ci,pePc4l(bz|BcpPf}XelHbtcPcb{NbntToqXbwjNks@g{HimDrp0f
+s,skVbeb:er4hy,rTd~0buiPbbi2guXbo}Zd6cpXba(deT|(ca<bf4*fLbk4ds0r(bqPbvsDbt~.e{(Tdj0gu8f|<b}Dbv(bb4vHby<bv@bbDbuLdzXcb8fd
+4drHqPcit6iXbnDbp0ec(b{PecTbp0,cc<dy4kPq,wTtw2bh}Lda0|HihP~Pg<fcHcsXb{|Jb}}4b~xFb}*cja4bg.bu}*cj8jj8etDcv<usLbyxNwbL~>qz
+RfoPen*mg0vz8bkc2bbsPp|Zr|8baeXejDcdi*bqPk|Hbh(ds4ttZrx8jw>bbb8xaNbpsDbpjFbqe0bp{6vtZ|Xcjw@bxvVd{0et0ba{DbzrJbk~8|sTcj{>
+ql(k~LqLts<bmj.qdHbpo4elLbb}F|e:yZbibTwd:ucHjoFgi4bev2bay<bba4bge:bbdNfc0uq4bd(bkqTilZf~4bqbZmqVk:g|.cij8cf}Zcf~,bglJwfT
+cj4i~0b}t*u~<db6y~Nt}4s|Tg<~pTbl:bu~Nex0wi@bgr:bsDcai@bj{>dr(gq0bz@d{4botRcivDblf:blf@btw.rmZcavHbxf2foTxbXn~<rcLbznVy~(
+bap(chf.dxZcv(cii4bkvFm|(peXbog:b{{0cgx2kgDz~LhlDd~4dxHheTblc6{eLnaXbpb.*j~0iiTss8drDbuv*exBckgDchkJyPgnPcrLb|<x8b{Tbw|(
+btm.fnPu2ey4,bz8dyHntDby,evLn~0nmRes,mw*vqXcky.s(baBbwlXee(hgTcbv>cjf@cb{*bz@cwHel,c@v,b|XbzXmTc{Tbj4ckTbljTbcy.bcy4}b:d
+vHkPec4bwPcgHca,ey<csXbskB|4hhXbh8v4qnDf(ql>p}PhbXbaP~k>y|Hrr0bl2bgjJoyTfx<ljPb|{Bec<igLlx8edLtt0k(daPbsgFbs(g},jr@~LjvL
+m4bjPqz@b<hxTd}Tm2brlBq~Tgz0il(}x6phT~wBwv<bd4er<bjDc|,d|Pv}Pxq>bcsPcj|BpbLdv<}s0bsi6dDbt@cdRc}Xil@ipXcl4enPeqXc|HbkHcgD
+cv,e|(hj@etXbePdq,bv@cacJbhx<bjzFczXrd,ffHdj@ce8mu,loLfz@fxLbt8bhhZyfFso(of0xi0cdo>hHh0bx0zDjh(cfTqt<fe0iwHnfTdm,h(c4ha8
+z8btu*ea<vs>p,zp<vlXbgsVbk@bdDll8bxPkgXbxTb{TdyPjvHcxHby{:cb|XbmwFezDze<baPhrPim4cbiFebHgHhaDbxTb4dn(bj8cy@r<ik4dt,n@fxD
+igTnrDbr6bco*goHqhDhfBbvcRds8brc4|p>~lTke:}hNfyPbrv<ci{B*chgPpkZefRjNzdZetTjc0h|Lbac.oh:@c,HcldXclcZcld,clcJbL0f@ckz@rmR
+bxlNbot0bay6ny>b0,ckx,ckwNb<5*c(*J06bHDb0b*c@b<gXd2d80>b2e4b<DLc2b:DcDcFbPb4bg,ba.Tb6P4NLNbD,f(b,bBbL:c>v6u0d8H4dBb.cHRf
+@8tmXtlR:Fb<6bLXb,c(bFe8.bP,bNb0c0HDHNTc(6bDF,c0+*@b(cH2D*civHciv*b@>Hb8bgc(bgaV,8bPcip(cinV*2D41*cin4cil:06H0cikTcik*.,
+.DPb08c(cifHwrRbpqF84cie(cicN@DX>c,4@<@c0RD,bPNc(b<20b4.c8H.eFdPPbxc<*bw~2,b8Bb0b(quDqsZ@4cau(cau>bD0HchhHchgB0~g@~g*4*c
+hfX,chdZb4<4chc4chb*@chaLclhReh@8bgJbi8cg}Dcg|*er4eq*:cg{<cgx6b0D*T,cguTcgsRbfb(wxTb|vZqm8jbPzmF><b(TeX4bB,b0b*HZVdPg,bZ
+bXdFb<@BcHbN<Nb,XNfLcRbLb>DbT8c>4bPc6c(.c1*,d0<bNb.*b(bRhXDcDbFc6d@bJb8,c::d0g8bRu.uXbDcJ4bX@b4dNDcTcBc@g,bFc(c*bTHb2g4c
+2c<bR*c8cFhT0xn8xp>06@eDBeJf8.cT>Pc,VNcHLT.b0><02X8D0ced<ceaZTL*A**5*=*.bbZbcDXb<,bLb><b0cPhXfBcZc8Pb0b(b@b.A*c84b(.,eTe
+FbLd(bL8i(hJfXbNcTqx4qzBRe<Xe@bVTbTe(dVVNc@bL.@D*b8NL>bDT*1*,ccmD,cckRXnn,nm.P,<DL~p,~mN6.b,.b(.H@2b8LcDik6gDie4bPbDe,V:
+0,gD>b*Tb>b8eLd<cJb>,d8He8eD0b(J:e,Vb04b>dT,b8*b8cHkNk0TXL0:bT8@,X<P848i{,izRcaiLcahRd<bLb080b<6c007*DLHD2bT0,A*b4b~w,b~
+v2b~v8cldBlp<@TP2>wZ{@0H<Dc,84csVcv8b4:@:b,BbHb<b@bD2Zq0q:dPP0g<fN6N4b,F+*f,@62d@D4c(2.d<:c,0bHeRe@8c(<H*@b}eXb}d2T8c4bH
+*FPd(,b@*2bHb,2b040d>fH,b|rPbnJbnPb|n2dT,Q**Db8>2,D*P,DH06b|e<b|dFb|dLb|cN@jD.b{x(b|b:@c(Hb@b0T@4dZb{}4b{xB,0b{x<b{v:b{v
+@b{u.b4*2b(.b<b>c@6*Db0PbHcDd4bNbDBbBv0sBd@fXgBJbXc*cLbJ>bL:bNd8dDbVd0b(bRbF6DbLc>cDcFd4*b:eLXi,iRbPbJbP:,:bHc.hPd.d,Zc:
+tNu@Lb6cLmHfNb.b2,LV@Lc8cVNc0,fTJbJ*cLR2b2HL<0eP8c6-*b4L:JTb6.NcDdP2c.dTbR@b2Dc(4d@.*eDeF:4Rb4{a4{a*c42c0LZbH.*1*bynHbym
+J8*Pb,8<L=*,4b5*b@8B8HbP@DRbD,4fDgZb8fX>bJbDeTfBbu8bu.bDb2.F<e.e8g8c64e0cR@bV@i8b:b0pXpNg(Fb*d8e*d@bB>bLbHfF.hPd4d*<c4bZ
+LcPdNh@c0d:b(b<b0yP{Zb4bRi4HDcZwHp:.b<8cBf4c4FV,Rc0bFe,Nzy0zyF,bxVby,Th0g*/*H@2d0Dd*e(*LbvzH,bvxZ*0nxPnvVb<*FU**cXPb8,bd
+uHbdrN@b0b@b44:4TPT.bvf4,bvd6biTbg>BFbhLbcZ,.bReLR<Fd,*D4,J4bHb@b<@;*b@b8dDFb4R.HVd,0b8sFt48buh0bufR0c,HPb8,blq0blpFb8JT
+J*b4bT0BP,d4bRe8d:b:cD*c,:c.eLe8eBe8e:e0dNd<>*<Xe*bHFcDcf4ca>d,c2bPb(c*c0j,lNdDPcTHc@b2c8bVL.bRbxPbtFf6f(bFc(hLl.b.l4e2e
+PdJfL8f6d8eRDb@b:j(e6b*d>Xf,d:bVb0e<0b2L.gZp8.c*c0ZbNd4b2e*eDe2c0d.dP2*cPbNh@6cHb60b<bFb4l}*l|Pb@cFHc.eHg.b(6>c8d4d(bY*c
+.|<|RBNc4iFkDdNd(d.c<HrPq>b2f@fZj@eBeXdFc,JXc2b2d:lP2b@c.c8,VymXyj.H*N:Be<Zb,fFf4c4c(Pyb0ybZc4HbmhPbmgZd8*kfTkf:bka4bj}J
+6XPT:LH8cP0D,H*b0b(2bDPH,H@6bqh,bqg.Hb0bqe@bqd*b,bD*b06bop(bolBb0bpz0bpy>P*f0Jb(XbPTb(bVc(c2bFTc8.eTd<c2bJc(b:bPdB4b(6c@
+bDbFb4ePyaXx~.Rb<:c:c0.c>:hPdLdFNc<c>e,Db{<b|Fk0c,Rg>b<c<dBb,cXb*b:c0bJZe,cBTb.bH8h(f(eVbBgPb>cBc*fDeVfLd*dBcPJbDd2u@uZc
+,fDf0b:dPb:c(bBb*bHb:c@,f2bLc4cJnXdBbaXbdJX@ePfJeLeVf(f>g8i.cXlXR.Hj<kJbBsPr:bD:cNe,4f<iFh@b2.4bHb(c.f@JbLbN4bX2b>eD0b6b
+Pb2b,b6cT*r6rD:DbXb,Vd8bXeLBcHg0g:X;*e<bBb<6e0Vd,2gPb.f8e*6bFPbHe0lDm:b8c@8e0c6<bDJT>c4X:b-*2@b0Hb,b<<*@4bk{Pbkz>bkzDbkz
+.HPb4d(b@XNb0b<8c4@bDBb84.b08c(.,c8.~sR~vXZb<>Dc<;*6c<bH,bioLbinBbX.U*2D*hPbFc,b><d@Lb2u(q2k@h>dZf(Hd,bJc@>bRc,bPDZDY*b(
+c4b8d0L@x*y<X<4D8.,b,*c8*0b40*b@.b@XLb0XL2*bHbRbPb064@0T.c4,cFd(*Zc(H4X.cTb*b0ZD64Nd,2Hb4P:dH,2<b6PF,c@06b4,b@-*0c,6TbD,
+.bP6b0<@-*2H<4bg}8bg|F9*4@<8P2@8c8I*,4b(b,X6b0=*0<ntDnr6b(*2dH:>D,RcT,bLcXb(4b.LcP*:cH2@c,.c,@X@2,.b@@b<<8b0b4b<b@@},{F{
+Xx2gLc>bTJc4b*d4b8N<d4R<LbF.H<d0:Rd0Jc0T*b0bD*cDcXJH;*.dX<b<bTb8bdb4bdaZ<TD,b=*c(<R0e@<bH,D*rZu8bP4BXcT:b<,b,bcqHbcpBb(<
+b0bXJP.c0e0d>Lc0*Vs}8s{R8<0H.H,4@08b(0bPb(:6e(c*,<bPZb,cPe8fJb0g:g8BePb2b0ZL,:0eH:Db:b0.b.Dbce,bck2gLeLJP4bVb8dXXDdXeJ*o
+Pl>DTc:8c8FbNeD84Rd<c>cXbXJbDFbVc4b,DLc>cDTXb4b(c,LNHJ@b8+*2b<8b*c,2c4>b,@{i0{fR9*<Db,6d8BRh,@c28b(Nb8fXc.FcLN@c6b@fTNb:
+bTb:c8dPVRb=*Nb:t(tJb(g<fJbVb8g(<D>c4Jb6cPdLbX.b.dXcVbJ0bPe8eLfB>8PV:HeHJBH:,d4b**c<*Hy6xToo(onRb,,4H6P,0b.bX4@4bLD-*4}y
+D}y**@P,b,,.bLb(<2D*DHb(*2b4b<8Xb6b,0koHknB,@b<*bHP4XDvlLvk6.D}e4}cJ,4@b4c46b86b,H8<0Xb4*.T=*|vP|v.0*bXFDbHbk~6bk~4ePPV8
+bVbL6bPT0dTb,>Xd0r{0r{BFbH.i.m02J,b,c8<0N0d@RxjRxkXhBg8c@D<b<><40Fb0H8b0:bNc4X0HbL,5*08,D5*Lc,0b0:bLcX*H2XH.@4,hFi,b,z|0
+z{>b<<c8Vc0b.f,06ZcH*DnTn.F.c*d,d2d@dJhL*c.c(*b,>bLRbF6b:,jLbHb4R4Vd*c@B4b*e8eZ0d8bNc<h@c<d*c2dH@d6dXfJe0b4cZb<c,bH.j6n0
+s4yVkLeZb8{Pv6ZVg0fVbDbVcFjn6jq<Pf.m<iZhL@c:e<Vb:c<Nb.<b4dZl4cFRcL,bDZN*bRhHcLRb2Bt<sFPf,cPc.LBc8g6ePDi8jRbHcRDb<fDb.bHb
+JbPb@I*JcPb8HBZ6Xb,bHbDbXwy4cleRbsn8bDb1*cPb4@,c:,d@BbH0bJbXbe(bg2dXLT4Z6bDd@V0F4FbLF8bBb8e(TF8bF8b.g4*bXd:0cXc2b8@bF>b4
+Dp,jR2c2e,c0b*4b4msHmv>bXb6bD*Rf04b6dX*b*F,BdZh(<*b@*bXD4bVc,X2bPH<DTbX2cLd:Hf(fRb4bT:c0bFLbFbPTbLb*b<,bP8,8c<L>FVPb<bX.
+Lf(d6D<,c04J:0c<fNhP.P.b(2A+uc(uaFD0b0Lb<b02T4Db85*,X8.Tc0Lb0c,>6c40HdTTc(JV0gHb.*NcL20f<Bb.b@,RHe@LRbTe0HR2XeHfR0bDbR2f
+H:b@g2fX>DLcLkdDkeB<b@bJd(T0*6X<*c@Vb(4b0M*b00@,48,U*.b(T0TrtDrrJb,rqLroVXL6<40LcFd(bha2bhcP2cHR,bBbPcTbZfX*Jf02,b,,D2b(
+.@pz0pyVkNkT0b,L<0bPd(g@62c0T6Nb0b2dL,V8c8X,Nd(,b*b0dXV:8c<2048FbTT6gJgXb*d(6PL@.*L*T.4@bDJb(8cPc6b<P@8c(Hd(*b.cPX:c42b,
+Zb446cJdDbXH.bP26bP3*b8b0@L4,D48T4b(cXb82H8o0nFb8V,c88XbBb8FRc0b<*8fNhT-+fRf0RbT4@b,DTe|0e|:bD:8*X>Xc0P08e80bks:bkrLe(b@
+Xc8.cHb40b40Pb4*c,.Bd@b(<>b8*@P4L0@M*0>d(B,e(c:bHbTbN6i8Bb:8c,c.iTjBX<iP>2HhVpLbJ.dTg0bFfHbJbBLFLbL:@f48c0b*bRiT6,bRcPeH
+,b82ZbFc(ZFc0fT>*b28LePRPd:dPDcDb*cD<06b@cjJck<H0@dJdH04.bXD4b80b,,Db(*bQ**.<c@bddJbdd0P*bL*0PD<2b<H@,bTb(46e8cJ0*0DbD>d
+,b,20cH2b(,.Djb8jaJjaPi}F2.8li.lk0fDg:dXbD1*b,:4.E*b<XU*8,T1*>HbTHL<Lb~eBb~eT@Tb<J<BXT8,bHb@.2bP,c8D0h}4hz*hz0}JgyBDH.d8
+2g0ZbFcD@bPbD6fLH08<*@T0bHcL*@d(0e(@bT08bLbBb8@6bH0c,,8b<6b4:@,>b8c84b@P,bHdH60:BdH,4,c(2Lc,NeZhPc8Xc(2.4:cLFbD6TH<*L8.T
+4b@b4bL80,b<e~Te~6,4b064@2H8b<c@=*4<evHeuZ-+@eu<,es2*b4.,PTd(dDb2b,<,cP,DXc@Pb2XL0,d8*0b2b(n,lN+*f8*RPB>0PF>f<dFcX*2b0d<
+bFbDFe(b8Dc44T<8cT*d.cP4e46t(t26f4fZ2g(.*H0d4,q~Fq}H*Ld4bP.e@g6Te0P<c0b<2>20XHVd(>dHb:D0c,d@5*bzPbyZD8T@,D46b(bv<btV<6@g
+wRg|H08DXH0*<T4PHD0biDbi2,bi4bgZ0bfpFbfqLb8b(c(bbD,~*bD2-*X,L.b@:8cDDvLcdg:pcLbd~Xyz:~kZ{z,~}F-.4--5*,@--0,0-/0-,0-.4-,1
+*4-+4,0-+0<--<--4-E0-+0-91*-,0-,1*8-*04,0,5+,4ck|Pck|>-*0-*5*0,0,0-2804,48-+D-+4-+4-.0-/1+-*4-*0-44,<-24-A4-*1,4-,0,4-,@
+1+D-90-,4,04-+4,0-*0,1*,1,-+1*,1*,4-01*-64-,4-/0,8-,0-*04,0,5*1+8-;4-*041*-*0--4,1,41*,4-+1*<D-/0,0-:0-*8-,4-+4-*1*-/0--
+0-,080-+0-/0-+0-.0-*0--8-A4-+<0--0-*0,0-*4,0-01*-*4-*0-*0-+1+-,4-<0-*1*-+80-+0-7081*-11*-80-30,0,4-,4H,<0ciyPciyF0--0,0-
+-0-/0-+41*,0-+0-*8-+0-*0-,4,4cit0cisR480,0-+0-10,081+,0-*@,8-.0-48,08-30-/8-+0-+5*,0,1*-+08-*4-+484-,0,0,0,0-.cieXcieN--
+404-,1*,0,D-44,0,ciaXciaB0-01*-+0,0-+8-/0-+8-.ch{Lch{2-21*-,0-68-*0-+40-5chv@chv6-*4-+0-/@-*0-,0-*0,1*-,1--+0-.0,04-+chp
+<chp.484-240-.1*-*5*,40-+04-/1*,0-+0,40-/0--0-+0,0--4-,4-*084,0-,8-+40-+1*-,0-1408,4-*0,0-,0-@1+-,0-+0-*040--8-,0-10--1*
+-/cgwTcgw6-004,1*-+0-+4,4,cgtPcgsR-*80-104-*cgr,cgqF<-41*4-,0,0<-.0cgn0cgmV<1*-*08-*0,0-B0-/1*-,408-*1*,0-*1*-+480-?04,0
+,4,0,4-+0-*9*0,8-50->4,5*-*4-*0-.0,0--04-.4-*1*-N41*-+4-+1*-*8-,0--0,4-*4-+0-V41*,4,08-28<-.D1*-,cfi,cfhV-Q40-30-,1*,0-*
+4-J1*-*4-.0,0-108,0-E0-,041+-00-01+-.0,0-70-*08-11*-60-,4,0-+0-00-21*-00-/0-/1*--0-*<-/0-*0--1*-.0-,1*,0-21*4-,4,0-*4-*4
+-+5*0-*4,1*-+0-240-+0-04,0-+1*-+0,0-*<-@0,1*,4-;0,0-,4--0-.0-308-,0-,0,0,0-;0,0,0-+0-,80-50,4,0-60,040-*1*,4-*4-80-*0-*0
+-*0,0-,0-+8,4-+0-+4-90,4-,40,<-*0-*0--1*-+0-/0,0-*0-+0-+1*-40-*0-20,0-10,0-+0-+4-04,0,0-*1*,1*-31,-,4-,04-,4-00ccsLccs2-
++084-70-+4-,1*ccp(ccoJ-/0,0-.@,4-,4-/0-.0,8-*0--<,0-+40-/1*,0,5*1*--0-+0-+0-*<-20-.0,0,1+-,1*,0-20-,0--1*,0-.0,1*-+5*-<0
+40-/404-00-+0-*1+-70-.0--1+,4-+0-*0-+0-E4-,0,4-+0,0-70-.0-*0-*1*-B0-80-.4-b,8,4--04,0-<4-01*,0,0-E4-404-60-20-41*-*1*,0-
+20-,0,1*-90,4car0caqV,<-*0-*8-+0,0--1+,0-*0,0-10-*0cam<cam*-*80-00,D0-*@-21*,<4-00,D0-00-*08-01*-,5*@-+4,0-+0-*04--0-*4-
+*84@,4,1*-*0-*0-.0-,0-+0-,0-30-280,<-+41*-*08-,41*-204-.4-00b~s,b~rV0-,0-+0--0-A0,4,0-;0--5*-+1*,8,40--0-40-80--4-08,04-
+,0-*40-@0-*0,0,0,L-*0,0--0-V41+-00-?0,0,0-*0,0-;1*,0-*4-60-30-+0-<1*-60,8-?0,1*--4-+0--4-+0-+4,0,0-.1+,0-*0,0-+4-+0-.4-1
+0-+0,8-,0-.0-21*4-+0,8-10,0,80-21*-140-20<-@<4,04--04-,0,0-+0-/81*-20-,0-.0-*1*-3<-4<-.4-.4,0,0-.40@-.4--0-,1+-*8,8,1*4-
++1*-*4,0,0-*84,0-.0-.80-.1*-.0-,04--1*-,0-10-*1*,0-+0-*40,1*-,0-.0,80-+1*-01*--0,D,04b{wDb{w2-3<-+b{uTb{uB-*04-48-.4-+4-
+/0-+0,0-10-/4-/<,0-,0,0-*0--0-+4-*0,0,1+-@80,4,08,4-*H-*1*-/0-;8,0-*40,1*,0-*4-+4<,D4-+1*-E04-+08-+1*4,4-*4,0,5*-=@0-*4-
+.8-01*-+1+,80-*4-J5+8-+40,04-*8-,0-+4-*1*-,0-94-*0-.0-.<,1*,4@-;1*,8,1*,41*,0,<@--0-*0-+0-60-*04,1*,4-00,1*40-*0-:0-*0,0
+-+0,L,0-=0,0-91*-*8--0-+@-249*-*1*-1408,0-/0-+4-*80-*0,0-+4,0-.8-*1*-,0--0,0,4,0-+0-00,0-+1*,09*-+4--byeDbydR,40-=4-+0-*
+0-*08-+0,D4D,9*,4-@<1*8--5*-+bxxHbxx6,0-+0-.0-,0-.0-80,0-*0-10,8-00,5*-+bxq<bxq20-+0-880,0-*0-*4,4-+0,0-+4,04,0-*1*,0-*@
+0D--4-,0-940,8,0-,40-*0-*4-,1*-,0-+0-,1*-*0-20-60--1*-*0,4-41*-*4-,1*-*0-*0-*0-H0-/0-51*-,0--1+-/0-C0-040-+0-*0-,4-*1*41
+*--0-84-+4,4-,0-+1*-*1*-4<4-+0,1*-.1+-*0,40-+0-G0--4-04--4-*0-7<0-+4-.0--0-/1+-*bvz4bvyN-/4-*4,0-90,0--0-,5*-74-01*-*1*4
+-3bvqHbvq>,4-+1*--1*-*0-+40bvo,bvnV-/0-,1*-,0<-.4,0--0-+0-*1*--0-*<,4-,0-54--4,4,1*4-*4-10,bvdHbvd:-+04-+1*-+8-,0,0-2<-+
+1*-*0,0-50--8,1*@-18-*1*-*0--04-30,8-+0--8-70-+0-*0-/0,0-,0-04,1*,0,0,1*-=1*-+1*--0,0-.0-*0-35+08,0-01*-+0-*4,4-*0-*8-.0
+-.4,buf0bueJ,0,080,1+-,0,0-+<0,0,0,0L-10,0@1*-+04-+1+4-*0-+1*,04,8-*0,0-70-*4<-.0,1*-*0-*<4-*1*,4-*1*,1*,0408-,0,4,8-<0,
+4--0,4--1*--1*-*4,4,<,1*-+5+-+0,40-*0-*0-D04--41+-.1*-*4,0-*1*40-*8-+0804,40-=1*,80-+05*0-+80-*0--4,0--4-,4,4,0,@,0--<-+
+841*-@0-*1*,0-*1*-10-/8-*49*-.48-*9*,8,4-00-A1*,0,0-+4-*0--0--0,40--0,41*-*0,@0,0-+4-*4-+0-G41*-+0--1,,0,0-+8-,8,1+,48-,
+8-F48,0--0,4,0-34-,04,0-20-+0-D4-*0-/40--0-+0-*04--0-51*-+0-+0,0-,8-;1*--4,4-<1*-?4-/4-/0-/0-.0--0,1*-+0,0-A0-+4-+4,4-10
+-*0-.0,0-+1*,0,0-+0-*0-.0-*0--0-+0,4-.0-,4-+0bqs@bqs60-+4--40-,8-*0-040-70-00-.4-.1*-*0-*1+-+40-,4--4-30-*4-+0-/0-94-00-
+*0-O0-50-+0-*0-/4->4-+08-61*-+1*,0,<0-01*-,04-,0,4,8-+0-*4,04,0,8-,4-:0,0,1*-+L0,4-*40--1+40-*80-+0-+80-I4-+0-*1+,4-,0-*
+8--5*0,04,0,4-J40--40,41*-,0,8-20,0-*1*-+1*-+4-D0-,0,0,0,0-*0-*0-+8-*4-+4,0,4-+0,0,1+80,1,8-/0@-.1*,0-E408<,0@-/1*-*0-+0
+--0,4-.1*,0-*0-.0-*0,4,0,0-.bof(boeF-08-B4-,1*-*40,0,0-+0-+0,0-*4,0,0-+04-*0-,08--0-30->0,0,0,1*,4-,5*-*0,0-+1*bnu(bntN-
+104-.4-+4-,0-+40-*0-E0-*0,4,0-+1*--<-*0-*1+-*41*-.0,0-,0-E04-,0--1*-,0--<,0-F80,0-*8,0--5*0-*0-80-*0,0-.1*-*1*-14,048--4
+-+0-21*-20-:0-10--0-80-44-10-*4-44-*0-*0--0-><-*0-+1*-<0,0-*0-00-*1*->0-.0-*0-20->80-+bl~4bl~*-+0-60-,0-+0-;0,1*--4,0-.0
+<0,0-J0--0-*1*-+0-+4-*1*-80-.0-*0-+0-+0-40-+0-+0-+4-+1+40-94-+8-+8--0-104,0-/0-,0-.0-40-80-*4-+0,0-+0-.0-*8,0-.1*-.4-,0-
+/0-.1*,4--1*-41*-840-/4-+0-80-*0-<0--0-,0-00,0-*0,0-/80-31+-+1+-58--0,4-68,4-;0-24-*80,0-20-*4,4-+04-44-*0-30,4-50-20-11
+*-/1*-,0,0,4-90-90-=0-74-.0-+1*-,1*,4->1*-+0-+0,4,1*-50-,0-+04-I0,0-3@-*0-81*-:0-*<4-10,4-+4-+4,0,0-20-+0-.0-C0-40,0-/0-
+90-30-/0-,0-70-01*-+0,0--08-18-B8-68--0-/1*-20,1*-/04-.4-+0bih<bih2-+04-*0-.1*,@1*-,0-+@-,0D,40-*4-*8-30-,0-.4-*4-+4,0,0
+-.0,0-01*-,0-380,48-*41*-60,0-+04-240,0-*4-,0-<08-,1*40-61+-24-980-=0-*0--0-50-*8,0-.0-*1*-*0-10-+0-+<-+0-+0,0-/081*,1*8
+0,0-*1*-+0,0,0-*0-D0-.0--8,0-31*,1*-*0,0-.0-*bgw(bgvN0-+0,4-*0-*40-+0-51*-/0,0,0,0,0,84-?0,8-*8,0-=41*-20-,0-L4--040,0-2
+0-20-+4-?0,0,0-?1*-40--4,0,0,0-2080-50-,0-80-+0-*0-51,-.1*,0-50-/0-00-,04-60-+8-11*-,0-+0-70-F0-44,0,1*-50-*0-+4-+8,1,,0
+-B0-*04-+0-+0-+0-01+-,4-*4-+4,0-50-14-*0-10-+0-/0-*0-50--0,4-40-40-*8-A0-+4-,8-30,08,0-*80-,1*-904-,0-+beiDbei2,0-30,8-9
+0-10-,0,0-+0-+0-,0--4,48-00-.0-,4,0-81*5*0,0-*0-50-=0--0,04-60,<0,4-@0,4-80-*D4-40-+<-00-+0-38-31*-20-/0-*bdiPbdiB-*1,-+
+0-*0-340-.8-20-44-,8-/0-*0-10-*0-.4-,1+bc}Tbc}J,1*-+40-,5*-,05*-,0--8-11+-+0,0-*1*4-*1*-440,1*-+40-*0--04,0-50--5*8<1*--
+0-<1*-+1*4,4-+0--0-84-*1*-+04<41*-/0-60-*0,0-*0-.0,04,4,0-G0-00,0-*8,0-*0,0-90,4-/0--0-,0-*80->1+-*0,4-F4-+<-30-/41+-*0-
+00--4-.4-10-20-00,40-,1+,0-+0,04,0-/0<4,1*--0,8,0-00-*4-/0,0-+0-*0-10-*1*-.080-30-70-*0-*0-+0--4,0-*1*8-;40,0-*4D-*8-P48
+40-*4-+0,bar@baqZ-+4-I8-,0--0,8,1*-,0,84-C1*-*0-20-,0-*0-,8-90,0,4-.L4,048-.0,4-*040-P1*84,0-*4,0,0,1*--0-,0,4-U8--0-/0,
+48,0-?0,0,4,1*84,1*,0,1*-?8,4,4-.0-25*,0,0-.0-580,4-04,08-*0-,40-00,0-,0,0-<0--8,0-+4-+0-04-3@,4-,0-+08-21*4,4-,1*-,0-/0
+,4-24-*4-14-*0-/04-+}r4}r*-*0-*4-,1*-,0-/4-94-00,1*-+0-+0-*0,1*--0,}jT}jJ08-+0-.0-/08,0-,0-60-:0-+1+-/0-*0-00-,1*-*0-*<-
+20-25*-,04-*0-+4--80-*4-/0,1*40-,4,0-*5*040-,0->40-,1*-.0,84,0,4-.0-11*,0-*0-*4-+0,@-?4-.0-,0-,1+-90-+0-.0-+0,048-D0-,4-
++0,04,0-*8-:5*-+1*-+0-91*-+04,0,0-54--0,1*-21*,<0-*04-.0-*1*-.0-+4-21*-+0,4-,0--0-.4,0,1*-*40,1*,40-+0-*40-*1*-8<0--0@-6
+0--0-D4-*0,0-/0-,1,,4-*1*-21*-/0-61*-+0-20-*1*-,4-+81+-+41*--0-@<,1*5*1*8-*0-,04-+8--@,0-+0-88-*0-00,0-*0484-,0-+0-*4-+4
+0-+0-Q0-+1+-*4-/1*4-*0-+0,0-*0-*80-,04-+0-*0-.0-@0-*0-+1+-+0,1*-*0,4-/1*-*<0,0-*1*-,4,0-*<-+0-31*--0-A4-,0-*0,0-*4-/0,0-
++0-20-,8,0,0@0-*1*4-.1*--0-90-*0-+0,0,1*-20-+0-,04,1*,1*,80,4-+0,4-K1*-,0-.0,4-,0-10840-+1*-+0-,4-.0-M0,40-+<,0--040-/0-
++8,0-G0--1*-*0,40-,4,0,1*4-.1*@-61*-04--0-.0-*04-90--4--4-*4-:08,0-*0-*4,4--1*-74,0-704-?0-E0-*0-+4-+0-*0-*4-50-50-.1*-7
+8--1*-44-+4-+0,4-,0-4041*4-70-*1*,4-+0-+0,<-940,1*4,08,0-*4-71+-/0-*0-00,0-*0-*0-/1*-41*-+1,-,4,0,1+-*0-,1+-,0-60-10-80,
+0-70-*0-*0--40,0-*04-*0-+1*-D0-40,0-+0-,41*,0-,0-.4-00-*4-78-.0-50--0,1*-/0,0-*0-/vgDvg6-,4-*0,1*4,0-*0-.0,0-.1*,1*-,84-
+/0,1*-+0-*40-+0-*1*--0,4-.0,40-.0@-70-+4,4,41*-00-08-*4,8-*1*-:0,1*-*04-00-20--0-+4-71*,0-,04-94-50-.8-,1*-.0,0,0,0,0-,0
+-30-+0-+8ueDue6-00-*0-.8-70-25*--0,0--4-60,0,4-21+-+tz<tz2,4-B4-.0-44-+0-01,,0,8-71+-*1*-+0,0-*1*-H1*-*8-+0-+1*-.84-,0,1
+*-J4,0,0=*-/0-,041+-J4-*1+,1*-*1*<0-*4-B1*--0,0,0,1*,0-*80,0-*0-*0-M40804,04,1*-*40-*08-A0,0-+1+-*0480,4-;1*,4--0-,0-+0-
+70-.0,8--1*8-80--0-+4,<-20,0-,0-/0,0-01,-*4,0-*4-10-/1*-10-*0--1*-10-30-04-/0-*4-<40-00-+0-*5*0-/0-+0-31*-+0--ro8rnF-649
+*,9*-:8-*1*,4-81*-581*80-*0-@0-<<-24-*5*--1*-*0,40-34-+0-*0-+04-*0-80-*0-+0-D0-80-50-R0,0-*0-74,0--0-*41*-71+-+04-*0-*0-
+40,0-/8-44-38-10-=0-*4-21*-3<0-*0-20-*0-,4,4-:1+-,0-/0,40-+40-,04-,0-10-/0-*0,4-,0-80-01*-*0ppLppB04-/0-40-*0,4-=0-20,8-
+90-+1*-*40-9<-1080--0,4-70-*0-+40-44,04-00,0,0-04-50-,0,0-+4,4--04-*0-+4-+4owTow>-00,81*,04-10,0,0-,0-40,4,<4-,0,<,0,404
+-20A*4,H-*0-00,4,5*-.1*,4,1*oiPoi>T,4,1*41*--0-+8-.0<1*-,0D1*-*0-,0-=0,1+-.1*-*0,0-20-/0-*0-;0-,40-10-+0-.1*-20-+0-90-20
+-?0,1*-F4,nnDnn2-*0-*1+-540-040-2404-20-+1+-,0,1*-+0-40-,1*-04-+0-04,1*-00,0--8m~Xm~B4-/1*,81*-.0,4-44-,0-50-44,0,4-/0-1
+0,0-M0,0-.0-+4,40-+0--0,4,0-*1+-10-Z1*,1*-11*408-70-b-1*-<0,0-80-+4,0-+4-U1+-00-/4-.8-,04,0-*5*,0,0-+4-/0-L0-*1*--1*-+4-
+*0-21*--0--1*-N0-.04,0-30-*80-/0-O0-+0-.4-+8-+0-*0,4,0-W0-*0-/0,4-*8--0-H0-041*--0-90-38-74,1+-50-/0-.1*-+<0-=1*-+04-.0-
+*1*40-44--0--<4-<0-+0-5040-?0-*0,04-:80-.0--1*,0-50-.1*-*4,0-40-*41*-084-5@,@-21*-*04<0-00-.405*-+0-*48-/4-*0--0-.40-/8-
++0--4,4-+0,0,<-+0<--0--0,0-+04--4-44-,1*-,41*-,0-2080-,81*,0--0,1*-30-/0,0-11*-.4-*4-/1--80,0,0-.1*--0-+0-/0-*1*-*0-,0-+
+0--1*-+0,8-11*4-/0-20-*0-00,1*,1*-34-D0--1*-@0-50-80--0--4-+1*-/0-,0-+4-+1*-00,@-640-:0-/0-21*--0,4,8-=0-6@-+4-90,0,0-A0
+-20-.1*-*0-*4-+0-11*-;0-H4-+0-70-,0-61*8,0-40--8-<1*-*40-908-*1*-704,0-*0-31*-A4-*0-40-*0--4-*8-11*-B0,0-90,0--4--4-30-+
+0,8-40-.8,0,0,1+-<0-14,4-=0,0-*1*-70-/4,4-<0-50-50-+0--0-91*40-:0-.0-.0,4--0-.0-*4-.1+-/0,0-50-*0-60-,0-60-*04-80--4,0-*
+0--080,0-+0-*0-80-F0-+0-+0,0-+0-.<-,0,0-40-.48-28-/0,0-.0-H0-+0-D0-10,8,4-J4--05*-,0-@0-,0-,0,4-+04-B1*-+0-,<-*0-.8,0-U1
+*84,0<-,0-H0,4-.<-=0--8,0-.8-H0-+0,0-70--0-C0,0-11*4-*0-,40-<0,<-*0->0,0-,0-*0-*0,1*8-T0,40,1+-C4-.0,84-B0,0,0-.0-31*-,0
+-G0-00-+1*-=0,1*-*04-,41*-.0-;0-,0-=0--1*,0-,4-64-S0,0,0-/4--0b}Lb}B0-10-,4-,81*--0-*0-54-*1*-;1*-31+-<1*-*0--0-+0,0-*0-
+*0,<-*0-10,0-00-.0--1*-*4-61*-40-70-30-@0-<0-+4-+0-7<-.0,4--1*-20-*4-F0--zLzB-*0-3euxR-fk2{0-l}<ckx@-+ ,uHuB-f. c<c6c<c6
+-D -5`,
+  ],
+  [
+    `
+ka`,
+    "",
+    `
+        -fr/caP-bJch6-p0gP-be|E -f0 -F -5`,
+  ],
+  [
+    `
+kk`,
+    "",
+    `
+,)1,( csT<,fLh0dqfTg{a04bXd(kmwVc@ b~L( ,(,*(,*)- fog8eun.(xx.fog8euiVeuj(fog:fog<,*(*( ,)*bPbN)*bPbN)- c<)*c2(c4c.b(8<0
+bRc0c2 4)*.(0.)-0. -fr/blP-:euoHeuoB-9eun8eun.-b)euj0euiZ*0-Nh6h<-AbxR-k=m8-bfaX -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+kk-arab`,
+    "",
+    `
+,)3 eb4c08-*hH0b8@,8P  ,).,*)+ fog<4,8,B*.fog6fogT*0F ,)/iDiB)+ 0)4 ,)4 -fr/cq8-7etk8,etk6-cIes~T-*es~V-Yes{4--es{B-MdeN
+-t*sL-beuL -f0 -F -5`,
+  ],
+  [
+    `
+kl`,
+    "",
+    `
+,)W,)b= p,-*P@080@-*P@080b<,D,c<bT-+c4,hL-/0,4,bP--d8,uk@vs.(8@8(@)*X(8P(@)*l((,(i<(,(d@(,(b,(,(e@(,(sn((,(iL(,(,(,(,(,(
+d0(,(d8(,(bH(,(,(,(T(,(bnP b~L0c8b~.b{L424e<eF0c8c>424e<eF0.0.42424242424242420.0.4242424242420.0.424242424242424b{V ,).
+,*).,*)2,);*)0,*).,)T,)+*)+,)+. fog80.evyVevz((eva.eFpBevu40.evyVevz((eva.eFpBeJ(evyX(evj>evjD)+eva.)*xg2xg4xg2xg4xg2xg4
+xg2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog8fog6fog8fog6fog8fog6fog@fog>fog@fog>fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<f
+og:fog@.0.evj>evjD(eva.)*xg2fog80.,(eva.)*xg2fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog
+<fog:fog<fog:xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2xg4xg2xg4xg2x
+g4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog@fog>fog8fog6fog@fog>fog<fog:fog<fog:fog<fog:fog<fog:fog
+<fog:(fog<fog:(fog<fog:(fog<fog:(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2(w{T uLuF(uL*uFuHuF(uHuF(uL*uFuHuF(u
+H(,(*,(,(*(*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6t8s6s8s6c6c8c6c8c6b4b2b4b2b4b2b4b2b4b2b4t<s6s8s6c6uHuFuL*(,*,*t:t<uFuL*,*,*t:t
+<s:c2c4s<s:c2c4s<s:s@s>s<s:s@s>s<r6r<r:r8r6r<r:r8r6r<r:r8r6r<r:r8s:s@s>s<s:s@s>s<qVdJdLqXqVdJdLqXqZr,r*r(qZr,r*r(qFqLqJq
+HqFqLqJqHqNqTqRqPqNqTqRqPr*dBdDr,r*dBdDr,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r, c<).,b
+>R).c4c2c4c2c4c2(c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)1c2)1c4c2c4c2),c4c2c4c2),c4c
+2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2(c4c2)/c4c2c4c2),c4c2(c4c2)/c
+4 4)0.)00.0.(0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)+*,),.)10.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0
+.),0.0.),0.0.),0.(0.)/0.0.),0.(0.)/, -fvR0-cK0-Oeuz,-*euz.-bfg4 ,uH-*uJ-f. -*c4c.-2b@b:-8 -5`,
+  ],
+  [
+    `
+km`,
+    "",
+    `
+,)>,)U pp@-/<-,b@,80-,D<h.-KH-+H,8(@4 psH)O>,*,)* -*)+,*,*),*)/0.0)O.)- bgd((b@b>bDbBbHbFbTbRbTe>cHbXbVbXc:@c<c:c@c>cDcB
+cDcBcHeiaP0fogB)-n,bft<bft:n*bgc<d8f6c(d8f2bXd8f.bTd8f*bPd8eZbLd8eVbHd8eRbDd8eNb@d8eJb<d8eFb8d8eBb4d8e>b0d8e:b,d8e6b(d8e
+2Xd8e.Td8e*Pd8dZLd8dVHd8dRDd8dN@d8dJ<d8dF8d8dB4d8d>0d8d:,d8d6(d8d2*d8d..d8d*2d8cZ6d8cV:d8cR>d8cNBd8cJFd8cJFd8bVb:d8bRb>d
+8bNbBd8bJeic@06<-* ,)+uHuFuHuFuHuFuHuF(uHuFuHuF(uHuFuHuFuHuFuHuFuHuF(v,,>,0*uR)*v(uZ(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(
+uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(
+uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF(uHuF)- 0)2c4c2)+c4c2).c4c2)3c4c2)c> ,)d0 -lS0-ff6nvP-Cb<,b:b@,b>-/b<-7eiaL-/eib.
+n|*-dmWfD-bca. ,uHuB-e.e0-+e6e<,e:,e<e6-X -*c4c.-C -5`,
+  ],
+  [
+    `
+kn`,
+    "",
+    `
+,( ig8,  ,( fog8, ,( 0( ,( -fr/gfP-8epuP,eprV,cV-L4-:bnB-j?fT-cXgx.-bgYbz@-bdxG -f0 -F -5`,
+  ],
+  [
+    `
+ko`,
+    "",
+    `
+,)fbN bvg(,08-,084-*0,<,D<04-*@,0D,0@0-*D0,8-*H8-*@4,<09*04,0-,0,4,04,0,0-*04-+<,04,@,40,4,0D--8-*1*-*L1*,0-*9*-*H-*0-,c
+8,81,,<,4-+1*-,0-,0-.P,<,5*0-/1*,1*-+1+40-*0-+b8,5*,<80-,8,1*-+0,4,0,1*-*0T-+0-+1*81*4,41,,1+-*1*,0-50TH,4-+8,80,1+804<@
+1*-*0H<@08,1+-+0,8P-*8-+0@-*40,8,<08,8,484-*04-*D804-.0,1*<0-+0,0-*40,0,04,@-*1+-+8,0-.0-+84040@40-/48-+9*@4,404,1*,H4-*
+<08-*8,@D-*4-,<0D-+0,H84,0,1*-*5*,04-*08404,@D-+0,80-+4--H,40-,D-+4,0-*0H,<40,05*04,8-*9*-*8,48,4,<-,b841,4,<4,0,1*-/0b(
+040,4,0-*041*,0,<-*0D,084<0<48-,0-*0-+48-+5*1+,<080-/0-,0-*<b041*40,<,84,8D0H04-+0D0,9*0--0-60L0,8-1P1*,@40,0<40,0-+1*81
+*84X<1,,<,1*,<-*0,80,8--@P1*,5*,48<4-*0--0-+bT8,0,8,4,H40<0,0<-*8Hb04,1+D1-L84,<0<bT-+0,0,0,0-*@0,8-*0-+8,4--1*bH1*H4@-*
+4,0-*b@@-*<1*,4-*1,,b<5+1*-+080,D1*-*8b8,4--041,@80,HP,TD0<,0@8-+<-*48L,4-*@<40D0,<0-+8-+0<,4084@48-*0T41*<40--b440-,8-+
+1+,4,A*4,D0L1*-*bD<@4-+04,0,P4,8L5*,40-,40,0,0-+X08,0,0,0,4<-*4,<@L-,0-+04-+84,0<X84-*0,1*8,5+L-+1*<,040,0D,5*1+D40-*4-*
+0-+<D,4P-*0L0D,8-*4,0@0,1*-.0@,A*4-*<-+0-*0,0@0<0--<,1*=*-*@D-*4,08@1*,85*D04<40,1*4-,<,0-*<-+1,P0,81*@H0<,0,4,41+8H,@4-
+*<5*8PH,4,4H<H<L<,0<,8405*L0<--0,08,0,P,0-*<-+0,41*-*D8,04<4,0,P40P405*1*P-*40D8,4-,0-+1+-*80<,8,1+40,40--480-/@-,@1*4-+
+0,@,0--<80-*0-*@,0,0--0--<,1*D4,0-00404@,9*4@D-,0-+8-+40,0,8@<1*,4841*@,b,1*4-+0L81*-081+,080b<E*H,80-*40<0L,@,0,4-+1*84
+1*,0TL8,L,1*4,bH5*0b4,048D0,9*40<4,40D,1*,X1*8-*484,4,4-+5+-,1*8,8,5+<8,4-*0H5*0@4-*<0,4-*0<0@,4@,0-*<0-*8-,4-0<5*,8@-*4
+08@,80@0-+<,4,@-+<,1*,8,0-.1*-*4<04,4,81*,4,0,81*-*0,485*-*09*4,<08@1,@0-+1*<1*,0-,4,@05*-+40--8-*<-*41*,08-+0-+@1*4,@08
+4,408-+8-,4840,485*-*0T4040-+1*-*4,8--<8b,-*4-*05*048,40,0-+4--0,b80-*80-*040-+4,8,0-*4L-.04-+@-+1*81+4--0-+b,-,0-.8,040
+,8-*<,<-*4H<,484<0,41*-*0-+<,04-*40,0-*4,5*0,0-,5*,4-*D4,0-*1+-*P4-*0,0,481*-*0<4-.L0D,84X8-*1*-,D,1*-*0-*0-*9*,0,<0,80-
+.4<-+08-,0,4-*8,4H<@405*,1*-*4,04,D,0-,4b(4,<9*4,<0-.0,0-20,b4-+1+-*@-*0,<048-*bL0,8P-*0,8-*05*-,<0b4-*05*,8,4,8,4,4-+1*
+,4804,4-+40-+0b<04,04@,@8,8-*0@1*,80-+b048041*,<@0,40-+0,@9*c(HD0808<-+0H4H-+08,4-*<,81*,1*L,0,04,1*,4,1+,0,0@-+0-*<,1*,
+0@81+5*=*8,8<-*@-*5*8-+1*-*@4,8-*04-+@,8,4@,<0,0,@4-*1*<8,@1*-*1*4,08,4-+<04,1*--8-*5*<L40,0,4,8,0@-+0,5*,0,1*-+0-*@4-+4
+,0,41*-*4-+4,@-+8,0,0,P1*-*0,0--0,0-*4,0-*0,L4-*0,1*,<-*<,1*,H,04-,4,04-+4-+0P5*-,5+0-*1*-*0-*4-+1*-*404,0-*D,080-*84-*0
+-,40,084H,4<-+04@0-*P0,0-,1*8,0,H1*,4,41*-+0,b<,0,4-*@5*,=*--4-+4-*4D5*-*0-+404<b0,4,@,4,H8,0,08,0-*4-,1*,<0,0,bX0<0,D,1
++,L8,481*-,8,<0-*1*,b,,8-,404-+0<,48,808D-+8,4,@0,4,Db,L804804H<8-*1*,4,0-+040--81*-*bH5*,5*,4<-+@,0,5*8,1*,084-,04b<--4
+<D1+,04<,@-+41*4,1*HP4-+0@,4,0,<0,<-*<0,8<Q*,8<8,084<,0,0,T<4<,5*,b4D--T0P<,@-*@0<,8H0,0L@<-,0-*84,041*8<-*8-04H<,48,0-*
+04,48<0@80D0-*4,1*40,1*4-*<1*4-*0-*0,b4,48X@4D-*0I*,b0,4,@--H4-*1*,1*-/H05*1+84,4-04,40-,0-+b4,1*,0<,0-,0,0-*4,08,0-*1*-
+,4-+05+-+0b85*-*<,<1*4,@1*-+084,0-.4bT,0<0-,0,1*@4-*@5*0-*4-*40-+bD,840,0,84,4--480,80-*4,0-*0-*1*-*041*-/c,0-*1*-*0-+04
+-*041*-*1*-*<-*<4,40,1*4,0,9+4,4,DbH,<,08,05*04,80,4-*5*<-+4,0,040-*8b@,0<,0,@,0,1*5+1*-*8,@0,D-+4-+<80,0b,05*-00,1*D-+9
+*1*-*4,1+,0-+1+4,D1*,4,@,1*5*<0-+4,0,T40,4-+4<0,0,1*,@848-*1*80-*040--84-*D,0<,80@H1*,0=*,<@08,H8-*48,9+5*-*D4D--48-*b00
+,9*<,4,0b<H8D<4b(,1+,<D-,<b4,0,1,8,04080--40b048,1*,<40<08,1*9*40,D,840<,041+-*4@,<-*<-*T0,0-*@,8-*485*,8@41*,404,0-+0,1
+*8-*4,@-*1*-+1+,<0@408,84,A*<8X=*48-*T1*=*1*<0H,5*,T4-.X,L4-+0-*<40-,@40,D,8-*T0<,9*H-,4,040,0-*<40-+04@-,@-*@,1+<,81*<0
+80-*0,04848,1*-,4-*0,D1*8,40-,0PH<-*0-*1*-*0-01*<-*0-+<4D1*-/0-+4-*40-,P,1*,4,0-*b(8-+1,,0,<049*0D8=*80-*80,5*<8<P0,H-*4
+1*40,4,80,04,8-+8,0<H4-*0,1*,<-,41*-+4,8,<,1*<D-*0,4,04<,4@080@-,4,4-*1*,1*5*,8-+4,048-*4L0-*<,04-*@-*1*4<8@-+1*,H,4,E*,
+40,4084,08<,0,0-*4-.@4-+0,0,0,8405*8-*0@H0@1+<4,41+-*81*40,0,1*-*041*4,08,0,05+--b,,40<,0,T4,0-*1*@,@<H,8-,0,04X08-*X0,4
+<4<1*4<0,5*@0-*0H08P0-+04-*1+8-+4D-+<P40,b44-*<,41*b00Pb(,4D,4,0,b(<@<-+1*8H8,4-*8b(-*04840,4-+4,<@D,1*4<,04-+8T0,0,84b,
+4-+8L80,8--@4-,4-.040,<b(04-*L,0-*04M*-*0,40,0,<-*0-,<4-*@,5*D4-*0,0-+X4<-*5*0-+D40,1*-*E*4<,1*-*0,<,48,M*-*D0<8-*4,4-11
+*H,0-+48,4@,1*,85*-*4,<,0,0,X080,0,0,840D0-*40D1+40,@,040<-+8,0808X,0,0-*0--0L,<-*04041*HP80-*40,1*,0,4,X848@0,40,0-+@0<
+1*4804,L8D0D1*84X-+@4,X,<-*8L,41*D,4,8,1*4@,T40@8<40,D40-,@4-*@4-*D,8T-*0,0-,040H41,,41*-.0,05*-*0--8-*L,0--08,H-,484@40
+,04-*40-*80-+5*,<84H,8<9*0,0-*1*-+0-*0,40,0-*<5*-+L-*1*-*0,040,5*<040b(-+<,80,40-.H4,0-*1-,40--H1*-+0,84,D-*1*,@5*-*4,<,
+1*,08,1*4,lT-*08,8-*08-+08,4<0-*041*,41*40-*4-*84-+1+@0-*04,@8,08480,9+<1*80-*<8-*0,040,1*4@-+1*,0-+5*8-*0--<4<08,5+D084
+8H4,1*8b8-,0-*@-*<-+1*,D41*,08,4,4-*1+,0,<L,081*D,4-*40,4,P05*,<,84--X1*,H,41*8,L,84<8,40--T8-*<04,40-,<,0-*1+,8T0-*04<,
+D4-*4-*4-+09*41*D-*40,41*,1*,@,08-*04-*1*,1*,408<,0,0L-*D0-,84<0PD-*=*1+,4,0,1+@X,0,808-*41*-*0-408-*0-,@X-,08,0-+1*-*8@
+0,<-*0-04,b,8-*@<0,80--0,48480,<-+cD9*P8,9*,41*,0-+0@-+b<-*0,48,0<0,1*84-*H08-+1*48@,0,4-,c,4<84,4,L4,D@4,@05*-,1-4Hb,8<
+5*0D<0408-,4-+1*4-*04,048b<-+04H,4@T0-*0,08,1+,80,0b,1+5*-*4<0,0,<40,8-+0b(8080,0,0405*1+D-*0-*<,PDH8-+<D,D,8,b(0-*1*,1+
+,4,T-*0H<080b(40b(04-*@,0,H8,40D-+b0-+@0b,,8-*<-*4X<-*1*L<04,8,<4,T,041*,40-+@D1*,9*4,T,04,8,X0D1*@,8-*0A*1*P,L,T@,4,P@,
+@,0485*,DH,<4L5*<1*4DH9*P0-*b,,840<8080-*8,81+,4-*<5*1*<@-*0,@40<8,80,8H,LX-*4<4040,4,4,1*E*1*-*4,8,@5*080,04-*T04,<@1*,
+@4M*080-*8@4040T1*4-+09*4-*LD-*05*<5*0,b<1*80,@0X0,8H0,8-+1+,0--41*4,0<48408-*04=+,4-,5*0-+5*0-+0-+085+0-+<,81*4080-00@0
+D40,4041,48<,0-+40,4,0,0,0,0-*1,-*04<1*,40,0-,5+04,D80<40@40,<1*-*04D<,4-*5*@0,L,1,,481*lPH0<-,1*D,8D,@0-*D<-*H,D0,@,8<,
+0-*<--4,0-*0-*0-+0--0-*0D0@,1+-,080,E*-*D,0,0,1*,4,0<fH0,805*,0,P8<80LD4<4D,D9+<,0,@-*81,<0-*41*LP0-*<,8L-*T@8-*D41*4-+0
+4@85*,4,b,1*<@81*-*04,0,<I*-+<0b(@8-+<b(L4b(-,0<1*-*L-+@-,D-,<,4<,04-*1*-*48,804,<-*0-+e4,5*,40<--L8,0-+H,40-*b(0-*1*-+4
+1*4-+5*-+0,04-*0-*4-+0,4-.T4,0-*0804,<0-*0-04,0-+0,0<,4-+5*-+1*,0-.0,1*4-*9*D0,41*<-*1*4<80-*<b<-*4,@0,1*<,H<b448<8,8@4-
+*0LT-.9*,T-+8,0@0--P81+40P08H-*0,0,0,T,1--.@,8,@,0,5*HPH@4-*04<0,bH,0,0<-*9*04-*0<8480-*b8,81*40A*1*,0-,bP4,0b(@40,<H<,<
+H@-*0,D0L,<4-*8-.0-*0-*0,bX-+0D48-*E*,1*<D0X0H0,4,81*,4<,4b@8,0-*=*-*8-+0,1+b,<H,T,4,8,X<,P,1*H0@0<,4@41*,D@-*40<-+t,L4<
+-+4,0-+8D8-*4,0-*8<40-+<8,0-+@-+81+-*4e4<4808,4L8,1*D-*4H4-,0-+@080-.8,D-*8,0,5*,0-*0,D,4-+@,0,0-+0,8,4-+1*-+D,4--8,<-*<
+,08,0-*<8--4-+1*,05*0<4,4@0@,8<1+,4=*8-,0-*80,8@-*0408,4,@1*LH5*04-*848,H04<05*@4-*0,X,4-*0,8,8-,0,1+-/4-*@404<0,0D-*084
+8-*4-+8-*8-*8D-*9*-*0,e(<1*,9*05*041*b4,40,8,4,0-*04D-+<@,080-+4080@-*1,,0@4,<5*,0-*4-*0,0<0e8-+8@048-*0,0,<H48,@-+5*,0-
+,4@04,4D41+-,5*0-*0<0,0b404<-+@0--<0-+5*0,0,840,8,eP0@H,5*,@L1*,0-*D1+,<0,1+<-*0<4,8,04080-*<4,8-+8,0,H0<-,5*0-*0480XL<X
+4T4-*8I*,0,0,TH<4,P0<D08b0b81*,40,0b0,H-*0,48-*4L0@4,8L48b84i0-*0P,0b(4-+4@5*,09*40H@<@,0b(0,L,0,H5*,0<84@<b(8D4<5*<,4,0
+80,04X4,0b(4-*<-+<-*40I*@<-*0gL1-,1*D,40-*8@-*<,8,=*,@0-*80D--41+-,0<4@,40-+4-+0,1*4-+80480D0L,4<8,04X,480,0H-*<,0-+@8,b
+L,1+,D,404b}tH-S0-e7804-*0--84,8-90-,0--0-:4-.0-+@1*-,0-/4-*0-.0-,0,0-+0-+8-+040--0-54-*1*-*T  4).*(,*)+,(*,*,)-*).,*,(*
+,*,)+*,),*)-,(*(,)**(,)**(,).*,*,)+*(,*,*)*,*,),*,*(,(*(,*,)**,*,*(,(*,*,)**)*,)**)0,(*,*(,)**,(*(,(*,(*,*)*,*,)**)*,*),
+,(*,(*)+,(*,(*(,*)*,*)+,)+*(,*(,(*)-,*,)**,(*,(*(,(*,)**(,(*,)**,)**,*,(*(,*,(*),,(*(,*,*(,)**,(*)+,)**,)**(,(*)*,*(,*(,
+)+*(,)+*,*)+,*(,(*,)**,*)*,)0*),,(*,(*)*,(*(,*,(*,*,).*,)+*,*)*,(*,(*,(*,)**,(*(,(*,)**,*(,(*,*,),*,*,(*(,)**,(*,)+*(,)+
+*,)+*,(*(,)**,)-*,)+*,(*,*)+,(*,*,(*,),*(,*,(*,)+*,*,(*)+,)**,*,*,*,(*,(*(,*(,)3*,(*(,*(,(*,*,)**,(*)*,)**(,*(,*,)+*)+,)
++*,),*(,(*,)0*,(*(,*(,)+*,).*,*)*,)**,(*)+,(*(,*,(*(,*(,*)*,*),,(*(,*)+,*(,)/*)*,)+*(,)+*,(*,*)-,*,)**,*)*,*),,*,*(,*,*)
++,*(,(*),,*,*(,*(,)+*(,*,*)+,*,(*,*)*,*)*,*,(*(,*,(*)*,)**,)**,*(,*,),*(,)**,(*,*,(*(,)**,(*,(*,*,(*,*(,(*),,*,*)+,*)*,(
+*)1,*,)**,(*,(*,*)-,)-*)+,)1*,*(,*,*)*,)+*,)**(,(*(,*,(*,(*,(*,*)-,*,)-*(,*,)**,(*(,(*),,*(,(*)*,*,)+*,)+*,)+*,*)+,)**(,
+*(,)+*,)-*,*),,(*,*,*(,(*,)**)+,*,*,*,*,).*,(*,(*,*)*,*,),*,)**,)0*)*,*,*(,(*,)**)*,*(,*,*,*(,(*(,*)+,)**(,(*(,*(,*(,(*,
+*,*(,)-*)*,*)*,(*)+,*,*(,(*,(*(,(*,*(,*)*,*,*,*,*)*,*,*,)+*)*,*(,(*(,(*)*,*)*,*)+,(*,*,*,(*,*)+,(*,(*)+,(*,(*),,)**,*(,(
+*(,*,)+*),,(*),,*(,(*(,*,*,).*,)**(,*)+,*),,)**(,*,(*,(*(,*,)/*,(*,)**,)**(,*(,)**,(*,(*)*,*,)**,(*,*(,(*,*,*(,)**,*,*,)
+**,(*)-,)+*,(*(,(*)+,*)*,)**(,)+*(,*(,),*(,)**,(*,(*(,*(,(*,(*,*,)+*,*,*)*,(*,*,)+*(,(*)*,),*,)**(,(*,*,(*,*(,*,(*(,(*,(
+*(,)+*(,(*,(*(,)-*,*,*)1,)+*(,(*,)+*,*)+,(*(,*(,*,)0*,(*,)**,)/*,*)*,(*,*)+,(*,*)*,*,*,(*(,(*,(*(,)**(,*,*,*(,*,*,*,),*,
+(*,)**,(*,*,)**)+,*)*,),*,)**,)**),,)+*)*,)-*,)**(,)**,*(,*,*(,(*)*,),*)*,)**(,(*(,)+*,).*,*,*,(*,)+*,(*,*(,*,(*)*,)+*(,
+)+*,(*,)+*,*,(*)*,*,)1*,)**,)**)*,)**(,)**,*(,*,(*,*(,)**,)4*(,*)*,(*,)**,)**(,(*(,(*,(*(,(*)*,(*,*,)**,*,*,)**(,),*,)**
+(,*(,)-*,)**,*(,)**(,*(,)+*,(*,)0*,*,*(,(*,*,*,*(,(*,(*,(*(,*,(*(,)4*(,*)*,*,*,)**(,*(,(*)*,(*,)+*)*,*,*,*,(*,*)+,(*,*)+
+,(*,*,(*,(*,(*(,*,(*)+,*(,)/*(,*)+,(*(,*)*,)-*,*,)+*,(*,(*,(*(,*,)**,*,(*)*,*)*,(*(,(*,)**,*,)+*),,)**,(*),,)**,*,)+*)+,
+(*,),*,(*,)**(,*)+,(*)*,)**(,(*,*,(*)*,),*,(*,)+*,)+*,(*)*,*,(*)*,)+*(,*(,)1*,(*)-,)+*),,*(,*)*,)-*,(*(,*,*(,(*,*(,*(,)+
+*,(*,),*)*,*,*)*,)+*)+,(*(,)**(,)+*,),*,)/*,)-*,*)+,*,),*(,(*,).*(,*,*,*(,)**(,),*,*,(*,*,*,*(,)+*(,*,(*,(*,(*,)**)*,)+*
+)+,(*,)**,(*(,)+*,(*)*,(*)*,(*,).*)*,)+*,)+*,(*)+,(*,*,*,*(,(*,(*,(*)-,(*,),*,(*)-,*).,*,(*,)**,*,*,)**(,*),,*)*,*,(*,)*
+*,*(,(*,),*,(*(,)2*,)-*,(*(,*)+,*,*),,*,*(,(*)*,*,)**,)+*,*,(*(,)-*,(*)*,(*,),*,*,(*,*(,)**)*,)-*,*,*(,*(,(*,(*,)**(,*)+
+,)**(,)**(,*(,*,)**(,(*)*,)/*)-,*,(*,*)*,)**)+,)-*,*,)3*,*,)**,),*)+,*,)9*,*,*)+,)/*,*(,)**,(*,*)-,*(,*(,(*,*(,)+*,)-*,)
++*,*,*),,(*)+,*)*,*,)**(,)**,(*,)**,(*,)**,),*(,*(,(*,(*(,)+*,(*,)/*,)-*)+,*(,*).,),*,),*,)**,*,*(,*(,*(,)**,(*,)+*)+,(*
+,*,)+*(,)-*,*(,).*,*,*(,*,(*(,(*,(*,)+*)*,*,)+*,)+*,*(,(*,*)*,*(,*,(*,),*(,)**,),*,(*,*,*)*,(*(,(*,),*)+,*(,*,(*,(*,).*,
+)+*,),*(,(*,*,*,*,)0*,*,)**(,*(,*,(*(,(*)*,)**)*,*,*,)**,*,(*,)**,)/*,)+*,)+*,*,*(,)**,)+*,)**(,)**,)**,(*)*,(*,)0*(,)+*
+)-,)/*,)+*,*,)+*,),*)*,*,*,)0*,(*(,(*,*(,*)*,(*,*,(*,(*,*,*,*,*,)+*)*,)2*,)**)*,)-*(,),*,)-*,*)*,(*,)+*,),*(,)+*(,)**)*,
+)+*(,*,)-*,*(,(*,(*(,)-*(,)-*(,(*,*),,*,)-*,)**,*,*,*)*,(*,*(,(*(,(*,(*,)/*,*),,)**(,*,)+*)+,*(,(*,*)*,(*)-,(*,*,*,*,*,*
+(,*,),*,(*,(*,*,),*)+,*,)**,(*,(*,*)*,)/*,*,(*(,(*,(*,*,)+*,(*)*,)-*(,*,),*(,(*(,)**(,(*,*)*,*(,*,*,*,*(,)**,(*,(*,(*)+,
+)-*,)**,)**,(*(,*,)/*)*,*,)**,*,*,)3*,*,(*,)0*,*,)**,)**,(*,*,(*,*(,*,*,*,)**)*,(*,*)*,*(,*(,)**,*(,)+*(,*(,*,(*),,*,*).
+,*(,(*)*,)+*(,(*(,*(,*(,)**,(*,*,),*,)**,)**,),*(,*,*)+,*),,*,*,*,*(,).*)*,*,)-*,*,*,)+*,)+*,*(,)**,(*(,)+*(,),*,(*,*,*(
+,*,*,(*)+,*,(*,).*,(*,(*(,)-*,)**)*,*,*(,)-*(,*),,)+*)+,(*,(*(,)+*,(*(,*(,),*,)+*,*,*)+,(*,*,*,*(,*,)-*)+,(*),,)+*),,*)*
+,*,*).,(*)*,*)+,)+*,*,(*(,*)*,(*)*,(*,*,*,*(,)**)-,)-*,*,*)*,*,*,*(,*,*,*,*,)-*)+,)**,(*,(*,),*,)**,)**,(*,*(,(*(,(*,*,*
+)*,*),,)+*)*,(*,)+*,)**,)-*,*,*(,*,)+*,*(,(*,*(,*,)2*,(*,*,)+*(,(*(,*(,*,*,(*,(*,)+*(,)/*,(*,*(,*)*,),*(,)+*,)**,*,(*,*,
+(*(,(*,)**,*)*,(*,*,(*,(*,)0*,)**,*(,*(,*,(*,*(,*(,*,*),,)**,),*(,*(,*,)**,(*(,*(,)**(,)**,).*,*,),*,*,(*,)**)*,(*,)+*,*
+(,)**)*,)+*,*,),*,*(,*,)-*,(*,)**,(*(,)**(,(*(,(*,(*,)-*,(*)*,)+*)+,*,)-*)+,*(,(*,(*,)+*,)**,(*,)+*(,)-*,)**,)+*)*,(*(,*
+)*,*)*,*,*,(*)+,(*)*,)**(,(*,(*,*,*,*,).*,*(,*,)**,(*)*,)**)0,*(,*(,*)1,)+*,*,(*,)**,(*,),*,*(,(*,*)*,(*)*,)/*),,*)+,*(,
+*)*,*(,),*(,*,)1*(,*(,*(,),*)+,(*,(*,(*,*,),*,*,*(,(*)*,)**,(*,(*)*,)**,(*,*(,*,(*(,)**,(*,*)*,*,*)*,(*(,*,*)+,(*(,),*,(
+*,(*(,(*,*,*,(*(,)-*(,*,)**)*,*,)**)+,(*,(*(,*(,*,(*)+,*,)**)+,*(,*(,*(,)**,*)*,*,(*,*)*,)+*)*,)**(,*,*,*,)+*,)**,*(,*(,
+*)*,)+*,(*,(*(,)**,)-*(,)**)*,*,*(,*,(*,*)*,*(,(*(,(*(,)**,)**,(*,*)+,*,(*(,(*)*,(*,(*)*,)-*,).*(,*)+,)-*,*,)+*(,(*)*,(*
+,*,(*(,)**)+,*),,(*,(*,*,*,(*)+,*,)**,(*,),*,*)*,)**)+,)**)*,*,)**)+,).*,)**)+,*,*)0,*,*,(*,*,)**)-,*(,*(,(*)*,*,),*,*(,
+)+*)*,(*(,*(,(*,)**,)**,)+*,*)*,(*,*,)+*(,)**,(*(,)**(,),*,*,(*(,)-*,*(,(*,)1*)*,*,*)*,(*,)-*)+,*,*(,(*)*,*,(*,*),,*,*),
+,*).,)+*)-,(*(,(*,),*(,)1*(,(*,*,*,*(,)**,*(,*,).*)+,).*,*,)**,*,),*)*,)-*)*,*,*).,*,(*(,*,*)-,(*(,)**),,*(,(*,*)*,*,*)*
+,*(,*)+,*,)**,(*,(*,(*,*,*(,(*)+,)+*,)**,*,(*(,*,).*)*,*,*)*,(*(,*,*,)**,*(,(*,*,(*)*,*,(*(,).*,*,*(,(*(,)+*)+,*)+,(*)+,
+*,*(,(*,)+*),,*(,*,*)*,*,*,*(,)**)*,*,(*,*,(*).,)/*,)**,(*)+,*,*,*,*),,(*)+,(*(,(*)*,)**(,*)+,(*,),*)*,*,(*(,*(,*)*,*,)1
+*(,*,*(,)**,).*,*)*,*,)-*)*,(*(,*(,(*,(*(,),*,)**(,)**,).*,)+*,(*,(*,*(,)+*,)/*(,),*,*)*,*(,)-*(,(*)*,(*(,(*)+,*(,(*(,*,
+(*,)**(,(*(,(*,*(,*,(*,*,*(,*)+,(*,*,*,(*(,*,*,(*)/,(*,(*)*,),*,(*,*)-,)+*(,)+*)*,)**(,*,*,)-*,)+*,*,*)*,*(,*(,(*,*)*,(*
+,(*)+,*,*)*,*(,(*,)**,*(,*,*,*,*,*,*,*,*,*,*,)+*,)**,(*,),*,*,*,*,)+*,)**,*,).*,*(,(*)+,).*,*,*,)**,(*(,*(,)+*,(*,(*,)**
+,(*,*(,*,*(,*)*,).*,*,(*,(*(,),*,)**,).*(,)+*,(*(,)+*,)-*,)/*)*,),*,).*,*,).*,)**,)**,)0*,)**(,)**,(*,)**,*,)**,*)-,)+*,
+)+*,(*)*,*,*,*,(*,*(,*(,*(,(*(,*,(*)+,)**,*)+,),*,*(,*,*)*,(*,(*(,*(,),*,)**(,)**)*,(*,*(,)**,(*,(*(,*,*(,*(,)-*)*,)-*(,
+)**)*,*,(*,*(,)+*(,),*,)**)*,(*)*,*,(*,)**,),*,(*(,*,)+*,)+*)+,)**,*)+,*(,)/*)+,)**,),*,*,*,*)+,*,)**,)**,)+*,*(,*,(*,*)
+*,*(,)**,(*,(*,(*(,(*,*,(*)*,*,)**(,)-*(,(*(,)**(,*)/,*)*,)**,)/*,*,*)-,(*,)+*(,*,*,*,*(,*,)**,*,(*(,*,*,*)+,(*,*,*(,*)*
+,)**)*,*(,*,*(,),*(,)+*,)**,(*(,)+*(,)**)*,(*)*,*)*,*,(*)*,(*),,*,*)+,*(,(*,(*(,(*)*,*,)**,(*,*,)-*,*(,*,*(,),*,*,(*,*,*
+(,),*)*,)**(,*,)**,(*,)**,).*,*,*,*)/,)+*(,)**,)+*,(*,*,),*),,*(,*(,(*,*,)+*)+,)**(,*,(*,(*,*,).*,),*,)**)*,*,(*),,(*(,)
+**,*)+,)**(,)**,(*(,)/*(,*)*,*(,(*)+,*)0,)?*,*)3,)2*)3,)0*,)+*,*,)+*,*,(*,)9*)2,)R*)+,*),,*)+,)**)1,)3*)*,*)1,)7*,(*(,*,
+)4*(,)-*(,*,*,)**(,)+*,(*,)**(,)**)+,*,*)-,*,).*)+,*,)2*,)**,),*)+,*,*,*)+,),*(,(*,(*,).*,(*,*,(*)*,)**,)**)*,),*, bn{8k
+<g4qBj,i@r:k0g4qZj4h@q2iQ*rNj(i<r:j(iPr*i8j.k0jFjHg4pRiHj.kLkBj<k*kLk.jHi8rNk<h<rBjPk.jHi8rFiTiNjPhPrVjPi0s>k<gPr.k8i4r.
+j(gPqVj@h@q2jPjRj<k*jHjNkLjNk8kBj(i6iXiZjXgXs.kDjRk<h<rFk4g<r>kLkJk(h@qFj(jFk@gPr>jLhPr>k(h@r2k,h0qFk0k>jPh0qNj(hPqBjPgP
+r>k(h0qNj8h@qNk4jNj8j>j(iRk<k:jTjRjTjRjTgPqFjTg@pNiXj>j@j:j,i@s>l,h<s>l,h<rNj(iRiTjJl,fTq>j4iPr*i8iPs>kHj2i<iVj8gPpBiPi8
+r*i@iHs>k0i8rBj,i@s*j@iHrVj0h4q*jTk>j@h@qJkPk:k<fXq>kDgXr6k<fXq*k(fTq:k0kJkLkJl,h(s*jPiVk<h4rBiPiZj(i>i@iNiQ*rVk0jZj8h0q
+Vk,i0rFk<fXq*iXh0pNjLg<r2jDj:jPi8rFk<l2jLiRiTiPrBjPhPrVkLk:j@k6k(h0r.jPiVk<gTrBj0iPrBj<i0s>l4jRi8iPrFk<l2l,h,r6j@k6l4kJj
+PgHq:j@h@q*jHk>j4h0qVk8jNj0h@qNjPi8rNkDfXq>j(iZj(jJjLiNj,i@rBj,h0qVj@h@q2j,iJj(k6kLjZjHj>k,jZj,j*jPjNj@jBjTk.k0g@q2j,i,q
+Ji8i:jXg4q2i@iRj8j6k<g4qVk0gPqBiPh4qVkLkBk(i8r2j@hPr.i@i:j0jJj(iHrVj4h0qVjLjJl4g4r>k<h,r>kTjVj,h0q2j<k6kHjBiHiRk<g4qNj(i
+ZkDfXr.jLh@q2k8g4r*j<iJk0l2k<k:k<i,s*jTjBkDk6jPjRk0kBjTjVkHg0qVk,i0r:iHiZk(g@r.k8i0rBjPjRk8kJjTiVj8jNk8fXq*k0gTrJjPiVi@h
+Pq.iTh(q6jTkJk4j.j4gHq*iTjJkLjRj@j:jPg@qFjPj:j<jFjHjVkTk:jPhTs>k0i8r*iPh(q>jHgHq:k0k6kTkNjLh(qFjPjFj(i6iPi(r>kDfXq6j@jFk
+(k.k0j6j(k:kLk.j4iJiXh0pRj8jVk(g4q:jPi0rFj0i,rBkLk.iHiPrVjHi8rNk4kBj@iHr:iHiPs>jPj2j4j*k(g4q>k4g@qVk,k6kLgPq*i<iLs2j@iPr
+*j8jRk8k*iXgXqVk0i8r:iHiFiHiPr:iXi0rFj0iPr:k0l2k8i0s>kPg<q2j<i0s>k(iViXh0q6j<jRkHg0pVi@h4q*jHk*j8j6kLh<rFj(iZj0h0qZjDh@r
+.jLjJk,j2k,k*jTjRjLj2iTh(q6iTh4pBi<iJiHjJjLh@q2jPjNj,i@rFjPjBj4k6k(h0pRjXgXr>j8h@qNkDk.k(fTpZj,i@rFjTj>j@kJkDjZk0kJjLiPr
+Vj0iPs>k(h@q*iTk2k0hXqZiHiPrNj(h@qFkLjRj4jNjPhTr2iA*r>j(jJjLiFj@jJjPhTrBj<j>j@j:j,h0r.kLjFiLj*j(iPrBiQ*s>k0i8rFj0h0qNk8j
+:j8kFl,g,q*iXi,r:j8h0q>j(iPs>kHk*jPgHpBjPkNk4kFl4k:k,jRiXh0q6jPjBjHjZk<h<r*i8h@q*j4j2iHi<rRk,i0s>jLiPs>jLj.jHgPq*iXj*j(i
+Rk8k2jPg@qZk0i0r:iXh0q6j0gXqVk0i8r*iPh(r.k(i,rRj@i<rBkLfXq6k0kNjDiRjPjNj0j2k8k2k8fXqJj8iLrZk4kBk(i8rNj(iPs*k0k.jPiRj(j>k
+0fXpRiHh@q6jTj6iXjVjXi0rBj,iViHi<r:k(g4qBjPj*iHh@qZjDj>j@iPrFj0i,r2j@h0qFk0g0q6jXg<pNiPi8r:jHhPrBj<iVjHh@rNj8h0r.k<i,s>l
+,fTpJiDj6jLh(pVj,j>iTiZkDk:j8h(qVj@iPs2k@kJl,h<rFk<gXrZjHiRj,h0qNj@iHrFk0jJi<hPr>k8i0s*kHfXpBiTk2k8i0rVjHi8s>l4l2kLjNj,h
+0r.k0hXs*l4k:j4h,q6j8hXqZiLh0pZiTjNk0i8rZjTk6kLk2jLh(q6jPhTrFk0kZk<gPq*jTk*jXg<qJjLi8rZjLgPqJk,i0rVkLh4r*iXj2jHhPrFj(j>j
+<iLs*jPh8q:iXjZk8j:jPg@qNj@iHr:iXi@rBj<jVkLh<s2k,i0rFk8k*iHiPs*kLh(rJkLh(r2k4h<r*jPl.kTk6j@i,rFjTgHq:kLh4r*j(i,s>jPjBkTh
+<rVkLh4r*jHh@r:iXh@qFjPjBjHgPq*i8i<rRk,j:j<j>k<fXqFk0g@q2j,h@qFj<k2jLh@qJk4g@pNiPi8rFjDgPq6jXgLr*jPh8q:j4iZi<h@qFjHh8r>k
+(i0s.k(i0rNkTkBj(h@r.k<h,r2k,j2iHiPs>l(kZk8j:j0j:jPk>kPg<q*iHhPqBiPjJjLh4pRj(k*k0i8r:k0fLpZj@jJj(h4qVl,fTqBj8hPqBj,h0q*i
+XgXq:kLkJk0jNiPh@q>j(jJjLiPrVj0h4qVl4k.iXh@qNj8i,r2k<h4rBj,h0qFk0j6i8hPr>jPiJiHiPrNj(h@qNkTjVj8jBj4k6kTj>j0g<qVl,fTq:jHg
+PqBkHkZk(i,r.j0k*k(i,r2k8k*iHh@qJj4j6jPgPqVk8i0s>jLj6jPh8r>l,g,q2j<k.k0k6k(i0s.kLjFj4iVi<h0qVk0i8rVj0hPq:k0fLq*jPhTrZjLh
+(r.kPg<r.k0i8s*kLfTqJk,i0rFjTg4qVjLi<rFk4j6j8g@q>k<h<s*jXjRjTjVkHfXpFj8jVj<j.j,gXqVl,g,q*j4iVj8g@qNjPk.kPg<q2iPh4qVl(g0r
+.kLk2k4gPqZk4g@qZjHjNjPi>j(iVjHh@s>kLg4pBi8i@qRj(iZj(jNjPgHq:kLjRj(jRk0g4q2kDk6iQ*s>k<i,s>jLi@qNiPi(rFkLjRj0kBkTkRkLj:jX
+g4qFj0h0pRiTh(qZl,fLqVkLjZkDgXr*iXh0q6k<gXr>j(i@r>k<h<rFj@iVj@k6j0h@qJj4h@qFkLk6j<h0q2i@h4pBiPi(rZjDi<rBj0h4q:jPgHq:jHh(
+q2j,i,r.iPi@s.k@jNj8h@qFiTiPr:k0kNk0jNk<fXq6k,k2jHj:k0fTqVjLh4qBj8h@r.kPg<q>j(i6jHg@r>l,g,r.jLh4pZk0fTq*iTh4qVk0i8rFiXh0
+q*iXj2j0iPs*kTjRj8jNj<j>jXg<q*k(fTqVkPgLq*i8jJl,g,q6j8hXr:kDkRjPk.kLkJk(iViHi<qZiHi<r2jTjFiHjJl,h,r6jTk.j0h@q>k(g4pRjTk2
+k(k.j0h@q>k(jRj<j.j4i0s>kLkJk8k6kLk6jPi8s2k,k6k8j:k8l2l(k6jHiZi<hPqBj,i@s>jLi>iDiRk8g4qNj(iRjTkJkLj:i<i6iPi(r>j(iRjTj6jL
+g<r>jLh4pBi8i@s.l4g4qBj,gXpRj4gTqVk,i0rZjLi8r*j8k6kTjZj,iVi@iHs>kLg@qNkTfXq6k4h(qNiXjJk0k.k0g@pNi8i<r2k4g,q2j,h0q6j@k.kD
+gPq*jLh,r*jTk>k4g@pNj8j6j8jRj@iVi8j6jPjJj8iRj,i@s>k8j2iXgXpJi@h@q6iXh0qNl,kRjPi8rFk0k*jPjNjPjFiXi0r2iPjJk8jRkPl2jLjBk0jF
+kDfXpNiXjRjLi8s>k(j*j,jNk,h0q.j(iZjXg4qNj(i6j(iZi<jNkLjRj8i8rVk0kJjLiNk8gXr6iTh4pJi@i6jPk2iPiNk8l2kHkFjLh4pBi<i:i8i<qJjH
+kZk@jFk<fXq6k<k:iXi>j<h<r:kDfXqVk,i0r*iXi0r:k0k:jDiZi8i@r2iTiVjXg<r.jLiRiTiFj4jVkTl2k8gHpBj4k*j0hPq:iXh@q.j(k6k0i8s>jLi:
+i@j*j(iNk8fXq6iXj:kTjRjPkVj@iPrFj@jRj4hPr>l,h(r:k(jRk0jViHiPs*jPj6iTi<r:j(i@qVi@iRiXjFkDj>i@h4q2j(iPrZk4g@r.k4jZj@i<rRj@
+i<qZiXh@qFiTi6i8i<r:kDk6j0j2iTi<qZjHkJjPh0q*j@i0s6jDi<r:j8h0q*iXh@r*j8i6j8j6i8i<qZiXi0r6k4h(r2jPjNiTh4pRiXh0pNj@j>j(gPpN
+jPl.jLhPqBk0fTq*k,jBj8j6j(i,r*j<g<qNj@iHrFk0k6j(iPs:l0fLqVkHk:j@h@q>kDfLpBj8jZj,h0q2jHiVi8i@r2k8fXq6j@k6k0hXs*l4k.iHj6j8
+h4q*j@h0qNj(iFk0k:j@jFk(jNjPj>i@i<s*kHj:i@h@q2j<k6jLi:j8k2k8jRiThPr>kHj2iTk2kLjFiLh0q2j(iPr*j(j6j@jRjHj:j<j2jTk2kDjRiXjR
+k4k6k4j2jPkJk4g4q*j@j:jPg@qVj@i<qRj,gTq*j4j>j8h8q*jLh,qNiHjZl,h(rVk0i0s>l4k:iTh4pZj<iVjPk>j8jZkHjNiXiFj8jVk0g@r.jLhPq2j,
+gTq>kDfXqZk(i8r*j0g<pBj4j2i8iFj(k*kHjNk4g,q6j8h(qFkLfXpNi@iHs>k8gHq*j0i,r2iXiLrBiPh4pZj,h0q>j8i0qNj4jJiPi@r6j<jRj8jBjDiP
+r*jPk*j4gHq2k(jZj(i6j0jRkDfXq6k<fXq6j8h(pNiXh0qFjDk:k8gTr.l(g0qNjPi8s>k8j>k0k.k4g,pNiXgTpRj(j>j0jZkPg<q6j0iViXi@s>kLg4q*
+k,k*jXg<q6jXg<qVk,k*j@h@q6jXg<pVj,jVjXgHpZiTiVj@k6l(k>kLk6k8l2l4l2l,h,r2k8jVi<h@r.l(g0qFj0iPrVk0g@qVj@i<s*jLi<rBj4iRj@k:
+jPiLr.i<jJk8gTpVi@h@q*iXgXq*k<l2jLi<qNiTi8s2jDj2j4jNk0i8rFiTiPrFjPkFkLkJjLjJkLjNk8jZi@h4q2k(k>jDi:iPi8s2k,i0r*i<i:j8j>i@
+iRk4g,r.kLjRjXg<q2k8g4qFjDgPq6k4g,q6iXjNjLh4q*jPhTrBjPg@pNiPi(rJj8j*j8i@rFj8h(q*iXh@r*j8hPqFj(iZj8gPq:k0k.kLjZiDiJiLjNjL
+i<r:kDfLpZk8gXrFj4jNl4k6jPg@r.l4kBjHk6kLgPr2j@iPs>k8gTr.k0h(pVj8kBjLiPrFk0fXq*iTh4q:k0hPs2k,h0qFk<fXr.k<j6iXi0qNj8k.jPj>
+jTjNj0k*k4j:j8h(r.jLi<r2jPjNj0h0qFjPj:iQ*s2k,k6k4jJjHi8r:iXgXqVkDjJj8i8r2iA*r>k<h<s>jPj*jHjFjHjFkDjZiA*rVk,k*j@iPs>k8j2j
+4i0rNj,iRj,h0q6j@iVj8g@q6j8hXr.k8fXq*iHi<r.j,h0q>j(iPrNk(g4pZk8kNj4h@r.k0i8rNj8j.jPhTrBj,i,s*l4l2l,g,qJk0jBjHjRjPjJk0h<r
+*iHj6j8h0qFjPgHq>k4g4qJk,gTq2jPg@pVi@j>j@i<rRkTh<rVk0g@q6j@j:iQ*s>jLh@qFjHgPqVjLiPrFj@i0s2j@h@pNj8g@pNi8h4q*iTi@rVk,iViX
+jVk8kJk<i,s*jXk*j@i<r2k0kZkDk.jXi0rFj(iHrNj(iRk<gTr.iQ*rFk<g4q*iXjFj8j6k(k.jPi0rBiTi:i8i6iPi8s>l4kBj8gXq*jLjRk(g4qJj@iRj
+(j:jTi0rFk<fXr.k<k.jDiJiXh0pViDj2k0jBj8jFjPjNiTiPr*i8iPrNkDg4qFk<l2k<iZiPi(r6j0i,s*l4l*jHj2jPi0s>l(k*jPj6j(gPr.k4j.iHj.k
+0g@pNiPgPpJj@jNiQ*r*i<iRj,h0q>j(iRj@jVjPhXqRi@hPqFk0g0q2iQ*rNj8gXq:k0g@qZk(jZk0k.jHjNjLh@pNiXj>j8jFkLkNj4iPrFk<gTqNi<i>j
+@kJl4k:jPkFl,h(rFk0jJiQ*rVkLjZi@iRjDgPqFj0iPr2j@jFjHg4qJj@hPqZj8iJiXiViXi0r2j,i@rZjTjVjPi8rBiPiZkDkBj(h@q2j,jZk8jFj(iZj8
+i@rFk,k*k<gTr2jPkFjLiPrBjPkJl4g4r>kHkFkLk2jTk6jLh@q6k<k6k8g4q*jPjNi8iPrFj8h(q>kDfXq6k<fXq2iPiRk,k*jHjVkLh4rNj(j2kPl*jDiP
+r*iPi8rFj@k.jDiRj8h(q>kDfXq2j0j2iTi>iDj6j4h@q6iXiJjHjFjTjRiHiPrFiTiRiTj6k8j:i<iRjDgPq>k(g4q*jDiZiXgTqFkLk:k<fXqFk0jNj,i@
+s*j8i<qJj(j>j,i@rNj8jBkPkJk0k2j8i:j(i,rFiTi<rFkPk:jXg<q>j8h@qZjTjFkDk:jHjFj@jFkDfLq*k<h4rZkPkJj0h@q6j@gTqJj4jJkLkJkDkBjL
+iZk(jRjXg<q6iXiLrBk8g4r6k@j2iPhXqNj8kFkLjZj8h0qJj4h@q6j<jRkTk6j,gXqVl(k.j0h0q2j,h0pNi8iPs6kDg@qJjTiViXiViXj>j@j2j4iVi8h@
+pNi8h@qNk4kFl(jFj(jBjPj2jPk>j8h0r.kHj6iXj6iQ*r*iPh(q2j<j:iPj.kLfXqZjHiVj8i8s6k@jNj8i8s*j8h@q6j8h(q>j(iPrFj(iHrNj8i,rJjPh
+(q2iPi6iPh8r>k8i0rFk<h4rBiPiNiPiNj<gTqFk0j:i@iRiPi6j4k.j8iLr2iDjNk4k2k8k.k0iVi<j*jHgTq>k(g4pZiPh@qFk0jNiPi6i8h4q*k0k.j0h
+@qNj(h@q2j,j.jPhTs2jDh0q*jTjZk(jRiTh@r.jLiZjHi0rFjDgPr.kDhXrVjPgHpJi@iPr*j0hXrBj<i0s>k<gPq2jPjNj,i@rFjDgPq6k8l.jPh0q2j8h
+0q>kDg4qFk0jFj(gPq>j8i@s>kLhPrBiTi:i<iVj8h(q>jHk6jLiZkDfXq6jPhTrNk(g4pRiLiRj,gXq*jXg<r.l4k:k<fXqJkPg4r>kLk.k0k2j8i:i8h@q
+6jTjZkDfLpRk0gTrVk(i8r:k0kNj4h4pRiHhPr>k<j6k0gTr2j@j>jPjVkDg4r6k(i8r:iLj*kDgTr:j(jJk<gPpNiTjRk4jJjPg@pNj(gPq*j4i0rVjPj2j
+4gTq>j(j.jPi0rNj(jJl,fTpZiQ*rBj,h0q6k,jZj<gTq>kDgTr.jPk>jDjBk,jFjHjFjHj>k<k.iXi,r:j(iPrNj8h0q>j8h0q6jTk.j0iPrFjDi,r:jTk2
+kDk:k0g0q*iXgXqVk8k.l,kNkPl*k@kFkLg4q:kLl2k(jZk4j6j,h0r.kLgPqFj@gHq2kDkBkDl2l,fTq2j8h@qBj,h0qFjHi8s2k,jVk8jFk(h<s*kTl2kL
+jZjHgHqJk@g@q>j(h@q>j8h0pNjLg<r>l4jRi8iNj,h@r>l,h,r6jDgPr.l4k6iPi<s*k0hXqZiHiNiPh4qVjLiPs>kLj:i<j6kTgXr*j4j:j,j.iTi<rBk0
+gPqNk(kJjLi@rNjPi8s2jDiViTh4pBiXjRkPfXq6iTh@qNjPi8rBj,i,r:k(k>k,i0r:k0kBj(iPrFiTiRiTiFj4jNjPi0rVjPi0s6k0iViPh(qVk,j:jPg@
+pNiPi(s.k8i0rNk(hPs*j<jNl4l2k8gTr.k8gTq*j@jJiXiViXjNjLiPs*kHg0r.kLgPqFk4h(r.iTiLr*j4jNj0i,r:k(hPrVk0hPrFjLjFiTjNjLi<rJkH
+g@qZkPl2jLi<r2jTk6j8i<r2iTi<r2jLjRk(hPrFjLj>iHiRjPhTs*k8jNiQ*r:iHi<s*kLk>k,j:k0h<s>l,h(qZj4jVkTfXqVkTh<s>kHjNjPjNj8gPq*j
+0i0r6j0i0qNiHi,qJi<iVk8k6j8i8s*jPi8rNj8j.iTh4pRiHi<s*l(k.jLj>iHh@qJj4h@q2j,h0q6iTi<qJiHh0q*iXh0q2jPjZk(g@q>jHk6k8i0rBj@k
+:kHkFk(jBk4jFiHjJl4k:k<kBj(i:i<iFk0jRi8iPs>l,g,q>jHgTr.k(h0q>kDjVj(jNj@i,rBk0g@pNjPjVi@iPrZj4hPq:iXi0r2k8g4q:jHk.j4h0pZj
+0j:k(jZj<j:j(iZj8gXpZiQ*s2jDiVk0k6j(iPrZjTiVj8jNj,i@rFk,k*iTh4pFj(gHq:j0iPr*j(i,rZjLgPq>j4h@qJj4h4pRiLh0q:jPgHpRk0kJj@h0
+qVj@iPr.iXj.iXi,rFjTi0rVj0iPrBjPj6iHh0qNj8h@r.jLh@pRiTi8s6k(h(qFjHi8r*i<iLs>jLh@q6jPj2j(gPq6k0k.k0kZl4k:j0i,r.iQ*rVkLkBj
+(iPs>l4kBj8j*j,iJj(j:j,i,s*k0i8rVk0jZj(iPs2k,j:j@k:k8j:j,i@rVkLk:iTi<r:j8jZjLiPrFjPhTrFjTjRk0jVk(fTq2j(iPr*i8j6jPhXrJj8i
+PrNk(kJkLkJl,g,r.k<gDq*k4h(rJk4jJjPjNj,h0q>kDjRjLh(rFk0jBiHiPrZk4j:iXk2k<i,s>kDjFiQ*r*i<j:kLh(rJjPj6j@i0r:iXi@rFj8h(q2j,
+i@s>k(h0pNj0jJk<gXrFjHh(r.l4kRjXi0s>jLi<qJiPgPpFiXj:k<fLq2kDfLq2kDl2kLhPrBj<j>k<fXqFk0gPq*iXi0rFk<k6j0jRk,jRkPjRiPh(pNiX
+k.k0jRkPk:j(h,qJk,gTq2iQ*s>jLiPr.jXg4r>kLk.jHh8q2i@h@r.jLiPrZkPkNj4h@qNjXgHqJj@h@pNiTj.j(iJjDk*k<k:k<jRiPi8s2k,i0rFj0h0q
+6jTg4pRiLi>j8jJj<jNkLfXpRi@iLr:iHiPrFj8i8rVj0iPrFj8gPpFjXkJk0gPqFjDi,rBj,i@rBj<k*jDj*k(g@pNjLg,q6j(iHr*j0k.kHg@q*j8jZj8j
+Zk0i8s2k,k*kTfTq:j4j*j(iZj(iPrBj<i0s*j<iVj0iViHi:iTh(pNj(i,rVjPgHq2k(g@qFj0iPrFjPk.kPjRiTj6k8h4s2jPgXpRiXh@qFjPj2jDk2kDg
+TqNjXg4r2k,k6l4k:k<fXpVi@i<qRjTfTpRj4gTq2k8kNj4iPrZj4iPr:iXi,rFkPfXqJkPfXq*jHhPr:jHhPrFj@j>jDgPpZj8jVjHh(r.l4k.k0gTrVk(h
+XrVkTjFjLg,r.jLiPr*iXh0qVk0g@q*j4j:iPh4q*iTiPs6k0j:j,i@r.i<i:j(j2iXi0qNiXk*j@hPr*jPi8rNj(i>iDiVk<l2l,h,qRiTi8rNj8i@rFjXg
+<qZl,l2kDkBk(i0qNj(i,rFk<gTr:k(g@q>kDjRi8iPs>k<i,rZjTiViPi(qNj(i,s>k8i0r*i8iPrNj8j.j(iHrFj4k*k<h,q*jHh@s>kDj.j0jFiPi6jHg
+@q:k0jRi8h@q6k4g,r.jLh4pJj,i0s6k(hXs*k8i0rNkDfLpBjLh,r6j8h(r.k8gTq*j4j>j8h8qNkDg4r*kTfXq2j0iJi8h@pNiPi(r6k4h,qNj0j.jPjRi
+@j6k4g@q>jHi0rBj,h0q6j@j>k0kFj@iHr*j(gPq*j4i0s*kTk6j<i0rVkLkJkLkZjPgXpRjPjNiHiPrZkPfXr.k4iRi<iLs2k,j2iXjZk8i0s6k(gPpZj,i
+@r:jHk>k,gTq*iXi,r2jDgPqNj8i<qJiXgHqVkPg<q*iXgXq>j4iPr:iXh@q*iXh0q*iXgTq>j8gXpRiHiPrFk0jFiTj:iTh4q2jPj2i@jBk<jJjTg@q>j(i
+Pr:jPj>j(i,rBjPg@r.k0i8rFj(j.j8i@r:k(fTpFiTh(q*j4jFk(jZj8h0r.k(h0q6k0k.k0kBkPfXpRiDh,q*k8k6k4h(r2iTh4q*jTjRiXi:iPi(s.jLi
+<s*kDjRjHk6l4jRj(i,r:iHiPs>jPj*kDfXr.jPiVjXg<q6jPhTs*kHg@r2k,j>k4g,q2iPjJk0hXqRiDi:j(i,rFj@gTq2j<i0r.j8k.jTj2iHi<qZiHi<q
+ZiHi<qRjTfTpJj,i0rFj@jRj4h@r.k<gPr.jLh4pBiTk2jPiRj<i0s*jPj6k,kJj@h@r.jLh@q>k<h,r6jPhTs>k0i8s>jLiPs*k8jFiXgXq*jPg8pRj4i0r
+FjTjRjPhTrVkLl2kHjJk0h<s*jPh(qFkLh4s>kTjNj4j>k4g,pNjPjNjPjVi@h@qFk0g@qVk,i0s>jLi<s*k,jFkPfXr.k0i8rZk4jFiHi<qJiHh0q6j0gXq
+2j8i,rRj@i<qRi@h@r.k0i8s>jLi<s*l,g,q2j<k6jLh@pNi<iVk4h<rFj@jRk4jRj8gPq*j8hXqJi8j2jTi0s2jDj6k4g@qZjDiNk8h4s*j8i6j0j.iPh(q
+*iHi<s*kLj6j(gPq>j8i0r6k8kNjPh(qVj@iPs>k<jVk4jZk(gPqNk(jRk0h@rNj8i@rFiTjJk4j6iPh@q2iQ*r*iXgHpRiXgXq*iThPr>l,fTqVjLi<r.k8
+gXr*iHiPrBj,h0q2j,h@r*kHfXpZj,h0pNjPjNjPk*iHh4qJjDjNkLj6iXj>iXh0qBjPjFj0iPrNjHiZiTh(r.k0i8rNj8h0pNiXjNkLk:j8hXr:k(jNiTiJ
+iHhPqVjPgHq:j4iBi@iNiTiBi@h4qVjLiPs>kLjRk<fXqFk0g@r.l,h,rFj0h@qFk0k.kLk6k8k:iXh0pZj<jFk<h<s>l4kJjHh(q*j4jRk4g@r.k0h8q.i<
+iRj0gXq2j8j>k0j>j@k>k@j6i8iPrBj,h@q.j(iZiTi8r.jXjZiDi>j(j:j,jBj4hPqFiTi@r*jHk.k0gPqBjPk>j@h@pVi@h4q>k4kBk(hXrJj8i@rFk0k.
+j0h@qFj0h4qNjDjJkDkBk0hXs*k(iViXgXq:j0hPq2i@i>i@iRjPkFkLjNj<h0q:j4jNj4jNk<h,qNkDfLqVl4g4qBk0h<s>k8i0s>kPg<q2j<gTq*iHhPr>
+k8j>j<jBk<h,rZjDiNk8l2k@jBk8k:iTh@r.k0gPqNjDj>k,jVjPh8qFiXjFjDiNj@j>k8fXq6k4h,r2j,i@rFj8h(qJj4h@pNiPi(r6j@k6kLg@r.kLkJk8
+gTq*iHh4pFi<hPq*i8h@q>jHk.jDhPqFj8h(pRj(j2iXgXq:jPi0rNj(j6jPh8qZk4g@r.k(j.iXjNkPg<q*jHjFiXi0rZjDhPr6k(hXr:j8iFjLg,q>jHjV
+kHg0q*iXh@qNk(k>k,jNk0jNiQ*s>l4kZk,jNj4iViXh0qVkLgPr>k@jFj<j6j,i@s*j@h,pRiLiBi@i<r.j,i0s.k8i0r:jHjRj0i,r.j<k6kLg4q*j8h(r
+.jLh@q2j,h0q6k0kZl(k.k0kBk0jJj0j2k4h,r6j(iHr*j(gPq>j8j.iThPqFiTh4pRjPkRjPiJjHkJk,iJjDk2j8h@qFjXg<r.k(h0q6j(j.j(i@s.kLkJj
+Lh4q2jHgTqFj0h4q:j0iPrNjHj>jPk:k,jFk(jNk8fXq6iXh0pRjHj>iA*rVj@iPrVj0h@qFj0h@pViA*rVk,k6k8h0q:iHiPr*jHjViHh4pZj,gXpRj4i0r
+:j@k*j4iFiXgXpZk8l2kLk2jTjRjTj:j,i0r>j8i,qNj8kFkTk>jXj*iDiLr2iDiLrNj(hPqFjPjVj8j*jPg@qZk(h(pNjDkJj@iPs>kHjBiXh@qVj0hPr*k
+4k.k4j:i<iFj8h,q:iHh@qFj0h4qJj@hPr>jLi<s*k<k:k(i,r2j@i0s*jXj2iXh0pViDh0pRiHh4qVk0gPpZj<k6k0i8r*j(gPr.l,h(rRj@i<qJjHk>jHg
+Pq:jHgPqVk(j*j0jRjDiBi@h4qJk,jVj8i<qZiHhPr>k(j.k8jNj(jRkLfXr.jLh4pRiXgXpBj(gDpFi<iRjPk*j0h@qNk0j6iPiFiHh0qNjPgPqBjXi0s*j
+8h@q6j(iHr:iHi<r:j8i0r*iHh@qNjPh(pVi@h@r.kHj2j(gDqBj8i<r.k8l2l4kBk(kJk8j>k0kZjPjNk8i0rVj0h@qFj0iPrBj,i@s>k8iVj4k.kPkBj8j
+ZkHk.kPfXr.kLjRj0iVk0fLq*j@iZi@i>iXj.iHiPs>jLi<r:j(h@qVk,gTr.k0i8rFj(iHs>k8j:j,i@rBj,gXq:k0jZk(jZj8h0qVk@k6jPhXqNiXiRj4k
+.k4g@qFkLfXqFkLkJj0h@qVk@k6k4kFk8gHq2j(jJjLiNk8gTr2iThPr>l,g,q*iXgXq:k0jNiPh4pRiHi<r:j(iZkDfXq2iPh4pRiHh4qJj@h@qFj0iPrFj
+0j6kDk:k0k>j0iPs>l4k6j,h0qJjTjVjPiRi@j2j0iPrNj8h0q2j,i@rBj<gHqBkHkZl4kNk4kJl4k:k<g4r2j@h@q2k8k6j<jFk(g@q6jTg4pBi8h@qVjDi
+VjTjRjDi,rZkPfXqJkPfXqVk,gTq6j@j>k0g0q*k(fTqVk8gTq>k<h<rVj0iPr*iXj2iHiPrZjLi8r*iXgTqFk0g@r.l,h(r2j8gPq2j8gXpBjLg,r.k(j>j
+Hi8rNj8i@rFj8i8r*iPh(qNjPi8r:jHg@qJj8iRiPh4qVkLjZjHjFkDjRi8iRjTg4q>k0k>l,fLpRiHiPrFj@gTqFjHi8rFiTiPrBj<jFkDjRj(i,r*j(i,s
+>kHjJk8fXq2k8fXq>j(iPr*iXi0rFiTh@q2jPg@pNiPh(q2jPj6jPk>j8i@r.j(j:j,h@qFj@iVj(gPpNj0j.iXjFkDfXqJj4h@pVi@h4q2k(k.jPk6k0i8r
+Nj8gXq2j8gXpRiXi@rBj,i@s>kXjZj,i@rBk8k:iTi<qJj<g<r.jLi6j8g@pNjDk>kPfXr.l(k.j8i8rFk,k2j8jRjDh@q6iTi<r2j(iHrZjLi8s>kHkFk8j
+2iHiPs>l4k6iPi<r:j8h@qZjTk.l,fLpZiQ*r*iTiVj(gHpBi8h@qNk4jVj8i,s*k0i8s2k,gTpNjPk6j4k*l4k:j8i(r6j8i(rNjPgPqJj@i<qJj4j6j(j>
+iXj*j8jBjTi0r*j8g@q6jPj6j(gHqVk<i,rFj8h(pNjPkNjXi0s6jDiPs*j8iZjPjFj0i,qZj4gHq*jDh,r>k8gHq*j<k2k0i8s>jLhPqNj8j*j<j:j<jRj4
+h@q2k0h<r:j(iZj@j.j0kBk(h@qFjXgLqFk0k>k0hPrVj0h@qFjPgHq2j(h4pZk8gTrJj8iPrZj4iPrBj<k6l4l2l4kZk,i0rZjTi0s*jXi0rZjTgHq>kPkN
+j4hPqVjPgTq*iHhPq:jHgPqBjPj:i<hPqVj0h4pJi@jJkTj>j8jRjTkJjLh@q>j(i<rJkTjRi<iLrBiTiJj4gTpRj8jJiQ*s2k@kJl4kBjHgHqVjLiPr:j4j
+>jXg<pNi8iPrVj4jNk(h@r2k,i0s>k8jRk0jJj,iJi<jBkTk*j,j6jHi0r.i<h@qFkLk:jDi,rVj0iPrVk0g@qZjDi<r:j8gXqJk@jFk0gTrJkTgTr2j<j:j
+DjVj8jNk<j>k8l2k8iZiTi8rNkDk6k8l2jLjJjLjJkLjZkDjZi@j.jHi8s6l,k6j<i0rVj4h0q>jTk6jLi<qZk0g4qFj8hXr2k0k6jHi0rBiPi6i8i@r6k0j
+Ni@h4pZiPh4qNjDi<r.j,jZkLkJjLh@r.jLjBjHiRjPk6kHk6kDk.iLh0q2j(iZkDkBj(iNj,i@r*j0jRk(g@q2j,h0q>j8jFkHg@r>k<h,r>jLh@r.kHk*j
+4h0pZjPjRk<k:jTg4qVk8i0s>k8j:j,h0pNi<h0qVl,g,q>kDfLqVk0gPpZiTjNk(h@q*i8iPs>k4jZk,k6k<i,s>k<i,rFiTh@q6iTh@q2k8g4r2k,i0rNj
+(iPr*j(gPr.l4g4qBk8fXq2j,i@rVk0j>j,i0s>jLh4qVkLg@r.jLh@qNj@iHrBj,i@rZj8j2j0iPs>k8gHpZiTiJk0l2k0i8s6jDiNj<iVj4k2jPj6jDgPq
+*j4jFkDgTr2j@jVkTkBj(iNj0k*k4k2k8gTq>jHjNj@i,rFkPl2l4kJjHi8rZjLh(r.l4l2l4k.iLjNk8gTqFkLkJjPi0rBj<i0rBj,i@rBj<k6l,fTq:k0h
+Ps2k,i0s2j@iPr:j(j.iPh@r.k4k2kPg<q>j(i<r:j8jNk,k6k<gPqFk0g@qFk0g@q6jDgPr.k<gDpZj,i0r6k8kNj@iHrNkDfLpRjHk.kLk.j4j2iHiPrZj
+Li8rFj(jFj@h@q2j<i0r:k0gTr2j8h(q*jHg@q>j(iRj(iHs>l(jJj<hPrNj8h@q2i@jJk(h0qJk4jFj4jVjPh(qNkLh<s6jDi<r2k0k.k0kBkPk:jXg<q2j
+,i@rBj,i0r2k0h,s.jLhPqFj0i0r2j,j6k(g@qJj8jNl,fTpBi<iJjHjRj8i8s>jLj.k0k6j8iPrFjPhTs>kLjNk8fXqFj0iPrBiTjNk(h@q*j(i,s>jLh@q
+FkLkBj(iRj8i8rBk8k.j@k.kHkZkHj:iA*qNi8i@s.k8h0r>k8k6k8jNj0h@q2j,h0q>j(h4qVkLj>j8j>iHiPr:iHjJkDkBk8i0r*iTj:jPhTr:iHi<s*k<
+gDqVjPjNjPj*j,h0qVk8gHqVk8k6l(k*j<k6l,g,q2j,gXq*iTh4pZj<i0rVj@h0pVj,i0s*j@iHrZkPg4r*k8jZjHj:j,iJj8kFl(jVjHjNiQ*rZjTj>j(i
+Hs>k0h(q*j4jNj0h4q2k(j6j(k:kTjVjPg@qFj@h@r>jLi<qZjTk*jPk2kHkZkHj:i@h4q*jTg@q>k(g@r.l(g@r2kTh<rNk(g4qVl4kBj(iPr2i@j>k,i0r
+*j0hXrNj(h@r.jLiPs2j@h@r.k0gPpZj,i@rFj0gXqVl,h(qZiXi,rRj@iPrVjHgPpBj0jFk0h,s.jLjJk0i8s>k(i,r.iQ*s2k,jNkLfXq6j8hXqJi8i<r2
+k4g,q6j8hXrRk,k6kTk>jXjVjPj2k0g<r>k8k*k,gHq*j8h(qNjPgPqBjPgPpRk0fXpNiHh0q6iXiLr:iXi,rBj0h4pRiHi<rJj8h@r.kPg<q2iQ*r:iHh@q
+Nj8h@qNj8i<rJjPi8r*jLh(qZiHi6jLg,pNi<iVjPg8pBjPk6iXiVk8l.l4jRj8gPq*jLh(s*k<gPr.jLi<r:j(i@qNjLh(qJiHh@r>k0hXs*jLi>i@h@r.k
+Lj6iHiFjLh,r>j8h0r.jLi<r2j8j*iXh@q*j(gPq2k8k6j,i@r:iHj.jPjRk4kJl4k:jHjNj<jJjPgPqVkXk2j(j2jTh0qFjPjJj<j>iTiPrBk8fXpViDj*k
+(g@q>k(j:j8kFl,h<rNkDfLpZiPh@q6jTg@q*j(j:j(iPr2i@h@r.jLiPs*jPhXrBkLfXq>j8i,r:k(k>j@h@q6k4g,q>j(hPr>jLh4pBj4jJj,h0pNj@kRk
+0gPq*k8l.kLk2k4k2jTjRj8jBk,gHq*k0fXq:kLkJkLkJkLkJkLk.iHi<rFjTiViXk6kLk>j@i<qZjTk2j(h@q*iHiPrBj,h0q:k@k6j,jBkPfXqJj8iLrVk
+0g@r.l4k:k<fXq6j@gTq>k(k.kLh4rFj8i8rVj@i,s*kTjVj,i@rBk0h,s.kLj:i<hPqBiPh4q:j@i,rRjDj*j8gXq>j4iPr*jLg<qNj(h@pNi8h@q6j@j>j
+@jFkDfXq>j(iRj8iNiXi0s>jLiPrBk8l2k8h0qFjDi,rFj<iZiDjNl,h,qRi<h@qJk4g@r.k0h8r>l4kJk0g@q>kDgTs*l4k:j@gHq*jTg@q6jXg<pNi8iPr
+Fj8h(q*k0gTqZk0gTrRk,gTpNiXjRjTgHq>jTh0r2j@i@rJjLh(qJk4gPq:jHhPrVkLkBj(iNk8jVi@j6j4hPqZj8iRj,iNi@h4pJi@i6i8j.kLk:k0jVk0k
+BjHk6k8j2iXi,r2j8h(pNj(i,r*iPi8rNj8h@qNk(jRk<g4q:iXh0qFj0h4pFjXg4r*kLfTq*k0jFiXi0s>jLi<rBj@i0r>j(i:iTi8rBiPj.j@i,r.k8kBj
+HjVjPi8r.j(iZi<iRk4h,rZl,k6jPj6iPh(qFj0h@qJkPfXpViDiViTiPrFj8i8r*j0jJk<fXq*iXh0q6j(iHs*jPh8qVjPjFj<j:j<j:k(k6j8h4qJk,i0r
+Fk<k6k8fXq6k0k6j8h@q*iXi0r*iPgPq2jHgHqJk,j:jPjZk(g@pNjHh@s>k<i,rFjXg<qJjLi8r*j(h,qFjDiZjLh,qRi<j6kHk*j,h@qBjPg@qFkLfXqFj
+0hPqFjDgPr.kDhXrFk4h,qRj(j>j8i8r*iXjVj8iPs*kTkJk0jRjPg8pBi<iJk0gTqJiPi(qRi@jBk,j>j8h8r>k0i8rNjHjFj8i0r6jPhTr*j4jNj8h(q>j
+HgHq*j8h(q2iPi<qZj(jJkTkJk0kJk<gPq6iXiViXh0q*jDgPpNi8i<rRk,i0r*j8k6j@iHr2i@h4pZj,i@s>kPg<q*k0kBj8gXpBj4kFl4l2kLgPr*kTgTq
+JiXjFk(g4pRiXjRk@k:k,j:j<i0s*k8k.kLkBjHi0rVkLkZj@i<r2j8gPq*j0jFjXgHqVjLi<r.j,i@s*kHg0q6k4h(r:k4jBj0jRkDgTr:k(g@q6j8h(qNj
+<i:iXgTq*iXi@rFj0i,qZiXh0q*iXi,rFk0jVj(i<qJj(gPq2j,jZjLi<qRj@jNj,i@s>k(jNk,jFj(j.j0hPqFiTh4q*jDjBjLjRj8h@q:k(fTq*k,jBi8i
+PrNj8h0r.jLhPqFj8i8rFj8h(q6k0kBk0k.kPk6iTi:iXgTqFj4j6kPkRjPh(q2jPk>j@h@qJjLh(q>j8j>k0g@q2j,h0pNiXjFj(iPs2j@i<r:kDfLpZj,i
+@r*j(i,rZkPfXq6jPhTr:jHjRk<fXpVi@iPrFjXg<qZjDi<rBjPk*j@iPrFjXg<qJjTi0rBjPg@pNi8i@rNkHkZkLk2jLi8rFk<g4qVk0k6kHg@r>k4j:j@g
+Tq>jHj:k8fXq>k(jRk4g,q6jPhTr*iXgTqZl,fLq*jPg8q:j0iPrFj@i0r:iHiPrZjLh8q*iXiVj(i,rBiPiFiXgXpBiPi8r*j(h,qBiTjBk,k*kTh<r*j0j
+.iXiZjXg4q:j(j.j,gXq>kPg4r*jXiViXk6k8gTqJj4h@q6j0iJj8jNiXiJk0g4r*jXgHqVl,g,qNk8kJjPj:kTk:j8h(q2j<k*j@h@r.kLk2j4h4pBi8h@q
+NjPh(q6k8kJj4h@q2k8kNj4iPrVk0hPrNk(jFiHiPrBiQ*rBj,i,qZj@jJj(iHrBiQ*rFj8i8rFk0g@qVj0hPr>k0h8qBk8gXrFj0h@r.l(k6k(g4pZiPi<r
+.iPi<qJjLh,rNjXjFj8gXqJk,gTpNj(i,rFk0g0qNk4k:j@i<r.j<jFkDgTs*kTjVj,j6j(h@q2iPh@qVk,i0rVjPjVkTfXq>j(i@r2k8h4rBk8h4rFjPjBi
+Xh@r>jLi<qJj0hXrNkDk6jPj:i@iLrFjTg@pNiXi0r*iXk6jLh@q>j(h@qNkLh(r.j<iVi8h@pViDh0qBjTjBj8iFj0j>iHh@q2j,h0q6j@j:j,h0qVj@i<r
+Rj@hPr>k0gPpJi@h4qBjPhXrVk0i0rVk0g@q>j,h0q2k(jRj<jBk<h,rZk(i8rFj8i8rZjTi0rVkLk6j0iJiXj>k0kNk,iViXjVj8i<r.jPg@qFjPgHpJi@h
+4q:kLfXq2iPi<r2j8i8r:iXh0qNjPj6j(iHr*iPi8s2k,gHq*jDi,rNj(iZkDgTrJkHjJj(gHq2j,h0pZk8h4rVkLfXqNjXiVi8h@q6j8i8rFk0h@s*jPgPp
+Zj,i@rNjHiVi<iRj,jFjXi0s*k0jJj8i8rZkPkRjPhXr2k<fLpRiXi,r2j(iHs*j8h@q>j8i0s.k<gPq6j8hXqJiPi8rNjPk*j8h@pVi@h@pNiXiZi<j2j4h
+@q6j8hXqJj(j>j,i@r*j0kBkLjNiPh4pZiTiRiTjNl4l2k0i8rZk4g@q*jTk*j8hXqZj4iVi8iPr*jLg,q2iPjJk<i,rBj,i@rNjHiViPh(r.k(iNi@h@pRj
+(iViPi8r.j(jNjHi8rBjPjNiPh4pZj,i,rJjPh8qFj(iHr*jHk.j@k6k4iRiXi0s*j8h4pBj<g<q2k0h<rFj8h(r.k0i8r.i@iLrVjPi0r*j8g@q6j0h0q2j
+Pg@qFj4j2k0g@pNiXgTqVk,gTq>k4k>k4jFj4k6k0i8r*jLg,q2iPh4q*j8hXqJiPgPq*j8h(pNi8i6jDkBjPh(pNj<g<pNj(i,rBj,h0q6j8i8rFk,kNjDh
+@qZjDh@q6j8h(q6jTg4q2j(hPr>k0i8rZj8i:j(gPpNj8jNj<j>jLjZj@h0q6j(iHrBiPiZj8h0q6j8i(r>kDfLq*j@gTpNj4jNjTg@q6jThPr*j8g@pNiPi
+8rFjPhTr*jPjRj8jVk(g4q2k<h,rFjPi0rFk<fLq*k,k*j@jFj8h0q6j8h8r>k0i8r*jPjNjPk*k0k:j8i(r6j8h(qVkTh<s2k,gTq*j4jVk4k2kTfXq>jHj
+Nj@h0q6j8h(q>kDgTqRi@iPrFj8i8rFjTg4pZj<j2iHh@q>k(j6j@jNj4gHq2j8i0qNjPjNj8g@q>kDfXqVk,j>jPj2iPgPpFj(gHq2j8h@q*j8g@r.k<i,r
+Nj(h4qBjXiVjPk6j8i(r6j(h,qBj8h@r.k<gPq*j4gHpRiHh@q2j<iZi<iNiTiLrFjXg<q6k,jZiPh4q:k0j:i<j>j@iRj(i>j4jVj(iPrFk<kBj(iPrBiQ*
+rBiQ*r.iTh(pRi<h@q2j,h0pRi@iJiXi0rFj0iPrVj0h4q*k0kNk,gHq*iTi>iDiLrFjTk.kLfXqJjTjRjTjVk0k*jTgHq>k4gPr>k8jFj,iLrBj,j*iPi>j
+TfTqVk0h(q>j8jFkTkJk0g@r.k(h0pNiXjVj8h4qJk,gHpBjPl.k0h(qFj@i,r.iPh4q*iTh@pNjTg4qNj(iPs>k<i,rBj,gXq:kLk:iTi@qNiXjNkLl2kLj
+Nj,jZkHj2i8h4q2k(g@q6k0h@rNk(j:iXk2k0h(qNkTjRiPi(r6k4g,q>j(h@qNj8iPr.i@jNl4k:j<k2k<j6iHiPrFk8k2j0j.iTiLrZj8iLrNkDk6j<h0q
+*iXj>jLjJjDjBjXg<q>j8i@rBj,jBk0k>k0iVj8jRk0k.k0jFj(h,qFjXg<q6iXiVj@gHq2j(iNiQ*rFj@k6kPgLq.iXjRkTfXqNk4k:k,gHq*j<iRj0j.iH
+i,qJi<i:j8g@q6j8i8r*j0g<qBjPi(s.k<i,rNk(k>j@hPq*iHh0qJkPjRiHi,qJiPh(q2iPiZjHh0r*jXj>j@gHq*jDi,rBj,i@r:iXh0r.jLh@r.kLjRjT
+kJl4kJk0k2kPfXr.jPjNk0h8qFk0g0q6jDgPqJj8j2kLfXqNjPi8s2jDiRj,i,qJiPh(pRi<j.j0h4qVjLiRk<l2jLj2kPfXq>j(h@pRjXg4qBk8fXr.jLh4
+pZk8fXr.k<i,s>k8i0r*j8k6j8h4pZjPjRk4g,q>k(g@qFjPj>k<jRi@iHr*iPi8s>l(jVjHhPrVj0h@pRi@iRj,i@rZk4jZj8i@rBj,i@r*iPh(q>j8h0r.
+kLj6iPh(qNj8iPs*kTkBk(k6kHk.jDgPq*k0gTr.j,h0q>k(g4pJi@h4pZiTiLr*iXk6l4l2k8gTr.l4kJjPi0rFjDgPq2j<i0s>k<gPq6j8hXr.j<jNj4j:
+kTgTs*l,h(rBkLjVi<i>i@h4q:j@i0qNiXgTq6jTk2jTj2jHg@q>j8h0q2j0j:j8i@rFk,jBi<i:i8iRjXg<qZk0iViXj>j8i8rFk0jFj(i,rNj8j6k<g<r*
+kHk.jPhTrNjPjFjPjNj@gTq2k8fXpNiPi8rZj4j>j@iPs*j8iPs>kDjFj,h0q*iHiPr:iHiNj<i0s>l,g,q*j@kBl4kRkTl2kLjZj8h0qNjPh(qJk4g@q2iQ
+*s*kTfXpNj(i,s>kDjZj0h4qVk0i8rBk8fXr.l4l2k0i8rVjHgPpRiHh@q2j<k*j@iPr*j(gPq>k(jRj8j>k(g4q2j,j*j8h0q2k8g4r>k0i8s*jXi0rFj8i
+8s>k<gPq*iHh@pNj(gPr.k<iZiXiZj8j6i<h@q6jDj6iXh0q6j@i0r2j,gTq2iPj.jHi8r:jHkJk0h(r.kLk2j8iLrBj,h0q2k0h<rVjHgPq*j@i0s>jLi<r
+:kDgTqZiXi,r:j(iPrNj,iLrNj(h@q>j,iLrNjHj>jPhTrVjPj>jPhTrBj,h0q6k0kZjLi@r>kDfXqZjDi<r.j,h0q2j,i@rZj8iLs>l(g0r.k0i8rBj,h0r
+.k4k2k0h(q6jLjFj,h0qVj@i@rFj0h@qNkHk>k0g@q2k8fXq*jHg4q>k4jNj,h0pRjXg4q:k0kRj@h,pBjHkFj@h,q:j@h0pNj(j>jPg@q6k<jRj(k.j@iPs
+>l4l2jLiPs>l4l2jLiPrBjPk.jHgPpRiXi0qRjXg4qNjHjFjHj>k8k2j,i@r*jLg<r>kLjZj(h@q6jTkJjPiJjPjZj8gPpFj(iZjXl2jLi<r2iTiNiPj>j@h
+PqBk8fXqVk,i0rBj,j*k8g4r>kLkJjLi6iPh(qFjHi8rBk0h<rBj,h0q6k<jRi<iVj(iHr:k0k.k0jRjLg,qVk@kJk0i8r2j,i0rVkLkRkTk6k8k6j@jJj(j
+>j@i<rFj4j6kTgTqZk0kJkLkJkLl2k8j>k,k*j0iVjPjVj<i0s>k4j:k0jJj<hPrFj(iHrFk0jFi8iZjHj>j@gTq*iXgXpRiHiPrVj0h@qNkHk6k(j6i8h4p
+Zj<gHqBj8iFjHjNiQ*s*k8k6k4k2kHh@s*jXiZiXjZj@h@q6iTi<s*jLh@q6k0k.j@i0rVjHgPqBjPj2j,h0q*k0k:j(iHrBj,h@qBk8h4s*jPgPqVk<gDqB
+j8iZj8h0q6j8i8rFk4g,r.kLjRj@i0r2i@h@q2j,h0r.k4jZkTh<rVj0hPqVj4h0q:j4h0qVl,h,r2j<jRjTj:j,gXqVjPi:j(i,s>k8k6kHkFk8iViXiVj(
+gPq6iXi:j4j2iXiViXiZi<i6i8h4pFjXk6jPg@q>j(jJkLg@q*jHk2jLi8rFjTk.j4j2k0g@q6j8i8rFk<fLq*jDgPpNi8i@r6iTiPr*i8i@qNj0kBjPj2jP
+jFj8i@s2k,j:iPh@qJj8iLrBk8fXr.jLi<rBj0h@r.k<gPqNjXj*i@iPs>k8jRjTgHq*jTk2j8iLrBk8fLq2j(iPrNk(g@pNiTjJj0h@q>k(g@q>j8i@rZjL
+h(qJk0j:i@i<rFkPkNjTk6jLh@pNiPh(q>j,iLrZj8iRk8fXqJjLh(q2iPiNiPiNiPi@qNiPh(q>k(g@r.kPg<qJjTj:j<j>j(iHrFiTh@q2jPhPr:iHh4pB
+j(gPq2j0iJiPh(q>j8i,r2iXiRj,i@rNk(kJkPg<q>k(jZk(k>k,gHq:kLkNjTgHq*j<j.iXi0s.k(h0qVk,k6l(kZk8j>j<j6k8fXq>k(j6i8hPqZjLi8rF
+j<jNj4h4q>j4h@qVj@iPrZjTi0rVjHh8qBk8h4rNk(g@qNk4kFjLi<rRk,i0rFiXiJiXi,s*k(i,s*k8k6kLk2jTi0rVkLfXpNj(gDpRj4gHqVjLi<qZj4gH
+q>jTk6l,h<rFk0g@q*j(gDq2kDk:k8k2k8kBkDfXr.kLk>j@h@q6jHk>kHjJk0h<rNj8gXpJi@h4qVk8h0r>jLiPrNj8gXq2j(iFj(jBk0g@q6iTj.kLkRj8
+iNk8k.iLiJk0gTrJkTgXqRiThXqNi@iLr.j(iZi<iNjPkJl(k.j8h(r.jPiLr:j4jVj8iPrFjPhTr:iHj6kHkZk0i8r*i8h4q*j8h(qFk0hPs>l4k6j,i@s*
+jXgHq*iXj*jPjBiPh4q:kLkZjDiVjDgPq>j8h@r>jLhPqFj8i8rVjHgPq*jLjRj8gXpJi@iPr*j(gDpBj(gDq>j4jBk(h(q2iPj.j0iPrFjLk.k0j>iHjJk4
+jRjPhXrBj0h@q6iXiJiLh0qVjPiRj,h0qZk@jJj,gXq>j4iFj@kBk0i8s>l4kZkTh<s>jLh@qNkTfXr.k<i,rVj0h@q2iPi@s.kHjBj4jVk0j>j4k6l,h,rV
+j@iPrFk8k6j8j6iXj:k0k.jPjNjPgPq:j0h@pNj(gDqBjXi0rNkDkBj(iZj(jJl4k:jPjBiXh0r.l4l2l4k6k8jVi@iLrFjTk.k0gPqVk0k.kLk6j<j:k8k6
+j<k6k(iFiXj2jHg4q2kDfXq>k(jZj(jBl,kBj(iPrBj<iZj8jJj0k*l4l2k<gPqNjXgHpFj<h<s*l,h(s*k4j:k<fXpNj(j>j,i@rVjPgHq*jTjNj0j.k8fL
+q*j0iFjPl.l4kBj8h0qVj@i<rJjTk*l,kZk,j>j(iHrFj(h,q*jTjRj@i0s*kTl2l,h(qJj(k.k,gHq2k(jZj(jJjLh@qFjHi8s6k(h(q*jHkJk<j6j4jNkL
+kJkLk6j<jVjPi8rZj4hPq:k0h4rBk8fXq6iTiPrBk8g4qBk8k.jHgPr>k(jZjLhPqFk<jRjPl.k8jVj8iPrNj<k*jLh@q2j0j.j,i@s2k,j2j4j>k<gTqNi@
+iRk8fLpRk0kRkLh<s>k<j*j<h<r.j<jFj8h@qBj<i0r:k0h4rFjTg4pZk8fLpZk8fXqVk,k6jLjJk4k2k8k6k8gHqVjLiPrZjTgHpRk0k6j,gXq*j8i8rNk(
+kBk0i0rNj,h0q*j<j:j@gTpNj(gDq*j(iHr*iPh8qFiThPr>kLkJkLhPs>k8i0rBj,i@rFjPjBiXh0qVk@g@qVk,h0r*jXj:j,h@q:iHh4q*jPj6iThXr2jP
+jNjDj>k8g4q:iHiPrBj<k6kHjBiHiPs>kLg@r.kLkJkLgPr>k<jJjHh0qFjDjBjDjBk0kZkLhPrFjPjNk0kZkLjRj@k6l(jViHiPs>k<gPqNkHh@r:iHh@r.
+l(kNk@jNj<j:j,h@r*kTgXrJk0jBiHi<rBjHi8s>k0i8rBiQ*rNj(iNjPg@qVk,i0rNjHi0rNk(kJjLhPr2j@h@r.k0i8s>k0i8rBjPg4pRjHg4q*jTkJjLh
+@pRi<jJl,h,r2j<j>iTi6iXh0qNjHk6l,h(r.j,i,r:j,iLrBj,gXpJiDj:kTgXr>j(j.k0jFiLh0q:k0g@q2j0jJjPi8s6k0k6jLj.j@i,r:j<j:j8h0pRj
+Xg4r>k<h,r2kTh<s>l,g,q2j,h0q>k(g@qFj@h@r>k<i,r:jHg4pJj,i0s>k4jZj@i@r*iLh0q:k0kJl(g0r.k(jZk<gPr.k0h(pVj,i0rNj8i@rNj8j6jHj
+:j,i@rFj8h(q6j@k6jPiRj,h0r.k8iViXj:iTiLr:jHk.j0h4qVl4kBj(h@qFjPgHpRiHjJk8i0s>k0hXqZjHkJk<gPq2j,h0q>j(iPrBiPi<r.j,j6jHj:j
+,h@q*j(i,rVj@i,r.j,h0pRiTh(q*jHg4pBiXi0r*iPi(qNj8jZkDfLq*jTg@r.k8j>j(h,qVkLjZjHk*k,gHq:kLkBj(iNk8jVjXg4qVjPi0rZjLh8q:iLh
+0pZj<gHpRjHkJkTk>jXgHpRiHh@qVj@h@q2j,i,rBjPk6jLh@pNj(i,rBiPi<r:jHj2iXi,qNi<iFiXi,rJjPhXrBk0k6j8i<r.jPjNj,gXqJkTh<rBjPjZk
+(jNj,h0pVi@h4qBk0k.jXi0r:iXi,r2j(h,qVk(j>jHh(qNkTk:k0kBkPk:k<fXq*iXh0qFkLkJk0g@qJjTjVkTgXrFj0h4pZj<j:j,i,r:jHgHpZiPiRjXg
+LqBjPg4qBkTfXq2iQ*rVj4h0qBj@iHs*j@iHr:iHh@r.jPiLrNk(k6kTfXq2j<i0rBj,i@rFk0kBjLh(pNiXk6k8k*j@iPs>kLjNj<j:iQ*rZkPkBj(i<rBk
+0g@q2j<k6jLiPrZjTk.jDj6j@iHs6jDj6jPj2j,gXpZj<jRjLgPqVl(kZk4k2l(kZl4k6jPjZk(g@q6j(h,pBiXi0rFjTj6jLg<q*j(gPqJk4g@qJk4g@qZj
+Di@rZkTk6j8j6k(g@qFkLkBj(jJkDhXrBk8l2l,h,rFk0g@q6jTg@q>jHjNj0iPrNj,h0pZiPiNjPjFiHhPr*k8jZj<jBk0gPqNj8h@qNkDfXq2j,j6jHk6j
+Li<r.j<i0r*iPh(q2j<k6k0i8rVj0h@q>k(gPqFk<gTs*k0h8r>k<i,r*j(gPq2j<iViPh8r>kHk2j8h4pBiPh(qFjHi8s>l,h,r6k0h@rBj<j>k<fXq>j8j
+*k8g4q2j,i0rNj(jJjLiPrBj,h@r>k0h(q*k0l2kLjFj4k6k0i8rBj,i@rNk(kJk0i8rVjPi0rBj<i0s*jXgHpZjPkJkPg<r.l4l2l4k6jPg@q6jXg<q>j8h
+0q>k(jRk0kZk4k2k<gPr.jLiPrZj4iPr:iXh@q:iLj:kHg0r.l4jZi@h@q2iPh4qBkLh<rZjLh(r.k8gTq*k0l2l4fXqFkLk:k0kBkPfXq>j8j6j(iPr*i8i
+<r:j8h0qJjLh(q2k8gXrVj@h@q*j(jFkPfXq6j8h(q>kDjViTh(q6jDgPqJjLh(q6k,kBjPh(pRiTh(q2j0iZk0k:j8i8rBk8fXq6iXh0pRjHjFjHkJk0hXr
+2j@gTq*j@kBk4jJj0h4pZk8fXpNiXj>jPg8qVk8gHpZiTjBkTh<r*iPh(qFjPi0r:jHg4q*j8h(q2j<i0s*kHkZk0h(qJj4h@qNk8j:j8k.kPk.j4i0rBj,g
+Xq:j@h0qFk0hPrFj<jBjHjRk4jRjPkFjLiPrNj<j.k0h<rBk8fLq2j8h0q>j(h@qNkTfXqFj@h0qNk4jNjPjVk(kJkTk.k<h<r*j0kBk4k2k0h(pNiPh(q2j
+<j>j0gXq*j8gPqVk4jJkLfXr.k0h(pNj8g@q*iHh@qNk0j.jTg4r>k<i,rNjHgHqBkHk*j,h0q6j8i8rBiTj*j8i,qZiHh@qVk,gHqBj8i<rBk0jZj(i6i8i
+Ps>k0h8qVjHi8r*i8iPrFiXiLs>k0i8r*i8iNjPg@q6j@i0rFiXiLs*k0k6j@i<s*k<gPqJj4iPr*i8h@qFk0jNj,jZk8jRkPfXr.jLiPs>k@jVk0jRj0i,r
+.jHkBk@j:k0kJj@h@qNj8jBj8i>i<j.j@h@r*kTjVjXg4r>k4j6k0h<s>k0h(qNj8j.kLl2l4l2l4k:j(iHs>jLiPrZkPl2k8k6k8k6jLiPrBiQ*s*jPi8rB
+j,j6k(kJkLg@q>j8h0q6k8l.jLiPs>jLhPq*jPk2j,h0qNkTl2jPiLrFjTjRj@i0rNkDk:k<fLq*k<fLqBjPi8rNk<h,r>j(iPr*jLh,qNjLh,r>jHj:j,gX
+pRjTk:kLkBj(i@r>kDk6j,h0pRiTh(q6jDgPpNjDjBi<h0pBi8h@q6j<k2kHkFk8jNj@h0q6k<fLpBiPh(q6jPk2jXk6k8jRjTj:iPjJl4l2kLjRk<l*jHjB
+j@h@qNk0jFiPjJk0i8r:j4jRjTj>jTg@pRi<jJjLiZj8j.jTkBkDk6k8kJl4k:jTjRk<k:j(iFi@i<s*k0i8s2j@i<rJjPi8s*k4kFk<h,q*iXjFj8i@rVkL
+h4r:jTk>k4g@qNjPh(q*j4i0rFj@jFj8i@rFjPhTrFjLjRj8i0r2k8fLpRiXi@s*jXi0rFk0g@qFk<kBk(g4q2j(iNj<j>k0fXqBkLfTqVl4jRj(i,r:j4j:
+jPk>k@j6i8iPs>jLh@r.k8j:k8kJkLkJk0g@r.k0h(qFj0iPrNk(g@qZkDgPr>l,h<s>kDhXrFk0fXpBj4kFl4jViXj:k,jZjPk>j@h@r.kLk.j4iBiDj2k0
+k.j0h@q2j<jNj4jNjLi@qRj(k6k(iFiXj>k0g0q>j8jZk8k6k<i,s2k,i0r*jHh@r*jHh@s6kXh<rBiPiNk8jRiPi(r*jTjBiPi(rJj8h0q>j8h0pRiXgXq:
+j0hPqFjDgPr.jLh4qVk0i8rNk(g@q>kDfXq*j@jRk(j>i@hPq.j(k*k@jFiHiPrNk(k.kLkJjHh(q2j,h0q>j8gXq*iXh0q2kDfXqFk0k.k0kJk(j>kLl2jL
+iPrFjDgPq2jPjRiTi<r:j8i@s6k<jFj<i0rFiTh4q*jPkFk(h0q6k0kNj@h@pRjXfLpZiQ*rVjPgHq2j8h0pVj8jZj0iPs*jPj6j@h0qNk(jZjHk6k0gPq:j
+0h4qBk4kFk8jNk0k2j4h4q2k<g<qBj,h0r.kHjJk8g4q.i@iLs6l,kJj@h0q>j8h0qJk4jFjPk.k(k.k0g@q6k4h<s2j@i<qJj0k:k0i0s2k@g@qFkLk:j0g
+XpZj<j:j0jBkLfXqZk0jVj8i@r6j8h(qNjPjNj8iNiQ*s*jPh(q>kDfXq6jDj>iQ*s*kTgTr.iPiRj0h@q:jTjZk8k.k0k.iXh0qVjDiRk8fXr.kLjRk0k.j
+8j6jPhTrNj8gXqVkLjRj8iNjLh<s>kLjZj8h@qNj(iNk8kBj8iJj(j2iXh0q>k(g@qJk4jNjPkJjLiPr*i8iPrVj0iPrVj0h@q*jHg4pJi@j.j0h4pBiPh(r
+.jLiZj8h0qFj0iPrVk0jRj8j2j,i@r.iTh(q>jHj2iHiPrBj<k*k,i0rFk8jNi8i<rFjTi0s*jXjVjXk6jLh@qNj@iHs>jLh@q>j,h0q:k0gPqFj8hXqZj4j
+>iXiJiXh0q6jTjNiPh4qVkLhPrZj4iPr*j@k6kLkJk0k>k@g@q2k8kBj(i<s*k(i,r2k<fXqFk0kJjPi:iXjFj8jZl,h,s.l,h(s*l4k:jXg<qFk0g@pRi<i
+Rj<jBkDgTs*l4jRj(jRj0iPrBk8k:jTg@r.l,g,q*jHk2jTj>iTj.kLk:k<h4rFj<j:jXg<q6j8hXrJjPi8r2iDiJj4jRk0kFjLj2jTgHpFj(k6kLk2kPfXq
+6k<l2k(j.j(h,qVk8j:j,j*j,i,r2j8i8s2k,i0rBj,iJiTi8rZj8j2k0kJk8iZjXg4qZkPkJk0gPqBjPgPqZk4k.j@i,s*jLj2jTj:iPj2j4hPqZjLi8s>j
+Lh@q*iXh0q*iLiVj@j:iPjJk<i,rZj4iPrVjPgHq2k(jNiPjJjLiPr*j0jJk<fXqVj@iRjPhTrFj8jVk,i0rNk(g@q2j,h0pNi<iLr:j4iViPi8rFk<gTqZi
+Xh0q6k<jRj(i,s2k@j6i8iNj,gXqBkTkRkTk6iQ*rNj(jJk(jBj8jNk0i8rNkDfXq6j8h(q2j,i@rBj@jBjDgPpNi8i<r2k0jFiPi(rNj8iPrVk0jRiTj2j4
+h4q>j4iPrZj4iPrBiPiFiXi@rBj,gXqVk<gPqNjXgHqVkLg4qVl(g0q*k0l2k<jRjPgHpRiHiPrNk(hPr:iLjBk,iZi<i6i8i<rBjPk6l,g,pNj(k:k8jVkL
+h<rVkLk:iTi<rBjPi0rBj,j6k(g4pRjPkFk,jNkLk6iQ*s*j<iJiXjBj8iLr.iTi8rFk,jRjHk2j4h@pNj<g<q6jDjBk0jJiTh(q6iTh4qBj8h4q:jPj>j8i
+(r6iTi<qNj<hPrBj,j6kDgTs*jLhPq.j(k*k,i0rFk,jFi<jJk4iRiXj:iQ*s>jLiRj(h,pRj4i0rFk,kVl(jFj8g@q2k0h,r*j(j:k(jZkDkNjTi0rNj(h@
+r.kLk.j0iPr:iXh0q*jHkJkDj2j(jFj(h4pZk0h<s>k0hXr.k8g4qFj(h,pRiHiPr*iXjFjHgTq2k8fXqJjLi8r:jHg4q2j8gXq*jPhTrFj@i0s>jPj*kDk:
+jPg8q2j(j.j4j2kLkBk(k.jPi0rFiTi<rJjPh(q*j4i0r.iTi8rNk(g@qNk4j6jXg4qVk0k6kLh<rZjLh8qZj4h@qFjPgHpRj(j.iPiZj(i<r2jTgPr*k8jN
+jPjFiLiRiQ*r:j4i0rBj<j:j,i,r:jHj>k4h(r.k8fXpRiXj:k,kJj@i<rBj@h0q*iXh0q*j4j>j<j:j<k2kHjNjTg@q6k0kZk(j.jPj2iTj.j(jBk0g@q>k
+(g@q6k0kZkPgLq2i@iPrZk4k>k,i0rNjHj:k0h,rNk0jJj@gTqFj0h4q*iXj6kPk:j<k2k4iRi@iHrFk8l.jLiPrBiQ*rFjXg<q*k0kBj8h@r2j@i<qJi<iJ
+j4gHpRiXh0pNj8hPrNj(hPqNkDfXq>j8iFj8g@q2j0k*k8j:iPj6j8i<r:kDfXq2iQ*rZk0jNjTk6jPj6j<jZkTh<rFj(h,q:j@h0q>k(jNj,j.iXj:kTfXq
+2j<j2k0fXr.k<gDpJi@h4q*j<k2l4kRjXjFjHj>j@gTqFkLfXq6j0h@qVjHgPq*j(iHrNj8h0qNjXi0s>k(j>j@h0qNj8h@pVi@iPrZkPkRj8jJl4jRiXiVi
+8h4pBj4kFk(h0q*iXiFiHjFjXj>jTj6iXiVjHjFj@kRl(kZl(k6k<g<qBiPi6iXi0r*j@k:j8iLrZk4g@q6j<jJj0iPrVkLk:k<fXq*iXh0r.k8i0rBj<jNk
+0jFk0kZk@kJkLjRk0jViLh0q*k0k*jPjNj,i,r.j,j6j(j6jPi8s2j@h@pNj0jJjDj>jPj6j(h,r>kHkFl4g4q*i8i@s.k8i0s>k8i0rBk8g4qNjHj>jPhTr
+Nj<j2iTiFj4gHq:jPi0rNkDfXpNiPh(q6j@jNk0k6kTkRj8iPs2j@h@q2k8kJkLkNkPg4r>l4kBj(iZj8gXpZj,i0r2j<j2iXgXq*j8h(r.kPg<q6j<j.iXi
+@rFjXg<qVk,i0s>k<k:jLhPqNkDfLpBj(i,r.iTh(q6k,k:jPgHq*k0kBjTiVi8iZk<g<qVjPgHpBiXj:j,i0r6jDjZj8iPrVj0iPrVj0h@q6k0h@rFk8kJj
+4j2jLi8r*iPi8s2kTh<s*kTkZj@iPrBk8fXqNj8j6k8jNj<i0rNjHh0q:k0gXrJj4j2jTjFkDg4qZj4iPr.i@iLr.i@iLrVj0h@r.l4kBj8h0q6jPjBjHhPs
+2j@iPr*i<iVk8k>j8i,r:k<h<s>jLhPqFj8i8rFj8h(qNj8i@rNjPj2jPg@qNjPk.k8k6k0h(q2iPi<rRk@k2j4h@pNiPh8r6kTfXpZjPhPrZjLh8q*i<iLr
+Fj8h(r.jLh@pNiPh(q>k(gPr>jLiRiTiRk,jRjHhPrFk,jBiPi8s>kLjRk8jRj8jVj(i<s*k8gTq>jTk:jDi@r*jHhPrFk<gTs*l,h(s*l,h(r2jXg<qJjPk
+2jLj>jDi>j(k*j@h@q>k(jNk8fXq2j,j>k0kJk8gTqFj@h0r.k(iJjXl2k8j>k<fXq2iTj:jPh8qBiQ*s6k@kFk8gTqNkTkJk0jRj<j:k0kZkLkJkLg@qFjP
+j:iQ*rNj(j6kTkJkLk6jPj:j8jVj(iPrVj4j2j4j:j8jJk<j>j0k*k(iViXj>jPgHpFiTh(r.k8gTr.jLhPq.j(jNjPj>k0k.k,k:j4iRj,j.jPg8qVk0i8r
+2j8j>k0l2k(h0q>k<h,rNk8jFiXi0r>j8h@r>jLiPrFj(iHrBiPi@r6j@k6kDj>iXi,rBjHgPqVl,h(rRj@iPs*j8i<rFj4hPq*jTg4q:k0fXq>k<h,rNj8h
+@q>j8j.jPk:j@i<rBjPgHpFi@i:i<h0qVl4l2k0h(r.l(kBjLgPq2kDkBj(iNj,i,s*k0gPq*iTh4qJk,j2k0fXr.l4l2kLkJl,g,q*iXjZjLh4qBj8i<r.j
+,gXqVk<gPr.jLh4qVl,g,r.k0h8r>k8j:iPiNj,iFi<jNkDhXr.jXg4r>k8gHq2j(iPr:j4gHq*j0h0q2j,i@rVk0kJkDhXs>k4jJj@i,r:kDfXpNiXi0r2j
+,j>iThPqFk<jRj8g@q6k4g,q>j(h@pNjLg<q2i@h4qVl4k:jDjBiTiZjHi0r*jLg,r.k0h8r6kDgPqVj0iPrNj8h@q*iHj6jHk6jLiNk8fXq2jPjNj,i@rBi
+PjJk8j:j,j*jPjZj(iRk<k6j<iZiTi8r.jXjRiPi8s>kLgPqBj,j6j(iRj8i8r*j8jZk(g@q6j<jBkDkBkDjZi@jJkLkJkTjVj,h0pNjTg4q*j(iZi<j*j(i
+PrNj8h0q*iXi,qJj0kBk@jBj<jVk0jFjPkJk<i,s>k<j>k8k:k<fXr.k<i,rNj8iNi@h@q6k0jVj4j>j0j6j8i@s>k4iRiPh(qJk4jRj@k6k8jFjHi0r.j(i
+Vj0jRj8h@qNk(kJk<jRkLk:k8k6k4g,q2j<j2iXi,r:k(g@qVj@i<r2k,jRiXi@rBiTiLr:jHk6j@iHs*jXgTq6k0jViXi0qRiTh(q>kDjRj<g<q>kDk:iTh
+4pRj(iJi<iRj,i@s>jLh@q6k0k*iPiZkDjRjDk*iTi<qJi8i<r:kDgTqNj<hPrBj0j2j0h0pNj<g<qZjDh4q>jTj>iThPqFk,kJkTh<s>k(h0r.jLj2kPkNk
+Pg4q*iTiRi8h4q2jHgHq:j0iPs>k0hXr2k<fLqVjLiPrFjXg<q>j(iRjPjNjTkJk0i8rZjTj:j,gXqBkHkZkLjRj@k6l,g,qJj4h@pNj(iZj8jNk0h<rFjDi
+ZjHg@r>l4kBj8h0q*iHi<r:kDfLpRj4k*j@i<rBjPj:j<k6k0i8rNj8i,rBkLk:j8gPq*k8k>j8h0r.k0h(pNiXj>j<iRiTjZk,gHq*k0k>jHh(q6j8h(q>k
+(jZk(jFiHi<r2j(iHr:iHi<qZiHh@qVj@iPrFj0h0r.k8gHqVk4iRj(h,r2k@kJjLiPs>l4kBkDjVj<hPrFjDgPq>k(jZkDk.jHg4qJk,gTq>j(iPr*j(gPp
+NjPjNiXj>j<j6j,j>kLfXq*k0jVj8jVkDk.j4jRj8h0q>j8h0q>jTjVkTkNk0k*kLkNj8h0pFi@iRj,i@rVk0jNiTjNk8i0rVkLfXpNj(j*i<h@pVi@i<s*k
+<gPq*iLh0pZj,j6j<j.iPiRk<l2kXjFiThXrFj8jBjDi:j(i,rVkLk.iXi0r6k<kNk4j6i8j.k0g@qNk0jJk<gTqJj0jZjHh(q2iPjJjLiNj,gXpZk8fXqFk
+LfXq2jPk6k0jRj(iZj(iPrVj4jNjPiLr*iPh(qJj8iJiXh0qFk0jNk8g4qBiQ*s2k,jVk0jZk0kJkLjZj,iRk8k.jPjZk0g0q2k0h<r:iHh@q6iTh@q>j8i,
+r2j8i8rNkDfXq2iQ*rVkLkBjHgHqVk8i0rBj,gXq2j(jBjDh@pNiPgPpZiPiNjPkJl(k>k0kJjLh@r.l4k6k8fXq*j4j>jXgLqBjPj6iPh8qBj<j2j4j2jTj
+RjHkJkHjBiHh@q2j<gHq:k0jNk8l2l4jZiDj2j0hPqBk8g4q2i@jJjLiNj,i0r*iXgXq:k0j:i<jJk(jZl,g,q2j,gXq2j8h0r.k<k:kTkRk8i0s>l(kFjXj
+2k0kZk,k6kLg4pZjPg@q>jHjVj@iHrFjPhTs2j@i@r*iXh0pVi@h4qVk<k:k(j*k8k6j<i0rFk0k.jPhTrBj<i0rBj0j2jTjNj,i0r6k0k*j0k*k(h0qVk,j
+2iHi6iTj.iHiPrBj0iNjXg4q:jHg4pRjHg4pZj,gXpRiXgXq>j4h@q2j<i0rBjPg@q*jHg4qVkPgLr>kHjJj<j2j4gHpZj,jNk,gTq2jPjNj0j2j(h,qBjPi
+(r*iXgXpZk8k6j,h0qNkTfXq>j8i0s.k<gDqBkTfXq>kDfXr.kLhPr2i@jJkLhPs>kLjFj(iZiHiRiThPr>kTkRkLg@pNiHh0q6j8h(qNjPi8rBk8fXq*jHg
+4pZk8k.j4k6jLiRk<g4qNkDfLqVkHk2jXj:j,h0q2jPjNiTiJiXi0rJj4h@qFjPk6k0i8s*j@iHr:k0jRjDk>j4iPr:iXh@r*jPh(qFjHi8s>k<gPqFj4j:k
+Hg0q2k8gXr6j(iHrBjPjZk(k.jPgHq:jPgHpZj,h0q6j8j6j@gTr.k8gHpBi8hPqFjXg<qNjXgHpZj,h0q*iXh@r>kHk*k0g@qNkTfXr.jLi<qJj(gPq6j8i
+Ni8i<s*kDhXrVkLkRjPgPqBjPgPqBjXjFkDfXr.k8iZjXkRj8hPr*j8hPq.i<h@qFjHh(q>j(j.jHh(qFjHh(q2k8fXq6jPg8qNk0i0rNkDgXr*iXh0r.jLh
+@q6jTjRj@iVjLg<qNkDfXqVk@g@q6j8i8s>l,g,q6iTj.j0h@q6j@j2j4j>k<jRiPi8s>jLi>iDiRj,gXq:j0h4q*jDi,rBk8g4qNk(gPr>k(i0qNj0k*kPk
+JjHi8rBj,gXqNjHiJjHj>j8jRjHi0s>k<h,r2k,iVj8jRj8gPpBiPi8r.j(j>k0k6jHj*j@jFjHg4qVkLk>k,k6k0i8rBj,gXqJk@jNj,iNj,i0rNj8jFjPi
+8rNjHgHpZj<j:jPg@qFjPi0s*jPh(q*j(j.jPjNk8fXpVi@h4qVl(k.k,k*k<g4q.jXgXr6k0kNk@g@q>k(jRjTjNj,i@rFk0k.jTg@pRiTh(r.k<jBiThPq
+*i8i6j(i,rBjPk>k,k*j@hPqFk,kVkLjRjPk2kHk6jHgTqVj@i@r*j(j2jXg<q>jHk6k0h(q6j@j:j,gXq2jHgHpZj<j2iHj>k@g@q2k8k6jPg@q6jPjBiXh
+0q>j8h0q6k0kFk4kFk(iJjXk:jPk.j8i:i<j*k(j6j(gPq2j,h0q6k<kNj4h4q:jHh(qNjPjNj8j6kTk:k4h,r6j@i0rZj4iPrVkLfXpNiPi8s6jDj.j0iPr
+:j4gTq>j(jJjLi<qRiDjNkLk.kLkBjHj:j,jZl(k.jTg4pBi8i@s.l,fTpZk8g4r>kHkFk8iVi8h4qBj8iPs>kLg@q6j8i8rVk0jFiXj>kLl2k<gDqJj@i<q
+Zk0gTr2jTk>k,j>iTh4pRjHj6i@iHrVkLk:k4g,q6j0h0q2iQ*s2kTh<rBj,i@s*kTfXpRi<j>j@h@q6j0i0r2j,h0qNjPgPq*k0k*j,i@r:jHjNiPh4q:j4
+iRjPjNjPj>i@i<qJj8jFj4k6jLi<s*k8jFjHjRjLi8s*j8h4q2k(jNj,i@s2k,iVj4k.j8i:iXgHq2j(h@qNk0jJj0i,r:k(g@q*jTjRj4j:j0iJiXjFj8i@
+r:jHjRj@gTpNi<j:k4jNk8k2iQ*r:j4iViTjJj0hPr6k0i0s*jTk2jTh,q*j(iHr*jLg,q>kDk:j8hXqZiLiVk0k6j8gXqBkTk6jPhPrFj(j>j@iHs*kTl2l
+4gTr:jTjFj,i@rVk0jFk0gTr.j<jFj(i<s*kLjFiXh0q6jTkJk8i0r:iLjNl,g,qFk0k>k@g@r.k(i,qNi<h@q>j(i@r*j4j>k0g0pNj0hXs>l(g0q2j<jVj
+Pi8rVjHi8s>k8jNj0hPqFj@gHpZj,h0r.jLi@r2k8fXr.k(iFiPh(pRj(jFj,iLrNj8j6j8gXpZjPkJk0hXr2j8h(q6jXgLqVj0hPr>kLjZk(gPqBj,i@r*i
+Xi0s>kHk*jHi8rZjTj>k4g,q*j4i0s2k,i0rFk<gTr:j8h0q2j,h0q*iXh@qNk(k2jLi8s>k<j>j<jFj8i,qJi8i<r2j<k2kLjZjHjFk(jRk0g0q2j,i@r*i
+Pi(r2j,h0qFjPi0r*iPh(q*k0gTr:j8j*j,i@r.j(jNjHi8s>k(iViHiPrFjXg<r.jLiPrBj<jVjXgHpRiHiPrFiTiFjHkJk8gTq*jHjFk0k6iTiLrNk(g@q
+Vj@i<r.j,i@s>l4k6j,h0q*iXh@r>l4l2l,h(s*k<gPqJk0jJj,h0q>j8gXqJk,i0s>k8j2iHh4q*j8i8rNkDkRjPh(r.k<k.k,j>iTh4pZj0jRj@h@pNi8i
+RjTjZj(i@r*j4j2j4j>k0jFj(gPr.k(h0q*k0gTr.j<i0rVj0iPs>k0hXr2jPhTrNjPjBiTiLr:jHk.j0h4q2j(iPrBiPi6iPi8r*j(i,s>jPi:iXj:k8fXq
+6k<g4qBj<gHq2j8h0qNjPh(q6j@jRj4h@qJj4h4pZj,gXq*j@k6jPiLrBiQ*s2j@iPrZj4h@q6jPhTrNj(h@r.k0i8r.j8k2k8jFj4i0r:iHi<r.k8gXrNkT
+fXqZk@j2j0hXrBjPg@qNk4k:jDj*kDgTr.j<i0s2kTh<rNj8h0qNjXj:j,h0q*iXh@q*j(gPpVi@h4qJj@iPr*j8g@q2jPj6j(gDq:kLfXr.jLi<s*jLi<r.
+k8g4r>k<i,s*j8i@r>j(h4qBjPiRj8k2jXj>j(h,pRiHi<r2j(iHs>k<gPq>j8i0rNj8iFiHh@qNj8h@q*iHh4pZiQ*rZk4g@q>j8i,qJi8h@pRiXjBj(h@r
+.jPjNkDhXrFk0g0pNi8h@pNi8h@r.jLh@qJkPfXr.jLi@rFkLl2jLh4pBi8i@rFj@h@r>l(kBkPfXr.k8gTqNj8iPs*jPj6j8h8q:iHiPrFj0i,r2j8hXr2i
+ThPq*iXgTq6j8gPqVk0gPq*iTi<r2k,jBj(h,r>k0h8r*j8h@qVk,k6jPi:i8i@s.kPgLq2jTh(s*l(kZk<gPpNi8i<s*kTjNiXh0qFjHgPqJj@hPqVk0jFi
+Xh0q*k0k:iXh0pFi<h@q6jDgPq2k8kJj0iPrBj<j>iTi>i@i:jXkJk0k6k8k2j8h0qVjLiPr*i8h@pNiPi8r.iXiRi8i@r>j8i,r:k<h<r:iXgXqJk@jRjXg
+<q2k8fXq2j0jBj4iJjHjRk4h(r:k(jNk8fXqFkLkRkLh<s2k,iVi8i<rJkHfXpZj,j.j(iHrBj0j2jTk6kHh@s2jDj*k(j6j(i,s>k4k2l4l2k0gPq*jTg@q
+6jLjJiXjNl,fTpZj0j.iQ*s*kTfXpVj8jRk(jZk(jRj@iViHi,r:k<h,r6k4g,pNjHkFjXi0rFk<kRjTjRjTj.jHjFiXgXpZjPg@q2iPh4q*iTh@q6jThPrF
+iTiNk8gXs.k8j2k0k6jPg@q2iPiRj@i0rBj,j*j<jFk(jViXiPs>k<gPq*jHjNiPi@r6j@i0s>k4jRkTl*jDh@q6jTjRjTjZj8h@qZk4g@qFk0g@q6jTg@qN
+jPi8s*k0jZj0h4q>jTi0rBj,h0q>k(jZjHjFj(i@r2j,i@rBk8fXpRi@j6j8iRjPkJk<gDq2j(i@rFkLk6j,i,r2j<j6jPk6kTgTr2j8i8rNj(iPr*i8iRjT
+g@qFkLfXqJk4jRk4h(r:j(h@qNjXiZi@j2jHgPpZj0jJjPgPq*iXiJj(jJjPi8rFiXj2jPj2iXi@rBj,i@rBj,i@rBj,h0q2j,i@r:iXh0qFkLl2k8jRkPkN
+jLh(q2j,h0q6j8i(qNiPgPq*k<fXr.l,g,pNj(k2kTk.k<fXqJj4hPr2j@hPr2k,iZjXjVj(j>iTiPr*iTj:iTh@r.k8i0r:j4k6kLg4q*k0jVjHkJjLhPr>
+kLg4qVk(h0pRiTh(qVk,jNkLjVjXg4r>k<gDqVjLiPs2j@hPq:iXh0q6k,k:k0gPr>jLi@qNi8h@q6k,kJk,k6kLjRj@gTpRjXg4qFk,kVkLkJkLjZj8i,r.
+j0j2k4h(r2jTg@q>jHj>j8i8rFjTg@pNi@iHr*iXiViPh8qBj,i@s>k0i8r*i8iPrNk(g@q>k(jRjTg4q2jHi0s>l(kZl4jRi8iPrFj<j:jDgPqFj0h@qVk,
+gTqFj0h@pRi<j6jPi8rFiThPq*jTg4qNkDfXpNi<j2k0k>k@j6j0j.iPi(r6iTi<s*k0i8r2j8jZkLfXq2iPj6k0kBk<j6jPkRk0i8rNkDk6j0j2iXh0q*iT
+h4q*j@i0rBj,h0q6iTh@q6jXg<q>j(iPrBj,h0qNkHjFiXj2j4k6k8j:j,h0pNiPh(qFkLfXqNjXjFj8i0s.k<gPpRj<hPrBj,i,r:j(i@qViDj:jPh8r>kL
+jRj(iHrNk(k.j@i,rJk4j6j8j6j8k2k4jVkDg4qVkLkJj@h0q>kDfLq2jHgTr.l4k6j,h0q>jHgTq6k<gTr2j0iVk0fLq*k4h(rBj0h@q>jHgTq6k<k.iXh@
+qNj(i:j(jFkDfLqVkHj2i@iHrFj(iHrFk<k.iHh@qZk<jJiTi:j(j:jPg@q6j8iNj4jJj,h0qFjHi8rBiQ*rFk,kVk<gPqZjDh@pNiXj2iXh@qBj,h0pNj8k
+>j@iPs2j@iPr*jPl.kTjZj@gTqJj4h@q>k(kJl,g,r.kTjNiHh@q>j8h0q6k8l.l4k:jPjNj@i0s2k,iVi@iHrFj8hXqZiHi<r:k(kJl(kZkDg<pBi@iHr.j
+Xg4qFiTi<rBjPgHpBiPi8rZj4iRj0iJj<hPrBj,gXpJi@iFk0kBk(g@q6k<g4qVj0h4pJiDjNkLkJk0i8s>k(j*jPkBk0k6kLkJjLi>iDj2k0jZj(i:jXg4q
+2i@i>i@iZj(j.jHh(q>k(g@q>kDfXpNi<j2j0h4qBj8h4pRk0gTqJi8h@pNiPh(q2jPg@qFkLh4rNj8i@rFiXj:jXgHpRjHk.jHi8s*j<jNk<k:l4l2l4kJk
+LkNk4jFj4i0r.iTh(qFkLl2k(h0q2k0g<r2kTh<rFjXg<q*jHjZjHjFj8h0qNj8j2j8h0q*j@j2iHi<qNj8jBj4i0s>kLj6j(jJk(g4pBj4k2kTfXq2iPh@p
+Vi@h@r.kHj2iHi,rJj8jJk0i8rFj8gPpRjTkBjPj6j(iHs>l4jRj(gPqNjPk.k8h0qFk,jJj@j6i<jNkHkFk0gPq:jHh(qFkLkJj0h4qBk8jFj4gHq2k(jFj
+(k*k<gPqNjXk6k8iZj8kFk8gTqFj0iPrFj8hXrFjTj2j4j:iPj.j0hPq:j(iNjXkJk0gPq*jHkZk<h,r>k4j6j@jRkLfXqFk0hPrNjHi0rNk(g@q2j,h0pNi
+Xk6l4k6k8fXq>j(i<rFj4h@q>k<h<rNk(j6j(gPqFkLfXqNjPi(rNk4j2iXi0r*iPgPpJj@kJkLjFiHiPrFjTgPr>k0gPq2j(iPs>kXkVkDj.iXgTqFj0hPq
+Vj4h0q>j8j*jHj2jHk2j4iPs*j@iHrFk,kBkTkNj4iRj8hXr2j0j6j(j6jXjNj0iPr2i@i:iTi8rBj,i,qNj(jNk0jNiPj>k,i0rFiTh@q2j0j.k8k:k0kZk
+Hj2i<j*j8h0q>jHk6k0i8r.j(jVkTkBj(iFk0k.iXi@rBj<j>j<k2k8gTr.k0i8rBj0j.j,i0rNjPh(q*jHjFjHjRiTh4q:jPgHq2j,i:i8iZj(i6j(gPr.l
+4k:j@gTq6j(h,qBjPh(q6j@jRkPfXr.k0h(q>jHjRj4h@pRj8kFjLiPrVjHh8qNkDgTr.jPg@q>j8h0qNkTfXpNj0jFj,h0qNjTjRjXjFj8h0q2j<j>k4g<q
+Vk0kJkLk.jPi0rZjLi8rFj8h(r.k0gPpZk8gTrBjPj>iTh@q6iTj.jPi0s*jPi8r2i@j.jHh(q*k0k:jXg<q*k0l2k8j>iTiPrFiTi@s.k<h,qFiThPq*iXi
+0s>kHj2jHjVk0l2k0h(qFj0hPqBjPg@q6iTiRiTjJk8gHq>k4k.jPgHq:k0hPr.jXg4qBj<j:iPh4q*jXg<q*jHkJk8gTq*iXi@rNk(g@q*jHjRiTh4qVjLh
+Pr>k8gTqJjTgHpRiHiPrFiXiLr*i8h4pRjHjRj(h,qBkHkZk8h0qBiPiRk<fLq*jPkFk4k2kLjNiPiRj<k2kLjNk8k.j4jNjHh8qFiXiLrNk(g4q*j8h(r.k
+8j2jTjBi8h@pNjHg@qFk4h<s*jXiVi8h4q:jHgPpZj,h0qJjTi0s*jXj>iXiLs>k<gPr.kLk6j8h@qNjXjVjPi8r*i8i<s*jLi<r2j8hXrJjXgHq*jTkJkTj
+NjHk2kPk:jTkJl(g0q6j<k2l4kRjXgHqBjPj>j(iNiQ*s*kTfXq*jHk2j8h0q:k0k2jLh(r.kLg4qVkLg4q>jLh(qJj4j2j4i6jDk>j4i6j(i,s>l,h(qJj0
+hXrNj8jFjPj2j,i,rJkTjRjLfTqVk(i,s*l4kNk4g4qVk0hXrRjDiJjHgPqFk0k*j,i,qJjTg4r>k0i8s2j@iPs2j@i<r2iTi<qZiHi<rFkPkZj@i<r2j8hX
+rRk,gHq:k0g@qFk0gPqVjPjRkPfXq6jXg<q*jHg4pZj<j:jPjRj@jNjHh8q2i@j.jHgPpZj,i@s6jHjNk8k*k,jNkLkBj8j>k0g@q>j8gXq*k0k.j@j>j0h0
+r.k0hXr2j0h0qFkLjRi8h@q2j0j.iTiRiTiJk0k.k0fXpNjLg<qFk4g,q2j,iVj4jVjPi8s>jLh@q>j8h@r>kHjBiHh4qVk8gTq6j0j.jTjRiTh4q*iTh4qB
+k4hTs*jXi0rVj0iPs*k4hTs>k8i0s>jLi<s*kLjFjHjRj(h,pBj(jBk0kZl4l2k0i8r:iHjJjLi6j(h,r>k8i4sBkLkJkLkJkLkJk4k2l4gTrJj8jBjHj:j8
+j6j8j6j8j6j8j6j8j6j8j6j8iRiTh4qBj8h4qBj8h4qBj8h4qBj8h4qBj8h4qBj8h4qBj8h@qNj8h@qNj8h@qNj8h@qNj8h@qNj8h@qNj8i<rJj8i<rJj8i<
+rJj8i<rJj8i@rNj8i@rNj8i@rNj8iPs*j8iPs*j8iPs*j8iPs*j<j:j<iLs*jXjVjXjVjXjVjXjVjXjVjXjVjXjVjXjVjXjVjXjVjXjVjXjVjXgHqBjXgHqB
+jXgHqBjXgHqBjXgHqBjXgHqBjXgTqNjXi0s*jXi0s*jXi0s*jXi0s*k0k.k0k.k0k.k0k.k8k6k8k6k8k6k8k6k8k6k8k6k8k6k8k6kLfTqBkLfTqBkLh(rJ
+kLh<s*kLh<s*kLh<s*kLh<s*kLh<s2k,gHqNjDiRiTh4qNjDh4qJj@h@qZk(i8s6k0jFjHh0qFk<kJk0g4q:j0h@pRiTh(qFjPgHq:k0j:jXg4qNk(jZj,h0
+pRiHi<r:j,j*j8i@rFj8i(r>j8h@qNj(hPqBk8fXq*k0gTr:k<h,r6j(h,qBj@h,qBj@h,qBj@iHs*j@iHs*j@iHs*j@iHs*j@iHs*j@iHs*j@iHs*j@iHs*
+jPjNjPjZk(jNjPjNjPjNjPjNjPjNjPjNjPjNjPjNjPjNjPgPqBjPgPqBjPgPqBjPgPqNk(h(qNjPh(qNjPh(qZk(h(qNjPh(qNjPh(qNjPh(qZk(h(qNjPh(
+qNjPh(qNjPh(qNjPh(qNjPh(qNjPh(qNjPh8r*jPh8qFk<fXqNjPh8r*jPh8qNj8h@r*jPhXrVk(hXrVk(hXrJjPhXrJjPhXrJjPi(rNjPi8s*jPi8s6k(i8
+s*jPi8s*jPi8s*jPi8r*iPi8s*jPi8s*jPi8s*jPi8s*jPi8s*jPi8s*jPi8s*jTjRjTjRjTjRjTj:iTh4qBk4k2k4k2k4k>k@k2k4jNiTh4qBk4k2k4k2k4
+k2k4k2k4hTr*j8g@q6jDgPqNkHkRkTkFkHkFkHkFkHkFkHkFkHkFkHkRkTkFkHkFkHfXqBkHfXqBkHfXqBkHg0qNkHg0qNkHg0qNkHg0qNkHg@r*kHg@r*kH
+g@qNjHh0r*kHh@s*kTkRkTkRkTk:j8gPqBkTkRkTl*l,kRkTkRkTkRkTkRkTkRkTkRkTkRkTl*l,fLqNl,fLqBkTfXqNkTfXqNkTfXqNkTfXqNkTfXqNkTfX
+qNkTfXqNkTgTrJkTgTrJkTgTrJkTgXrNkTgXrNkTgXr>j(iPrBiPiZkDfLq2kDgXrVj@iNiPiNj,h@r2k,j2iXgXqJj@iPs2jDh0qJk,i0r.j(gHq:jPgHpB
+i<iLs>jLiPs>k0h(r.k<gDq*j@h0q:j4i0r:iXi@r*jPk2j,j.k<fLq2kDfXq>j(iPrVjPgHpZj,i@rBj,i@rFjTjNj0j2k<g4r2k,jNj0h@q>j(jJk<gPpN
+i8h4qBj8iPs*jTjNjTjFk<h<rZjLh(qJjLh(r.l,g,qFkLl2jLhPq2i@h@r.l4kJjHi8rZk4g4pRk(h<r*j0kBjPiRk0h<rBk8h4rZkPfXq>j8jBj8i:i<iR
+j,iFi8h@q2iPi>i@h4q:kLkBj(iNk8l2l4k:jTjNj<j2jHg4pBj(j>j,i@s>k8gHqJk,h0qBj,h@r*jPh(q2k8fXqFj@h0q>j8j*iPiFjTjZj,jZjLhPqNkD
+k:iThPr>l,g,qFkLfXq2k0h<rFk<g4r6jDh@pNi@iHrVkLfXqFjHi8rBj,h0q*jHhPs>l4k:jPhTrBiPh4qVjLhPq*j@jZj@h0q:j4i0rVk0g@q6j0i,rBk0
+g@qFkLk6iPiFiLiVjPk.j4iPrFk0k*k0h<rFj@j:k8h4s2jDiVk0k6k(jRj@j2iXi@s*j8iPrZj4iPrBiQ*rNj(hPr*kHk*iPi6i8h@q2j,i@rBiPiNiPh4q
+:j@i,r.j,j*j,h0q6j@gTq6k<fLq2j8i@rBk8fLpRiHh4pZj,h@qBj<jVjPh(qFjHi8rBiPi6j(i,r*j(k:jLiPrVjPgHq2kDk6j<j:j0iZiXi@rFiThPr6j
+Dh4q*k0kZl,g,qFjHh(q2k0h<rNk(jNk8k6j,jRjDh@q2j,i@r*i@iHrVkLfXq2k8fXr.kLk6jXi0 ,(dt(dsZ(ccPccN(dn<dn:(dg@dg>(cj,cj*(d{<d{
+:(da@da>uHuFd~Dd~B(cz,cz*do,do*dw(dvZec0ec.ejTejR(dgDdgB(c{<c{:drDdrB(dhTdhRdv0dv.(ca8ca6(dg,dg*(dy(dxZ(uHuF(x0x.(dp,dp*
+do@do>x(wZenPenNejXejVbnDbnBdw(dvZuHuF(xPxNee(edZ(c{@c{>(dtTdtRek(ejZ(eh8eh6uHuF(ec8ec6(ehTehR(ehHehF(ec<ec:v<v:(d|(d{Z(
+dzLdzJ(drTdrR(d}Dd}B(TRefLefJuHuFdw,dw*dpPdpNdt4dt2dvLdvJ(duPduN(ca<ca:uLuJdgTdgR(ccTccR(ea8ea6(eaHeaFdw0dw.dtPdtN(eePee
+N(doHdoF(br<br:ei,ei*uHuF(diLdiJ(bo4bo2(bq0bq.(efTefR(ccXccV(du<du:(d{(dzZdvPdvN(dp0dp.ea(d~Z(bwPbwN(eg@eg>(bwTbwR(cyHcy
+FecLecJek,ek*(ed@ed>eoDeoB(cn8cn6dpPdpNdw4dw2LJ(cj0cj.d~Hd~F(cqDcqB(dy8dy6(by,by*(bf(beZ(v<v:em,em*(ds,ds*dpTdpRedLedJ(c
+z<cz:(ca<ca:dz4dz2dj,dj*(d}Hd}FeoHeoF(ds4ds2(dkHdkF(cc(cbZeeHeeF(br@br>dpXdpV(ekDekBdgXdgVeeLeeJ(duDduB(d|Dd|BuHuF(dxTdx
+Reb0eb.(c~@c~>(ds0ds.(ckHckFdw8dw6dw<dw:ebDebB(ch(cgZ(bpXbpV(dp4dp2vPvNcx,cx*eo(enZdnTdnRwLwJvTvRdoDdoBw4w2dt8dt6(czLczJ
+(dqLdqJuLuJ(DBdn,dn*uLuJ(dt,dt*(d{,d{*(de4de2eo,eo*(d~Pd~N(buXbuVwTwRw0w.(cw,cw*(dxXdxVebHebF(edTedR(efLefJw8w6(bq(bpZde
+4de2ek(ejZdp0dp.(dt0dt.dw@dw>(ckLckJ(d~Xd~V(dq,dq*elHelFv@v>ebXebV(ebTebRecTecRdsDdsBdoHdoFv@v>dt4dt2(dk4dk2(dzHdzFdo0do
+.(cp4cp2(edLedJdrHdrFx(wZdr<dr:uHuF(bm8bm6(xPxNvLvJ(dn8dn6(ba<ba:dvTdvRed<ed:(c{<c{:dtTdtReo0eo.dh(dgZ(bn(bmZdqTdqRdaLda
+JdnXdnVecXecV(coDcoB(efXefV(zHzF(dqXdqVecPecNeb,eb*(dg,dg*dpHdpFdwDdwB(v4v2(ckPckNdj0dj.dx4dx2d~Ld~JvLvJek0ek.ei,ei*(bg@
+bg>w4w2(dq<dq:(deTdeR(dvLdvJdz8dz6(b|4b|2(dgHdgFec@ec>(du@du>(bzDbzBeoLeoJei(ehZ(dq@dq>(ddPddNdwPdwN(ef,ef*(bqXbqV(d|Ld|
+JuLuJx,x*(c|8c|6(eg(efZdo4do2(bzHbzF(ec,ec*(di@di>vDvB(eeXeeV(duTduR(caLcaJeg4eg2(bgDbgBx,x*(dk8dk6(HFuTuRd~Pd~N(dq@dq>u
+LuJ(ciDciB(drXdrVebLebJed,ed*wPwNdvXdvVbnDbnB(ba@ba>(dn4dn2uLuJdp4dp2(ebPebNdoLdoJ(cd(ccZed4ed2c}@c}>(d}Ld}J(xTxR(dz,dz*
+duLduJ(cyDcyB(cd,cd*dt<dt:w@w>ee,ee*d~Pd~N(en0en.(diDdiB(eh<eh:v8v6(ef8ef6(b|8b|6(cu4cu2dw,dw*vHvF(cq8cq6(<:d{Hd{FedPedN
+x<x:(coHcoFde8de6dh,dh*(bq,bq*eo4eo2ec@ec>(daDdaB(clTclR(eg,eg*(cj(ciZehTehRx8x6(ds8ds6(dm<dm:(cqHcqF(daHdaFei0ei.(duHdu
+FuHuFefPefNejDejBwTwR(bgHbgF@>TR(c{Dc{B(~L~Jc}Dc}B(dnPdnN(dzLdzJ(en4en2ebPebN(dwDdwBeg0eg.dwHdwFx0x.(bn,bn*(d~8d~6(bgLbg
+J(djLdjJ(eg0eg.(|0|.(eg(efZ(ebLebJ(cx4cx2vDvBen8en6drLdrJxTxRDB(bm<bm:(do8do6eg@eg>(d~Td~R(daLdaJec8ec6x,x*cz0cz.(dgTdgR
+(bj(biZdt@dt>xPxN(drDdrBvXvV(doDdoB(dqDdqBvPvN(bj,bj*eaLeaJ(d|Pd|N(dvPdvN(duXduV(b{@b{>(b|8b|6(bo8bo6(bwPbwNdaPdaN(uLuJ(
+cqLcqJ(ebXebV(ee4ee242(df4df2c{,c{*dtXdtVduPduN(ch8ch6(d|Td|Rei<ei:(ea<ea:(eeHeeFenTenR(bq0bq.(duDduBvHvF(dmPdmN(edPedN(
+d~0d~.uHuF(edTedR(dgLdgJeePeeNek4ek2(bq4bq2(eeTeeReeTeeR(ci@ci>(duPduN(c~,c~*edDedB(ej8ej6dr@dr>eo8eo6(df8df6(coLcoJdm8d
+m6(dwPdwNw@w>(b~8b~6(dmHdmF(d|<d|:(dy<dy:(ddTddR,*(bx4bx2uPuN(dvTdvR(eb<eb:v,v*eb4eb2(bn0bn.(duHduF(bz4bz2daTdaR(dq(dpZ(
+dy@dy>HF(b|<b|:(d}Hd}F(d}Dd}B(cnLcnJuLuJw<w:(d|0d|.(d|4d|2(ddXddV(vPvNeoPeoN(dxLdxJ(de(ddZ(uPuN(do(dnZxXxV(dnHdnF(v<v:dw
+TdwRde<de:(bwXbwV(cy4cy2(ds0ds.x0x.(ea(d~Z(ddTddR(bo<bo:(cd0cd.(du@du>(eb@eb>c{<c{:(bbTbbR(d|,d|*(elPelN(elTelReb0eb.(cu
+8cu6(ef<ef:dwXdwV(b|@b|>eh(egZeb8eb6w0w.v4v2(duXduV(dpDdpBdpTdpR(eiPeiNuHuF(ej<ej:(cy4cy2wHwF(du(dtZ(ee8ee6(ec(ebZ(bq8bq
+6(c|<c|:dz<dz:d~Td~R(bwDbwBd{Ld{J(el8el6(dyDdyBejHejF(doPdoN(dz4dz2(cn<cn:(bq<bq:d~Xd~V(x@x>eq(epZ(bzLbzJ(cv0cv.ed(ecZw8
+w6c{@c{>w@w>(uLuJ(ee<ee:(dwHdwFee,ee*(eg,eg*w4w2(eg0eg.LJ(bj0bj.d}Ld}J(eaDeaB(edXedVXV(ebDebB(ds<ds:daXdaVd|8d|6(elDelBe
+o<eo:c}Hc}F(w@w>(eg4eg2(d}(d|Z(cy8cy6(coPcoN(df<df:(dvHdvF(eg8eg6(d}Xd}V(dyDdyB(dgXdgV(egLegJeePeeN(vXvV(c{Hc{Fdu<du:drD
+drB(d~<d~:x<x:ec4ec2(dbTdbR(ds@ds>c}Lc}J(w(vZvTvR(dv(duZ(de8de6(du4du2ek8ek6(d~Hd~F(deLdeJeo0eo.eq,eq*cx0cx.(uTuR(efDefB
+(x4x2cx4cx2cx8cx6(duLduJdw0dw.uHuF(du@du>dsHdsF(cj4cj2(ec(ebZ(elXelV(w0w.dw4dw2uHuFwDwBeo@eo>(xLxJ(cj,cj*(bb0bb.(edHedFe
+k<ek:(egDegB(bf,bf*(eeLeeJ(ei<ei:(c{Lc{Jdh0dh.uHuF(c~Dc~B(dgDdgBdw8dw6(drXdrV(LJ(v8v6(ecTecR(dyHdyF(duPduN(c|4c|2(dq(dpZ
+(ee4ee2vPvN(dy,dy*(czXczVx8x6ee@ee>(bx(bwZwXwVdo(dnZ(db0db.(eiTeiR(dm<dm:(dv,dv*d{Pd{N(w(vZ(dt@dt>(ejHejF(db,db*(dn8dn6(
+eg<eg:(dl8dl6ef8ef6(dkLdkJeb4eb2uPuNde@de>(b|<b|:(cyLcyJ(ee<ee:uPuN(dtDdtB(du(dtZduTduRx0x.eoDeoBeg8eg6(dnTdnR(doHdoFdtD
+dtBdo8do6(ekHekFdtHdtF(c~Hc~F(dp@dp>v<v:dx8dx6(c~Lc~Jd|Xd|Vx4x2(bx@bx>ek@ek>d}4d}2ekDekB(dt<dt:dzTdzRd}8d}6PNefTefRdl(dk
+Z(dmTdmR(ch,ch*ebTebR86(dq0dq.dwLdwJdtLdtJeoHeoFxDxB(w4w2dwPdwNdw(dvZ(v,v*(eiXeiV(wLwJ(edXedV(dbXdbV(beXbeV(dyHdyF(dmLdm
+JuTuReb8eb6c{0c{.(bq4bq2(dw,dw*(diHdiF(dt0dt.vXvVea(d~Z(cy8cy6(v@v>(bz@bz>(bt,bt*dh8dh6(edDedB(uHuFv@v>(ddXddVuXuVvHvFdh
+4dh2vLvJvXvVekXekV(cd0cd.d}<d}:(c}<c}:(bcTbcR(dlTdlRee0ee.(dt@dt>XVdp(doZdoXdoV(ec0ec.drPdrNd}@d}>d}Dd}BebXebVd|Pd|N(ckT
+ckRuPuN(dmPdmNeh@eh>w(vZ(ecDecBcx<cx:(HFd{Td{RuLuJw(vZekHekF(cv0cv.ea,ea*edTedR(ecXecV(dn<dn:bnDbnBw0w.dpXdpVcwLcwJei4ei
+2(ejLejJuPuN(vDvBv(uZw(vZ(bx,bx*drHdrFef<ef:(wLwJ(cm<cm:(dzPdzN(86x<x:xDxB(wPwNedHedF(b|@b|>ec(ebZdv4dv2c{Dc{Bed,ed*(egH
+egFuHuF(d}Td}R(do,do*cx@cx>(ej@ej>edXedVwXwVdwTdwR(bjHbjFeg4eg2eb<eb:w4w2(d{Td{Rdj4dj2(ea8ea6(ee@ee>d}(d|ZvLvJ(bzPbzNx4x
+2(dwHdwF(ei@ei>PNeg8eg6ejLejJ(bnDbnB(daPdaN(de(ddZed@ed>(ea<ea:(ebPebN(doTdoRdu(dtZ(vHvFduXduVw8w6(dx4dx2dm<dm:(eiHeiF(c
+s<cs:(ed4ed2(cqPcqN(do0do.d~0d~.v(uZ(vLvJ(ec4ec2(dtHdtFed8ed6(dn@dn>(bf0bf.uLuJ(x4x2uPuN(ehXehV(db4db2LJvLvJ(xHxF(v<v:(d
+v<dv:vPvN(daTdaR(ee0ee.ei8ei6(dp8dp6(dp4dp2v,v*(dt@dt>do,do*(x8x6(bjLbjJdh<dh:(ef<ef:eeXeeVdo<do:(ec4ec2(dv(duZdwXdwVvHv
+Fdj8dj6dx<dx:dp,dp*(xDxBek,ek*(bcXbcVdeDdeBec,ec*x@x>ehXehV(dw,dw*ek0ek.v<v:ekLekJ(c~<c~:(daXdaVvPvNxHxFdl,dl*db(daZvDvB
+dsLdsJxTxRegDegBegHegFw8w6(d{Hd{Fdj<dj:(boDboB(XV(bcHbcFc}Pc}N(dv@dv>(uXuVuHuF(eeDeeB(d~<d~:ef(eeZ(dnDdnBdeHdeFuTuRef@ef
+>ek4ek2eg<eg:uLuJ(cy<cy:(eiHeiF(bcLbcJ(cm@cm>(d~Xd~V(uTuRuLuJvPvNv8v6ek8ek6(bzDbzB(cf,cf*(cw,cw*(bq8bq6(eh0eh.(dvTdvR(cz
+,cz*(de<de:(bt0bt.(ehDehBvLvJ(ee8ee6HFd~Td~R(ea,ea*uXuV(c{@c{>dx@dx>dx(dwZuLuJ(cmDcmB(bx0bx.(ch<ch:(wTwRxHxF(dz0dz.(duLd
+uJ(ds4ds2d}Dd}BebTebR(bzHbzF(z4z2cxDcxBec,ec*(dv0dv.ecTecR(bz8bz6(ef,ef*x(wZ(b|Hb|F(b|Db|Bdx(dwZ(dp<dp:(b~<b~:c{4c{2(ea(
+d~ZedLedJdj@dj>efXefVdz@dz>TRef,ef*(el,el*dm<dm:(bbXbbV(du8du6(diHdiF(czPczN(ea@ea>(egPegNej@ej>w8w6(ekTekRw8w6(dz4dz2(b
+d(bcZ(c}@c}>drLdrJ(ei4ei2(bt@bt>em4em2ejDejB(eg@eg>(c{(czZed<ed:ekPekNee(edZeoLeoJdoHdoF(PNdxDdxBem0em.(bo@bo>(dzTdzRuTu
+RvPvNdn0dn.(byXbyVekTekR(b|Lb|J(dr4dr2(cd4cd2(bzLbzJef@ef>(ejPejN(coTcoR(bn4bn2(w8w6ejTejR(c}@c}>(ch@ch>(doXdoV(ec0ec.v<
+v:(diPdiNea0ea.dzDdzBebXebVecDecB(ei8ei6(do,do*(ec@ec>ei0ei.ef0ef.(boHboFef4ef2do0do.(eePeeN(d{Xd{V(dzXdzV(d|(d{ZwTwR(el
+<el:(dgDdgB(dm0dm.(deHdeF(ecHecF(by0by.ec(ebZ(HFvTvRdpLdpJdw,dw*w<w:ef4ef2(cf0cf.(egTegRDB(ciHciFdpPdpN(cj8cj6dx,dx*edDe
+dB(dhXdhV(c}Dc}Bee0ee.(ct,ct*(@>(c|0c|.eoTeoRdo4do2dl0dl.dv(duZ(0.dx0dx.(d|(d{Zeb<eb:(bxDbxBehLehJ(bq@bq>dh@dh>(w,w*(duT
+duR(bjPbjN(dnXdnV(bqDbqB(dcTdcR(dpDdpBdoLdoJ(dhXdhV(egDegBed0ed.(coXcoV(dqPdqNejLejJ(dtHdtFeeDeeBx0x.ed@ed>(b~4b~2uLuJ(c
+t(csZ(dvTdvR(d{@d{>(do,do*(boLboJcwLcwJ(ebTebR(dxPdxN(cy@cy>dhDdhB(cj<cj:(ea,ea*(dwLdwJ(en8en6(crLcrJ(dp@dp>(w0w.(wPwN(e
+g0eg.dzXdzVuTuRegTegR(ec,ec*dvLdvJ(ebXebVebXebVee4ee2(dr(dqZ(cw0cw.dx,dx*(ds8ds6(cj@cj>(dt4dt2uXuVed4ed2dxHdxF(dg0dg.eeT
+eeRuTuR(bpPbpNef8ef6(drPdrN@>(dpHdpFea@ea>uTuR(dlHdlF(by4by2ec,ec*em8em6(bf4bf2<:ea4ea2uPuNHF(cz@cz>(bsDbsB(dwLdwJdq(dpZ
+ec0ec.(v<v:(dvXdvVef<ef:enXenV(deXdeVeg(efZdp0dp.(x8x6edHedFdp8dp6(cyDcyB(vTvRwDwB(clXclVuXuV(bqHbqFdx0dx.dhHdhF(d~4d~2(
+dn0dn.(b{Db{B(cjDcjB(drTdrR(cyHcyFxTxRd|<d|:eo4eo2(ea0ea.v(uZuPuNdw<dw:(doLdoJ(ds<ds:xHxFwXwVef@ef>LJ(edDedBeeHeeF(cm(cl
+ZdzHdzFTR(cd8cd6(diLdiJwHwF(c{(czZ(ed,ed*ejXejVv0v.(LJ(cd4cd2drHdrF(dtDdtBdq(dpZdsPdsN(cv4cv2w,w*d}Hd}Fd{Xd{V(c}Dc}Bx,x*
+(ds@ds>bnDbnB(el@el>doPdoN(ee0ee.ek<ek:eoPeoNdt8dt6(ea4ea2dq,dq*(dq4dq2v(uZ(brDbrB(cf4cf2(cmHcmF(bx4bx2dq,dq*x0x.uXuV(de
+,de*dx4dx2ea,ea*(ea0ea.(bpTbpRdhLdhJeaPeaN(cf8cf6(ckXckV0.du,du*ec(ebZ(dgHdgFeg@eg>dm@dm>vHvF(bzTbzRdv8dv6dv<dv:egXegVw<
+w:(cbPcbN(dqHdqFxLxJ(yPyNdw@dw>(by8by6ea8ea6(ch0ch.(ea4ea2vTvR(ch4ch2efDefBea0ea.ecTecRek(ejZ(xLxJ(dx8dx6d}Hd}F(b|Pb|N(d
+z0dz.dt<dt:dsTdsRv0v.djDdjB(dp8dp6(cnHcnFea4ea2(db<db:(ce4ce2d}Pd}NeoTeoReeLeeJec0ec.dxLdxJ(b|Tb|R(cz0cz.(dq8dq6ehHehF(u
+XuVxDxBeoXeoV(ct,ct*(di(dhZLJed0ed.(dc(dbZeh,eh*(cj0cj.(bt4bt2(brHbrF(dr8dr6dt@dt>0.42djHdjFc}Tc}R(~P~N(~T~RegLegJeh0eh.
+uPuNedDedBv,v*(cqTcqRei<ei:w(vZ(cm,cm*(|4|2deLdeJdrTdrR(cw0cw.eo8eo6(cv8cv6ehLehJ(cv4cv2(dmXdmV(chDchB(db(daZ(cw4cw2(dzT
+dzR(dlPdlNdq0dq.(wXwV(ee(edZ(cn@cn>drXdrVdq4dq2(bpLbpJea<ea:xLxJdq8dq6uPuN(dnTdnRec,ec*edLedJd}Ld}Jd|Td|Rv(uZ(cpXcpV(dpL
+dpJ(bw0bw.ea@ea>ds(drZ(wTwRvTvR(dvDdvB(cv8cv6xTxR(cq<cq:(edDedBdtPdtNdxPdxN(cjDcjBee,ee*(c|Hc|F(cbTcbR(eb8eb6(duTduR(bvX
+bvV(v8v6(caPcaN(dwTdwRdp4dp2(cd8cd6(cbXcbVx4x2(eiLeiJ(cqXcqV(dwPdwNvXvV(x<x:(c}Hc}F(eaPeaNedPedNv,v*(cf<cf:dl4dl2ec4ec2(
+cl(ckZ(cp(coZ(dpPdpNecHecF(dc,dc*(b|Xb|VefDefB(bx8bx6(d~4d~2ekXekVeaDeaBek,ek*(}H}FdtTdtR(do0do.(DB(d~Ld~Jx@x>(d}8d}6(dp
+HdpF<:(,*dhPdhNPN(dwTdwR(d~Hd~FecLecJ(dy,dy*dx8dx6(dwXdwVv@v>efTefR(bn8bn6(DB(bxHbxFdpTdpR(beHbeFdx<dx:(df(deZdx@dx>(eeT
+eeR(cjHcjF(bqLbqJx4x2(bpPbpN(dy0dy.drPdrNem<em:dx4dx2dl8dl6dl<dl:drPdrN(dm@dm>(db,db*(ct0ct.(ct4ct2dtXdtV(diPdiN(cr@cr>v
+LvJdsXdsV(b{Hb{F(c|@c|>d}Pd}Nee(edZd}Ld}JehDehB(ef0ef.dzLdzJeg<eg:edPedN(bt8bt6(eeTeeR(di8di6dt,dt*dt(dsZ(eeXeeV(dy0dy.(
+bqPbqN(dgPdgNdx8dx6eh(egZ(bwLbwJeb@eb>ep(eoZ(dr(dqZ(dn@dn>(cu<cu:(ct8ct6(v0v.ejPejNvTvR(dsPdsN(el0el.(cd<cd:efHefF(drDdr
+B(ef@ef>dp<dp:(df4df2(elDelBep,ep*xLxJ(ej<ej:c}Xc}V0.(dwLdwJ(d{<d{:dxTdxR(em(elZ(dtHdtFem@em>(dm4dm2v,v*(dc(dbZ(cjHcjF(d
+s8ds6(dq,dq*dxXdxV(dzXdzVvLvJ(db0db.du0du.dv@dv>c~(c}Z(df,df*(df0df.d|Xd|V(zLzJdx<dx:(bn<bn:(v@v>(ef(eeZ(c|8c|6elLelJefL
+efJ(d{(dzZ(dz8dz6x@x>egDegBefDefB(elHelF(dk<dk:(ef0ef.(dtLdtJ(ciPciNvPvN(dw0dw.(c|<c|:(de0de.PNeeXeeV(ei<ei:(eb4eb2d}Pd}
+N(egXegVdw0dw.(d~@d~>(dx<dx:cwLcwJ(c|@c|>xXxVdo@do>(cq@cq>ei(ehZ(cm0cm.(doLdoJel(ekZdx@dx>(ca,ca*(eeHeeFc~,c~*(dj8dj6(dx
+(dwZei@ei>cwLcwJ(dj<dj:(efTefR(eg(efZ(v0v.w,w*bnDbnB(ct0ct.(ds<ds:ed8ed6(TR(doPdoNeh4eh2DB(bj4bj2(dgLdgJ(bt<bt:(dwPdwN(}
+<}:(bf8bf6dp8dp6(cn0cn.dl@dl>(ee,ee*w<w:eiDeiBeg@eg>eeTeeRdoDdoBefPefNdq0dq.dxDdxBw@w>xDxB(brLbrJ(dtLdtJ(cq(cpZ(d}Pd}Ndt
+0dt.cxHcxF(d|4d|2(czTczRv0v.(bw(bvZ(eaTeaR(bnDbnB(dq<dq:dmDdmB(dy(dxZw@w>dy(dxZecPecNdxHdxF(drXdrV(cjLcjJemDemBec(ebZ(db
+4db2drLdrJv0v.(cd<cd:bnDbnB(dm<dm:(xLxJ(diTdiR(vTvR(d|Dd|B(di,di*(d}<d}:(c~@c~>(dvXdvVvPvN(c}<c}:(d|,d|*w,w*(dn0dn.(dlTd
+lR(dkPdkNdrTdrR(}@}>(dn(dmZ(ea8ea6(btDbtB(dr<dr:(dgTdgR(br(bqZ(ea<ea:edHedF(x@x>w(vZw,w*efTefR(dw4dw2(cjPcjNdwDdwB(db8db
+6ejTejRed<ed:w0w.cz4cz2(dq0dq.(egHegFeaHeaF(db<db:dxDdxBw@w>d}Td}R(cd@cd>dzPdzN(dwTdwRed@ed>(elLelJ(cp,cp*dw4dw2w0w.(cyX
+cyV(db@db>uXuV(d}Td}R(dvXdvVd},d}*el,el*(dtPdtN(efXefV(dtPdtNefXefVdp<dp:(bqTbqRdv,dv*(uTuReeLeeJ(bzXbzVegHegFw0w.(ec0ec
+.eePeeN(cm4cm2w0w.(d}Ld}Jw(vZ(cs@cs>(byHbyF(cf@cf>(cdDcdB(d}Td}RuPuN(eePeeN(c|8c|6ejXejV(dr,dr*(ei@ei>(w0w.w4w2(dg8dg6(d
+o4do2dt4dt2(eaTeaRdb,db*(bx<bx:(d{0d{.(<:dq4dq2wDwBd{(dzZea8ea6(zPzNv0v.d|@d|>ea<ea:(dk0dk.(doTdoR(cjTcjR(elPelN(xPxNep0
+ep.(d|<d|:(bd,bd*(elTelRd}Td}R(dgPdgN(ea,ea*(dpDdpBuLuJv<v:uHuFdq8dq6drTdrR(boDboB(d{(dzZ(ciLciJ(dh(dgZecPecNw<w:db0db.(
+cw4cw2(bu8bu6(b{(bzZ(ct4ct2(diXdiV(diTdiRuHuF(d{4d{2(cr,cr*(cdHcdFdePdeNemHemF(cn4cn2(uXuV(cxXcxVuTuR(eb(eaZv4v2edDedB(e
+gLegJdxHdxF(ec<ec:ei4ei2dxLdxJ(dcXdcV(caTcaRelPelNec0ec.dp@dp>(bb4bb2(vXvV(duXduV(cn8cn6(dkTdkRedLedJd}Xd}VvDvB(b}Lb}J(e
+d<ed:(do4do2edPedNuLuJ(dy4dy2(,*d{,d{*efXefV(bx@bx>(xHxF(@>(beLbeJdm@dm>(doPdoN(doTdoR(dn4dn2(dd(dcZ(dd,dd*(bwTbwR(bx8bx
+6djLdjJ(cd@cd>uHuF(c|Lc|Jek(ejZ(HF(ecDecBefLefJ(v(uZ(en<en:(wHwF(cyLcyJc~0c~.(df8df6(czDczBd|Dd|B(ch8ch6xPxNcxLcxJ(ec8ec
+686(ed0ed.(ds@ds>dxPdxN@>dq<dq:(ekLekJ(btTbtR(c}Lc}J(b}(b|Zee4ee2ee8ee6(elHelF(xPxN(dsDdsB(cn<cn:dt8dt6(bsHbsF(ecTecRdtD
+dtB(w<w:(w(vZ(ee0ee.(brPbrNedHedF(cw8cw6ec(ebZ(ef@ef>(v,v*eeTeeRuXuVdq<dq:(vPvNvTvR(}L}J(bz(byZ(ej(eiZ(bv@bv>(ecHecF(ee4
+ee2(do8do6(uLuJ(chHchF(d{,d{*c~4c~2(dv0dv.(dwXdwV(dj<dj:wHwF(}P}N(w@w>(ef,ef*v(uZw<w:x(wZ(dePdeN(c|Lc|J(bqXbqVdhTdhRw4w2
+(dv@dv>(xDxB(bxLbxJebDebB(caXcaVdzTdzRdwHdwF(ed@ed>v0v.(b|Db|B(dc,dc*edTedR(br8br6dxLdxJv4v2(ef,ef*(ee(edZ(cdLcdJdmHdmF(
+do0do.(dn8dn6(cdDcdB(ea8ea6(vHvF(dvLdvJ(c}Hc}F(dpDdpB(dp(doZ(wLwJ(z8z6(ds(drZ(b|Hb|Fw8w6uPuN(dm@dm>vDvBdm<dm:edPedN(cb8c
+b6(dbDdbBv@v>(w,w*(boPboN(ejDejBuXuV(c}Pc}N(cyPcyN(bb8bb6c~8c~6dy,dy*(ct<ct:(d}Xd}Vw<w:w@w>(dc0dc.(42x8x6(dtTdtR(dmDdmBd
+u(dtZefHefF(wDwB(eh(egZee<ee:do8do6ek,ek*(w0w.(b{,b{*eoXeoV(cl,cl*ep(eoZ(b},b}*(cp0cp.(eb,eb*d{0d{.(bz,bz*dq@dq>(eeXeeVx
+XxV(w4w2(ce8ce6(cc,cc*w@w>drPdrN(do(dnZ(do,do*(doTdoR(86(bv(buZdjPdjN(dgTdgR(dx(dwZ(ej,ej*uTuRep,ep*(cb(caZw,w*x8x6(dqHd
+qF(XV(eh,eh*(cqDcqB(egPegN(elXelVei,ei*(c|Dc|B(dhLdhJ(bxPbxNdu,du*(cqHcqFdwLdwJek@ek>(b~8b~6(dkTdkR(ddDddBwHwFc{Hc{F(bzP
+bzNv8v6v4v2(bd0bd.(cyPcyN(dyLdyJ(eiDeiBed0ed.(dc4dc2(egTegReeXeeV(doXdoV(},}*(djPdjN(dzXdzV(eaDeaB(bdHbdF(ejHejF(eh,eh*(
+dsDdsBdeTdeR(ea@ea>v0v.(cnPcnNdhXdhVef(eeZ(dj@dj>(duXduVvXvV(dlXdlVen<en:(deTdeReaTeaR(b}Pb}Nd~4d~2v,v*(zTzR(do0do.el0el
+.(HF(ehHehFx<x:(dkXdkV(d|0d|.@>ef,ef*(dx@dx>dy0dy.(co(cnZ(c}Tc}Rdu4du2edXedV(bwHbwF(cm8cm6(vLvJ(c|Hc|F(dw0dw.(ee@ee>(eh0
+eh.(ed(ecZ(b|Lb|J(bt@bt>(ds4ds2(d~4d~2(br(bqZv<v:w@w>(da<da:emLemJep4ep2v4v2(dlXdlVw0w.(dj(diZdlDdlB(baDbaB(ejLejJ(cr(cq
+Zv8v6dwPdwN(dv(duZdy4dy2edTedR(dpXdpV(dw(dvZejHejFdm@dm>ef(eeZ(cwPcwN(en@en>ep8ep6(by<by:(cyTcyR(ekPekN(db@db>eaLeaJdwTd
+wRdoPdoN(dl<dl:deXdeV(c{Pc{Neg(efZ(c|Pc|Nc{Lc{J(deXdeV(egHegFwDwB(djTdjRedLedJecXecVwLwJej0ej.(brTbrR(ds8ds6cxPcxN(btXbt
+VuLuJec0ec.cxTcxRw4w2(ea<ea:(eg4eg2x4x2(d{8d{6drXdrV(dqLdqJ(cxDcxBef0ef.(ecLecJ(ejLejJed(ecZ(c~Pc~N(dyLdyJeaXeaVee@ee>(e
+fDefBegDegB(c|Lc|J(d},d}*dn4dn2dmDdmBdm8dm6el4el2(ds(drZc{Pc{Nei8ei6(efDefB(do<do:(ee(edZ(b~@b~>(ee8ee6(dv4dv2(bpTbpR(dq
+(dpZd}Xd}VbnDbnB(egPegNeb(eaZdmDdmBw,w*dmHdmF(cjLcjJ(ei,ei*eb0eb.dxPdxN(XVegHegFeb4eb2wDwB(bjTbjR(ef0ef.(cdPcdN(cfHcfF(d
+gXdgV(vDvBdjTdjR(dwDdwBep<ep:(d{0d{.(c~Tc~R(dmXdmV(~X~Vdo<do:(edLedJ(cfDcfBcxXcxV(c}Lc}J(df4df2dxTdxR(ebTebR(df(deZegHeg
+FegLegJ(dv8dv6dmLdmJ(PN(edPedN(ecPecNedPedN(v,v*dlHdlF(dkLdkJ(dp,dp*dy8dy6dxTdxRed,ed*(cjXcjVek0ek.d{4d{2ei<ei:(dl@dl>(e
+eXeeVvTvRPN(ch<ch:(ebDebBecTecR(x4x2(ed@ed>(ee<ee:x8x6(dw(dvZdb4db2(efHefF(chLchJ(eaDeaB(btDbtBwDwBeg,eg*ec,ec*eePeeNwLw
+J(eeTeeR(cw<cw:(xHxFefHefF(dw4dw2(dmHdmFvDvBeq0eq.dmPdmNed4ed2uPuN(dz4dz2(b}0b}.(d~@d~>v(uZ(ei,ei*ep@ep>(ejTejR(cq,cq*(d
+yPdyN(dkXdkVdlLdlJXVdxXdxVdy<dy:(bjXbjV(dm(dlZdmTdmR(xXxV(d|Xd|V(dbDdbB(c~Tc~R(42d{8d{6(eg8eg6(b|Pb|NuLuJ(c~Xc~V(dc0dc.(
+bxTbxRxLxJd},d}*(c}Pc}NdmLdmJepDepBdrTdrRdrXdrV(edDedB(d{(dzZxHxFwLwJdu@du>(bvPbvN(bvLbvJ(dzPdzNebTebRefLefJ(boTboR(dr@d
+r>v4v2(d|4d|2ekDekB(do8do6(d}0d}.egPegNef4ef2wHwF(dnXdnV(bhTbhR(dyTdyR(ecLecJ(eiHeiFec4ec2(egDegB(crPcrNduDduB(bf<bf:(xX
+xV(da@da>(ehDehBdb8db6(egXegV(y(xZ(edHedF(eaHeaFv,v*(dx<dx:(dwPdwNegLegJ42emPemN(cwTcwRd{<d{:(d~Dd~B(dpLdpJegPegNx@x>vXv
+V(cx8cx6(ejXejV(c|Pc|N(uXuVwLwJebXebV(c~Xc~VecXecVv(uZ(}D}B(eb,eb*(drHdrF(dn,dn*(cw@cw>(dp(doZ(eh8eh6(bj8bj6(dl(dkZ(bdLb
+dJeiHeiF(v(uZ(d~Hd~FdmPdmNek4ek2dy@dy>d~(d}ZwHwFep0ep.(ee@ee>(dbHdbF(dj,dj*(cdTcdRd~,d~*uTuRea@ea>edTedReiLeiJ(dc8dc6el8
+el6ecXecV(cy@cy>di(dhZx,x*wLwJ(b{0b{.(eh4eh2(cu@cu>(do4do2(eh(egZ(cwDcwBd~0d~.(cdXcdV(dc4dc2eaPeaNdyDdyB(cr,cr*ej4ej2(d}
+Xd}Vw8w6uXuV(de,de*(cw8cw6dwXdwV(da(c~Zei@ei>eg(efZ(egLegJdxXdxVee0ee.(dpPdpN(dvPdvN(dsHdsF(c|Tc|ReaTeaR(de@de>(do4do2dy
+(dxZ(cl0cl.(df<df:(daDdaB(dpHdpF(dj0dj.ec4ec2dt<dt:ec0ec.(dj4dj2ek8ek6(btHbtFdtHdtFw4w2xPxN(dl(dkZ(cr0cr.(ce(cdZ(db@db>e
+e0ee.eg,eg*ef8ef6eg0eg.(dt8dt6(dpLdpJdmTdmRdb<db:(cn@cn>(dh,dh*(}T}Ren@en>du0du.(cr0cr.(dc<dc:(dc@dc>(do8do6di,di*(b|0b|
+.(cz(cyZ(dz<dz:(c{Tc{R(dj8dj6v<v:(b{4b{2(dmTdmR(yTyR(cyXcyV(edLedJ(diXdiV(ds,ds*(uHuFehDehB(dgXdgV(c}Xc}V(ct8ct6(|8|6(dt
+LdtJ(be<be:ek0ek.(deDdeBepHepFdlPdlNdt@dt>v(uZ(dh0dh.eeTeeR(edPedN(b{8b{6(ce<ce:(dh(dgZ(czHczFdb@db>dtDdtB(w8w6(w<w:ekHe
+kF(bk(bjZ(bk,bk*(dd(dcZ(bnTbnR(cjPcjN(bn@bn>(zXzVdp@dp>v@v>(c~(c}Zcz8cz6(dsTdsRdi0di.(xPxNv0v.v@v>(cl4cl2(dh(dgZ(cwXcwVd
+}0d}.dpXdpV(eh,eh*(dsXdsV(ds0ds.(byLbyJ(ce,ce*ecLecJ(ce0ce.dmXdmV(dx@dx>(v@v>ec8ec6(wHwFuTuR(dd0dd.eh8eh6(ct<ct:x<x:edXe
+dV(drLdrJ(dwXdwV(cwHcwF(dmXdmVekLekJd~4d~2(b{<b{:ek<ek:(drHdrF(dz8dz6ds(drZ(edTedR(ck(cjZuXuV(xPxN(ba(~ZegTegR(dz8dz6(eh
+0eh.(do<do:wDwBec,ec*ek@ek>(ef8ef6(efDefB(eaHeaF(eaLeaJv(uZcz<cz:efLefJee(edZ(dm(dlZ(wLwJec(ebZ(,*(ec4ec2(chPchNvDvB(drL
+drJ(ea4ea2d~Xd~VvHvF(dw8dw6(c{Tc{R(duTduR(egPegNx8x6(eh4eh2(ei(ehZee,ee*dbHdbFdbDdbB(dh,dh*(b~<b~:uLuJxDxBv4v2(ehLehJ(du
+4du2wLwJ(de4de2(dbLdbJ(dv(duZ(du,du*(dpTdpR(dw(dvZ(doXdoVdbLdbJeg4eg2eg8eg6(d{,d{*(dlLdlJ(dr0dr.(d{Ld{Jd~(d}Z(ea@ea>(c|0
+c|.(dpPdpN(dnLdnJdpDdpB(dn(dmZ(dyXdyVdmHdmFvTvRv8v6dw8dw6(eaHeaF(d{@d{>ebHebF(br,br*edXedV(bePbeNwDwB(ck,ck*eiDeiBeg<eg:
+(dr,dr*(enDenBc~<c~:(b~@b~>(brXbrVei@ei>(eh@eh>(dyPdyNeb@eb>eeXeeVw8w6wPwNefDefB42(c|Pc|N(bc(bbZdx(dwZ(cr4cr2(dj<dj:(czX
+czV(ecXecV(ds4ds2eiHeiF(xTxR(d},d}*cwLcwJxPxNek4ek2xXxVdn(dmZd~8d~6(btHbtFdv0dv.dn,dn*ec<ec:ec@ec>el<el:dtHdtFdn8dn6(dh,
+dh*ee8ee6(cc0cc.(dy,dy*ds,ds*(eh8eh6(dn@dn>(du,du*wPwN(c}4c}2ds,ds*(x<x:wTwR(cx(cwZ(df@df>(ed8ed686el@el>(eaLeaJecDecBeo
+(enZdpHdpFee4ee2dtLdtJ(c~0c~.dy,dy*dv4dv2dy0dy.(ce4ce2w4w2(cnDcnB(br,br*ee0ee.(eb0eb.(efPefN(ebTebReiPeiN(dy0dy.dpLdpJdr
+XdrV(dh4dh2(ef0ef.ebDebB(btLbtJ(wDwB(dsLdsJ(dp<dp:(ehHehFee(edZ(ehDehB(bs(brZee(edZdy(dxZ(ecXecV(ed(ecZ(cjTcjR(ck8ck6(dq
+@dq>(dyTdyR(dbHdbF(,*(ee,ee*(bk0bk.(ch@ch>ed0ed.(bv,bv*(ek(ejZ(dwHdwF(eaPeaN(duLduJ(chDchBek8ek6(dl,dl*(egTegRee,ee*vXvV
+(eh8eh6eb8eb6dbPdbNv,v*x8x6(cc(cbZc{Tc{R(dyPdyNdi4di2ebLebJdy4dy2wPwNee,ee*(dz@dz>dlTdlR(d|8d|6d~,d~*egDegB(dh0dh.(df@df
+>ekDekBeg@eg>ed<ed:(dzDdzBdzXdzV(df8df6(cb,cb*(chHchFdbTdbR(eeDeeB(de8de6(dyXdyV(d|8d|6v@v>(bw4bw2ee0ee.(dvPdvN(d{Dd{Bee
+4ee2dy,dy*(dx,dx*(c{(czZ(c{,c{*(cc,cc*(eg4eg2(edLedJxDxB(dvDdvB(do@do>x<x:d{(dzZc{Xc{V(b|Tb|R(dn(dmZv,v*(dqPdqN(cc4cc2(L
+J(cfLcfJ(be@be>d|(d{Z(cwPcwNeh<eh:(bsXbsV(dy4dy2dmLdmJ(d~(d}Zef<ef:c|(c{Z(dlTdlR(dq,dq*(ed(ecZwXwVx(wZd~0d~.(b~Db~B(ce8c
+e6(edPedN(ed,ed*(eiLeiJ(efXefVw<w:(cnHcnFel(ekZ(eeHeeFv4v2x@x>(ct@ct>ee4ee2ed4ed2(dwDdwB(cp4cp2epLepJ(bk4bk2(dj@dj>ef,ef
+*(ehPehN(w@w>(ebXebVdx,dx*d|,d|*(ctDctBdoTdoRxPxNee8ee6ekPekN(86(x@x>(eg<eg:ebHebFd~<d~:(da,da*(btPbtN(du0du.elDelBwXwV(
+b{@b{>dpDdpBeeDeeB(ef4ef2vHvF(cqLcqJ(dp,dp*(eg(efZeq4eq2ep4ep2(dtPdtN(eh4eh2ebLebJeg0eg.dbXdbV(dsPdsN(ddLddJ(dmLdmJ(cc8c
+c6(c}@c}>(bvDbvB(duPduN(d~@d~>eh,eh*do@do>w@w>wHwFeh@eh>xDxB(ck0ck.ds0ds.(cwTcwR(d|Td|Rc|,c|*(dz(dyZdyHdyFuTuRwPwN(bnHbn
+F(d|Td|R(eh<eh:wDwBec,ec*ef0ef.eiTeiR(cxHcxF(ca@ca>(cnLcnJ(ee8ee6(dx,dx*(dqLdqJegHegF(dbLdbJdn<dn:(d{0d{.(v<v:(cv<cv:(en
+HenF(dpPdpN(ehLehJ(ce<ce:(djXdjV(edPedN(dn<dn:(d}(d|Z(dwTdwRv8v6(ed8ed6ee8ee6(ejPejN(eg4eg2(ck4ck2d{@d{>(cw<cw:(dv0dv.(v
+PvN(bzTbzR(dv,dv*dy0dy.vXvVduHduFw8w6(drHdrFebPebN(ed4ed2(chTchR(eb0eb.(eb4eb2(be,be*(}0}.(cyPcyN(dn@dn>(d{,d{*(dp0dp.(d
+m@dm>(dv<dv:(ck8ck6(bj<bj:(dmDdmB(d~Ld~J(dtPdtN(uHuFdoHdoF(uLuJw4w2(dhPdhNwHwFegPegNPNegLegJ(w,w*(uLuJ(dx0dx.(eiLeiJ(eiD
+eiB(uPuN(x<x:(efHefFecHecF(bd4bd2elHelFuXuV(v(uZ(ct@ct>(eiPeiNuTuR(dp0dp.(xLxJdn0dn.(ce@ce>doLdoJdq(dpZef@ef>ekHekFv(uZe
+c8ec6(eaLeaJecPecNdy8dy6(d~Td~RedTedRdf(deZ(czLczJ(bk8bk6DB(cnPcnNdyLdyJxLxJ(eaLeaJ(doDdoB(bw8bw6(caDcaBvDvB(dd,dd*(bdPb
+dN(enLenJ(d~(d}Z(cw@cw>(dz<dz:d}4d}2(dpTdpR(bz0bz.(dzTdzR(ej0ej.vTvR(br0br.uPuN(ei0ei.xHxFelLelJefDefBds4ds2ek<ek:(ec@ec
+>(dgHdgFdx0dx.dx4dx2dx8dx6dx<dx:(dp4dp2ds8ds6vDvBelPelN(ec(ebZwHwF(cw(cvZ(b|Xb|V(br4br2ds@ds><:(dcDdcB(dnXdnV(c{0c{.egPe
+gN(by@by>(ce@ce>dyPdyN(ddHddF(ctHctF(d|<d|:wTwR(ceDceB(ed0ed.elTelR(dn,dn*(dfDdfB(d|@d|>enDenB(ds8ds6(dpHdpF(v@v>(cuDcuB
+(}X}VdjXdjVdi8di6(cmLcmJd|0d|.uXuV(@>(em(elZdn4dn2(eg0eg.(cr8cr6x<x:HF(ekTekR(bcDbcB(de0de.(egLegJegTegR(cz(cyZ(dy8dy6eg
+XegV(di<di:(cb<cb:(b}4b}2(bs,bs*(cfPcfN(0.(bnDbnB(do@do><:(d{Pd{N(d~Xd~V(ek(ejZ(dfDdfB(d~Ld~J(bwXbwVd{,d{*dy<dy:dn8dn6x0
+x.(eaDeaBel,el*wDwB(cxLcxJdn@dn>v,v*dx@dx>x,x*w(vZdlXdlVd~@d~>(dmDdmB(cfTcfR(wDwB(boHboF(dy8dy6d}8d}6(dtLdtJ(bf@bf>(dz,d
+z*(xTxR(d~,d~*ec4ec2(xXxV(eiTeiR(eiXeiVdy@dy>(bu(btZds0ds.(d|Dd|BdoXdoVdoDdoB(dtTdtRcy(cxZwTwR(eeXeeVee,ee*dpPdpN({(zZ(d
+a0da.(dcHdcFLJ(c{,c{*(ctLctJw8w6(byDbyB(bgPbgN(cwXcwV(ebHebFdq,dq*ecTecRec<ec:dyTdyR(ebPebN(dz(dyZds(drZ(bk<bk:x0x.(dy<d
+y:(DB(w4w2(drHdrFd{Dd{BdpTdpR(cnTcnR(uXuV(ec8ec6(b}8b}6(dnPdnN(w0w.,*(uPuNwXwVee<ee:(ds<ds:(bnLbnJ(cwDcwB(d}Xd}V(cc0cc.(
+ebHebF(ef4ef2cy,cy*(cv<cv:vHvF(dw,dw*ebPebNeaXeaV(dhTdhRv8v6(42(vHvFx4x2d{Hd{F(dv4dv2(eh<eh:dm(dlZ(eh<eh:(cp8cp6v0v.(cfX
+cfV(dr0dr.(cg(cfZ(ds(drZuPuNed4ed2ed8ed6(dy,dy*efPefN(dlDdlB(cdHcdF(vTvR(d{4d{2vXvV(dvHdvF(cxPcxN(ceHceF(dv@dv>w,w*(ds<d
+s:v4v2eh(egZ(ef4ef2(d}0d}.vLvJ(dpTdpRv<v:ehPehNdy4dy2(cb0cb.eh0eh.d{0d{.(c|Tc|Rd{4d{2(eaPeaN(djDdjBed(ecZ(ea0ea.(eiXeiV(
+ceLceJ(dk@dk>(dt4dt2ecDecBv<v:(dy<dy:(cnXcnV(cg,cg*elXelV(yXyV(byPbyN(dw,dw*(bfDbfB(dmHdmFef<ef:(d{Hd{F(xTxRwHwF(eh@eh>x
+(wZ(cePceNegTegRdy8dy6dyDdyB(d}4d}2(dmPdmNwXwVdm8dm6(dy@dy>(cyTcyRx@x>(bs0bs.(cr4cr2(ei,ei*(ctPctN(chXchVx4x2ef(eeZd~4d~
+2ee0ee.(z(yZeiDeiBd~8d~6(dlXdlVdpXdpV(dpXdpV(dg0dg.efPefN(c{4c{2(btTbtRvPvN(dbPdbN(eaTeaR(doHdoF(ceTceR(wHwF(dd4dd2(cp<c
+p:xHxF(bxDbxB(bw,bw*(b}<b}:(ed,ed*dq0dq.(d},d}*(b}@b}>(dm,dm*(bnPbnN(xDxBee@ee>elXelV(dn,dn*(dt<dt:eb(eaZ(eb8eb6ee4ee2(c
+dPcdNdm,dm*(bk@bk>d}<d}:(bzXbzV(cp@cp>(z<z:(edLedJ(di0di.(djDdjB(csDcsB(b{Db{B(ea(d~Z@>(wLwJdqDdqB(c|Xc|V(boLboJ(w4w2ee4
+ee2dy<dy:(dxTdxRw<w:xXxV(LJuTuR(dc8dc6(d~Dd~BdvPdvNvTvR(dzHdzF(dh0dh.ec8ec6wLwJegTegR(dnDdnB(ea4ea2(dtTdtReh4eh2ep8ep6ed
+8ed6(cg0cg.dc(dbZ(dqTdqRepPepN(d}@d}>(~(}Z(dl,dl*cwLcwJ(dh4dh2dn<dn:(dpLdpJ(deLdeJdyXdyV(b{Hb{F(cm<cm:(dq4dq2,*(cy(cxZ(c
+k<ck:(ctTctR(du,du*(d}8d}6(egPegN(ecDecB(da4da2ehDehB(dpXdpV(drLdrJ(ds,ds*(v,v*duLduJ(ds@ds>(doXdoV(wPwN(b{Lb{JegXegV(ea
+XeaVdc,dc*(dyTdyRw(vZ@>(cv@cv>(bw<bw:(dz,dz*dq4dq2(diLdiJ(ei0ei.(b}Xb}V(b}Tb}RedXedV(do<do:(ej(eiZ(vDvBdv8dv6dq(dpZ(bu<b
+u:(caHcaF(bnXbnVvXvV(eaTeaR(cvDcvB(d}Pd}Ndf,df*(~,~*(DBecXecVefTefRv@v>(bhXbhV(br8br6di<di:(btXbtV(eb(eaZ(ecPecN(ehPehN(
+cx,cx*(d~,d~*(d~,d~*(c{8c{6(dtTdtRd}@d}>x@x>(egLegJ(ea(d~Z(ctXctV(dm0dm.d{8d{6wTwRw(vZx8x6dy@dy>w,w*(d~Pd~N(bnTbnR(dw,dw
+*(cx0cx.(cwHcwF(ds0ds.(cv@cv>(bgTbgRw<w:(cx(cwZ(boPboN(ecDecB(crDcrBdyHdyF(dy@dy>eeDeeB(xTxR(dtXdtV(b~(b}Z(cwPcwNduPduN(
+~0~.(cu(ctZ(co,co*(eaPeaN(ceXceVdm0dm.v<v:xXxV(dr4dr2ec<ec:(cu,cu*eaDeaB(d~8d~6(dfTdfR(dnDdnB(cy,cy*(dmHdmF(ehLehJ(dx4dx
+2(dv4dv2(boTboRv8v6(dn0dn.(bd8bd6w0w.,*(dh8dh6(dv8dv6uXuV(chLchJvDvBem(elZ(deHdeFee8ee6ef0ef.ekLekJ(eh@eh>(df,df*vPvN(du
+0du.c|0c|.(bsLbsJ(uPuNdqHdqF(ec<ec:(cf(ceZdm4dm2({,{*egXegV(bd<bd:cz@cz>(boXboVczDczB(dh4dh2dq,dq*(deLdeJ(dq8dq6(ebLebJ(
+cy0cy.uPuNdi@di>ef8ef6(HF(XV(vLvJ(b~Db~B(cg4cg2(ehDehB(bu@bu>(df<df:(w4w2(ciPciN(bnXbnVeiHeiF(cz,cz*(z@z>(doDdoBecHecFef
+HefFc|4c|2(ejXejV(v0v.(dfHdfF(du4du2(w8w6(cg8cg6w(vZuXuV(dl0dl.(vDvB(wTwR(br<br:(cu0cu.PN(drPdrN(ds(drZ(cg<cg:(dh8dh6(dz
+XdzV(ejTejRek@ek>(0.v<v:dc0dc.XV(c}Dc}B(cx,cx*dqLdqJ(cr8cr6(efHefF(doLdoJ(ceDceBvXvV(caLcaJ(co<co:(w8w6(bp(boZ(cpDcpBvHv
+FxPxN(dq(dpZ(eh0eh.(df@df>(dg<dg:cwLcwJdiDdiB(ctDctB(dv8dv6(ek(ejZvLvJvPvNw0w.(ef<ef:(cg@cg>(dx0dx.(doHdoFc~@c~>eg,eg*(d
+iPdiNTR(c}Hc}F(cgDcgB(dyXdyV(bw4bw2(cu4cu2(dhHdhFdc4dc2(bi(bhZdz(dyZuTuR(c{Dc{B(eh@eh>wLwJ(w<w:(cl8cl6dyDdyBec0ec.(vXvV(
+0.(dz<dz:(wPwN(ed,ed*(du4du2duTduRwPwN(efLefJ(dkLdkJ(dmLdmJ(dy0dy.(c{Xc{V(bj@bj>dc8dc6x(wZ(ci@ci>(b}Db}BxDxB(dePdeNeb,eb
+*xTxReaHeaFv0v.v8v6(dbTdbRdq@dq>(dbXdbV(cm@cm>(ck@ck>(baHbaF(bc,bc*(bu(btZx8x6(cwLcwJ(dl0dl.(d{0d{.ec8ec6(ecHecFdu8du6(b
+vTbvRdu4du2(cwTcwRds<ds:ds@ds>ec@ec>(d{Td{R(d~Pd~NXV(da(c~ZDBds4ds2(<:(d|,d|*ee8ee6XV(c{<c{:(d~Dd~BDB(ec8ec6(ecLecJvTvR(
+d|0d|.(d|Hd|F(dfLdfJ(ck<ck:(uLuJ(dc(dbZ(ec@ec>(dc<dc:d{<d{:(eg8eg6w4w2d{@d{>em,em*wLwJeiXeiV(x0x.(cp8cp6(co8co6dz,dz*wPw
+N(d|Xd|VebTebR(vLvJ(b{(bzZ(cvHcvF(dw0dw.x<x:ekPekNxDxBec8ec6(b{Lb{Jdm8dm686(ciTciR(do(dnZdtPdtN(ds,ds*HFHFxTxR(b~Hb~F(c~
+,c~*wPwNef,ef*d}(d|Zw(vZx<x:x@x>(w8w6(b}Hb}FegXegV(di@di>dyLdyJ(ckDckBdiHdiF(ee@ee>wTwR(dj@dj>eh(egZ(ecPecNdm8dm6vHvF(v4
+v2w8w6(wTwR(cu8cu6(uPuN(ej@ej>(ed0ed.dz0dz.(ecTecR(}4}2eaHeaF(v8v6({0{.dqPdqN(dxTdxRdvTdvR(diDdiB(cr<cr:(cf,cf*(bfHbfF(e
+c(ebZem0em.du8du6eh,eh*ed<ed:(dcLdcJeq8eq6(eh,eh*(b{Pb{N(cc4cc2el0el.(cwXcwV(dsDdsBemTemR(dqTdqR({4{20.(dz0dz.ecLecJds,d
+s*ee<ee:(dcPdcN(cuHcuF(0.(bkDbkB(ej4ej2(bm@bm>(ecDecB(eeDeeBv@v>(ebTebRdq0dq.(b{,b{*(co(cnZdq8dq6dqDdqB(bq<bq:(bp,bp*eg4
+eg2(bx<bx:(da8da6,*(chPchNefLefJ(c~0c~.(cf0cf.({8{6(cr<cr:em4em2(|<|:(dw4dw2ebXebVdz4dz2eeHeeF(cc8cc6(86(br@br>(dq,dq*(c
+x4cx2(ciXciVw8w6eh0eh.(dzLdzJeh4eh2(dfDdfB(cc<cc:(cb4cb2(dx8dx6(du8du6df0df.ejLejJ(d}4d}2(edTedRdxDdxBx,x*(cx8cx6(ej(eiZ
+(z,z*du<du:dsDdsB(beDbeB(cr@cr><:(c~Tc~RxHxFw<w:v0v.(b}Lb}Jd|Hd|Fw<w:(cu<cu:xDxB(,*ee<ee:(dx0dx.eeLeeJ(cpHcpFvLvJec4ec2(
+cdTcdR(bkHbkF(bp0bp.d}0d}.(d}0d}.(dw8dw6eeXeeV(bu,bu*(b}(b|ZdpHdpF(cc<cc:(dsTdsRxTxReh8eh6ec(ebZepTepR(crDcrB(dl4dl2(df0
+df.(ckHckF(diTdiR(wXwVef(eeZ(dz4dz2(ehHehF(bkLbkJeh<eh:(ehLehJ(dwXdwV(bi,bi*dc<dc:(d}4d}2(42dz8dz6v(uZ(dq0dq.ehPehN(crHc
+rF(dqDdqB(ehPehN(dr8dr6(cu@cu>(dx<dx:(bi0bi.(y,y*DBw@w>wPwN(bc0bc.x(wZ(bgXbgV(crTcrR(bcPbcNdqTdqR(dh8dh6dmXdmV(d|4d|2epX
+epV(do<do:(bu0bu.(b~Hb~F(dx@dx>(crXcrV(ehDehB(dyDdyB(dmLdmJ(dd0dd.(da,da*(cuLcuJ(da0da.dm<dm:(cpLcpJdq<dq:(cpPcpN(brDbrB
+xHxF(em,em*(cl<cl:(ed0ed.(brHbrF(cf4cf2(do@do>(du<du:(ek,ek*(bu4bu2ee8ee6(d}(d|ZLJ(brLbrJ(ek,ek*(da<da:eePeeN(c{@c{>(bkP
+bkN(cz0cz.efPefN(bu8bu6(42xHxF(ebHebFuTuR(ebLebJ(c}Lc}Jw(vZ(bo(bnZdqHdqFv(uZ(d|<d|:eh@eh>(em,em*ehDehB(em0em.dq4dq2(dxDd
+xB(dm8dm6(86dmDdmBdm@dm>xLxJ(chTchR(vDvBeq(epZ(cuPcuNdw<dw:ep<ep:vHvF(dj(diZcy0cy.uPuN(ehHehFdvDdvBdqXdqV(ecXecV(bkTbkR(
+dz0dz.wTwR(dqHdqFeq,eq*ecPecN(|@|>(dh<dh:(b~Lb~J(bu<bu:dqLdqJw@w>(cx0cx.xLxJw4w2(uTuReiLeiJ(ehTehR(bv0bv.d{Dd{Bec,ec*dp(
+doZwLwJd|4d|2(eb,eb*d}4d}2(d}@d}>w8w6d{Hd{FdxHdxFd~Dd~Bdm8dm6ec<ec:vLvJ(cc@cc>ef<ef:ec<ec:(bt8bt6(cx4cx2ec@ec>w,w*dmHdmF
+(cdXcdV(c}(c|Z(b{Pb{N(da@da>eeTeeRdz<dz:(x4x2(dbPdbNea(d~Zdn(dmZ(cmDcmBeh8eh6eg0eg.(dqLdqJdvXdvVwXwV(dqXdqV(dx(dwZ(eaXea
+VxLxJ(csHcsF(dx(dwZx<x:(bu@bu>w<w:(cy4cy2(ds@ds>(b~,b~*(eb8eb6(eg8eg6d~8d~6(crLcrJ(cvDcvB(b{0b{.eq0eq.(cs(crZ(bdTbdR(brP
+brNee<ee:(dx4dx2(d}<d}:(dy4dy2(dy8dy6(el4el2df4df2dtLdtJ(dc@dc>ep@ep>(x(wZebTebRej(eiZd~Hd~FwDwB(y0y.eh(egZw(vZLJbnDbnB4
+2(x8x6uTuR(boXboVd|8d|6(dwLdwJxLxJ(dn0dn.du@du>eiLeiJ(cz0cz.(cuDcuB(dfXdfV(cdLcdJ(xHxF(c{0c{.(wTwRw@w>epDepBdqXdqV(c~4c~
+2dyHdyF(bw@bw>(do0do.(bkXbkV(ehLehJ(daDdaB(dy4dy2duXduV(bw8bw6ebXebV(d{Xd{Vdw@dw>(do,do*(daHdaF(dc,dc*(cp<cp:vLvJ(daHdaF
+(co,co*(c~8c~6(dfHdfFef@ef>(x8x6d~<d~:dtPdtN(eb(eaZ(|D|B(da8da6el4el2(bl(bkZ(dfLdfJds8ds6ds<ds:(ee<ee:({<{:(cp@cp>(dvDdv
+BdsHdsFdc@dc>(cy8cy6(cjXcjV(caHcaF(da(c~Z(y4y2@>({@{>(d{,d{*eh,eh*(cf8cf6d}Dd}B(dvTdvRdz@dz>d}Hd}F(ecTecRd{Ld{J(d|(d{ZXV
+(XV(d~Hd~FdyLdyJehHehFd~Ld~JxHxF(bl,bl*d}Ld}J(xHxF(dn4dn2ebTebR(d}Pd}N(dh<dh:(d}8d}6(dm4dm2(d|0d|.(b~0b~.(co0co.eg4eg2(e
+hPehN(dz4dz2eh0eh.(dmPdmN(eg8eg6ec(ebZem8em6(TR(cx<cx:(v8v6(c{Hc{F(ej,ej*(c|(c{ZdsLdsJ(ea@ea>(du0du.(v<v:dtTdtRxPxNdn@dn
+>(cmPcmNem<em:(dq(dpZv,v*ej,ej*(ca0ca.(dsDdsB(cxTcxR(eg@eg>(enPenN(dt(dsZdyPdyNvHvF(c{Dc{BdvHdvFdxLdxJea,ea*dnDdnBecXecV
+(<:(ej,ej*(x(wZ(buHbuFcy4cy2x0x.ds(drZeg8eg6(cgHcgF(el,el*c|8c|6(dwHdwF(cqPcqNdpLdpJeeXeeV(ehXehV(x<x:(cgLcgJ(de<de:ehHe
+hF(cf<cf:(d~@d~>efTefRv<v:(dfPdfNdxPdxNenHenF(cc@cc>(dz@dz>(ei0ei.(cvHcvF(dx,dx*ebTebR(dsHdsF(bw<bw:(v,v*(v0v.d}8d}6(drH
+drFdr(dqZ(djHdjFebXebVecDecBdoPdoNee@ee>(d~<d~:(daLdaJeh4eh2(c~Dc~Beq<eq:(buDbuBehTehR(ddPddNd}<d}:0.(ei(ehZehLehJ(dxXdx
+V(eb,eb*(djDdjB(ed4ed2(daPdaN(ee@ee>ekTekRc|<c|:ed(ecZc|@c|>(el8el6(d}<d}:XVv,v*eh8eh6ed,ed*w@w>(eaTeaR(daTdaR(v@v>(drPd
+rNdtXdtVdyTdyRdyXdyVehPehNee(edZ(bh(bgZehTehRehXehVdnHdnF(buLbuJduDduB(d{@d{>ed@ed>d{Pd{NdcDdcBdnLdnJdcHdcFeh(egZwHwF(cz
+4cz2(cl@cl>d}Pd}Ndz(dyZee<ee:(dc0dc.df8df6wTwRwXwVei(ehZ(dy8dy6(d~Dd~B(wTwR(edXedVef@ef>(byHbyFv,v*(cf@cf>(dv,dv*duHduFx
+XxV(db(daZec@ec>vXvVekTekR(crPcrN(ec,ec*ed(ecZee@ee>dyPdyN(cx8cx6(dkPdkNduLduJ(csLcsJed<ed:(ee(edZv0v.(ecXecVdzDdzBdz,dz
+*(ec,ec*(dh@dh>(drDdrBxPxNHFc|Dc|BdxTdxRdxXdxVdcLdcJ(dtXdtV(eaXeaV(bwDbwB(bl0bl.(czPczN(dqLdqJdp,dp*(dnTdnRehHehF(eiPeiN
+dqPdqNw(vZec,ec*(dwLdwJec@ec>(eb0eb.DB(cfDcfBd{Ld{Jc|Hc|F(dsHdsFx@x>(daLdaJw@w>(dq0dq.ec<ec:(wPwNdcPdcN(dzDdzB(cb8cb6(bw
+HbwF(dh<dh:(daPdaN(bmDbmBdyTdyRecTecReeDeeBd~Pd~N(egXegV(enTenR(d|,d|*wDwB(dcDdcB(cuHcuFdzHdzF(d~@d~>(dtDdtBxLxJ(ce(cdZ(
+v4v2(cx<cx:(x(wZ(dw8dw6em@em>(eaXeaV(eeHeeF(cfHcfFee,ee*(bfLbfJ(dnXdnV(ec@ec>dw(dvZ(dsXdsV(da,da*ee0ee.(x,x*ec8ec60.(dqP
+dqN(b{Tb{RdcTdcRekXekV(b},b}*(dw0dw.eq4eq2(ef(eeZec@ec>(dxXdxVx,x*x0x.ecDecB(eb(eaZec<ec:ecHecFeq8eq6dk(djZeg<eg:(b}0b}.
+(dy<dy:(dqPdqN(bi4bi2eg@eg>eiPeiNdf<df:(dsDdsB(ej0ej.ef0ef.(do8do6(dhDdhB(ei,ei*(ckLckJd|<d|:(bo,bo*(dz8dz6(c}8c}6dzLdzJ
+(ei4ei2(dq,dq*(ei0ei.(ek0ek.(db8db6(cz8cz6dwDdwB(eb4eb286(el<el:df@df>dvLdvJ(wPwNdmLdmJ(eeLeeJ(dqXdqV(da4da2(dcHdcFbnDbn
+B(ej4ej2d|@d|>eb0eb.(c~Hc~F(c{Hc{Fx(wZ(dsHdsFd},d}*ee@ee>(d|Td|RecDecB(ctHctF(<:(efTefR(dx8dx6(dsXdsV(brTbrR(co4co2(d|Hd
+|F(ecHecF(cz<cz:(bv4bv2efDefB(ek0ek.(c~4c~2edDedB(du@du>ehLehJ(dy@dy>(d},d}*(bvHbvF(c~<c~:ee@ee>doHdoF(chXchV(cgPcgNdiLd
+iJepHepF(brXbrVec0ec.PN(ciDciBdn0dn.(dz8dz6ei,ei*(cuTcuR(dw0dw.doTdoR(ef8ef6(ef(eeZdn4dn2(dx@dx>(bs(brZ(dc4dc2(drPdrNwXw
+VdoLdoJ(dsHdsF(x,x*(d|Ld|J(bs,bs*(baLbaJ(cz@cz>(bo(bnZ(wHwFw,w*(doPdoN(cb@cb>ec4ec2(dkTdkReq<eq:dmPdmN(ed(ecZd{Td{Rdz0dz
+.dp0dp.(bnDbnB(dg4dg2(ea0ea.(c~Lc~J(dbDdbBdn8dn6wXwV(ea8ea6(bi8bi6(dq0dq.(dr(dqZdr(dqZ(eb8eb6(x0x.(drTdrRdmTdmR(dnHdnF<:
+(dmTdmR(d~0d~.eb4eb2(d~Td~Rdq8dq6(dcLdcJ(dy(dxZds,ds*d}Td}R(buHbuF(cxXcxVed0ed.(dr<dr:(dmXdmV(dkXdkVehPehN(c|Tc|Rec0ec.e
+cLecJd~@d~>(byLbyJ(bh,bh*dy(dxZ(cz4cz2dtTdtR(ej8ej6(dz<dz:dcXdcV(dq<dq:(dr4dr2ds@ds>(duDduB(db<db:(djHdjF(ckPckN(dy@dy>(
+duTduR(duXduV(bi@bi>(ekXekVdzPdzN(djLdjJ(ccDccB(cfLcfJecPecN(dg4dg2wLwJec8ec6(d|@d|>eq@eq>dfDdfB(cmHcmFeaLeaJ(d{Xd{V(cz8
+cz6dd(dcZ(em4em2dtXdtVeb<eb:(dv(duZeb@eb>x@x>(ddTddRdfHdfF(d|Hd|FehLehJeeHeeFegDegBei0ei.dq<dq:(cpDcpB(dk4dk2(LJduPduN(v
+4v2(86(de4de2(de8de6(ek<ek:efHefFefXefV(co8co6d{Xd{Vdz4dz2(eb<eb:dnPdnN(ekXekV(cz<cz:(cbDcbBdmXdmV(djLdjJ(dtHdtFdr,dr*dq
+@dq>(dpTdpReh<eh:ecHecF(d{Dd{B(dzHdzF(clDclBx(wZdn(dmZ(ehTehR(cb<cb:({D{Bdd,dd*(ei4ei2(daXdaV(dxPdxN(dsTdsR(egTegR(ed8ed
+6(y8y6dfPdfN(x4x2ej0ej.(ebXebV({H{F(di(dhZ(el(ekZ(co0co.dfLdfJ(bxHbxFeeDeeB(dr8dr6(bv8bv6dz8dz6(em8em6(dsLdsJ(d|8d|6xPxN
+emDemBc~Dc~B(ek4ek2(cfPcfNdzTdzR(ei8ei6(dg8dg6(cb@cb>(d~Hd~FdqDdqB(dvXdvVekXekVel(ekZ(bp(boZ(b~Lb~J(ctLctJdzXdzVxPxNefHe
+fF(dyDdyB(em<em:(dp(doZ(do@do>ed(ecZ(dkDdkBei4ei2(bd@bd>(deTdeR(dq4dq2(dfPdfN(d{4d{2wHwF(ds4ds2dy,dy*ecTecR(dd8dd6eeHeeF
+(dd4dd2(vXvV(crTcrR(dg8dg6(ecHecF(dq4dq2uXuV(dcTdcR(cgTcgRdv<dv:(baPbaN(ccDccB(dfTdfRxLxJ(dl8dl6(bb<bb:HFwLwJ(cvLcvJ(bl4
+bl2(dlHdlFdn<dn:dn@dn>(efLefJ(ce,ce*42efLefJ(dz@dz>(bl8bl6wPwN(dhXdhV(eh8eh6ee<ee:(dy,dy*({L{J(dfHdfF(czDczB(cgXcgV(cbDc
+bBef4ef2(d}0d}.(di0di.eh@eh>,*eaPeaN(bxXbxV(dcPdcN(c}Pc}N(de@de>ebXebVdoPdoNefTefRec@ec>(enXenVecXecV(b~Pb~N(daTdaR(crXc
+rV(cvLcvJ(djPdjN(c~,c~*eh,eh*ecDecBd{(dzZx(wZ(c{Xc{VvLvJeeLeeJ(d|<d|:(|H|Fdd0dd.(dk,dk*(dj,dj*eePeeN(cx@cx>(d}4d}2(wXwV(
+bi<bi:ed4ed2(uPuN(ed<ed:(dr8dr6ef8ef6(bs0bs.(cuLcuJef4ef2(dz@dz>(biDbiB(ed,ed*(d~Xd~Veb8eb6d|Dd|B(bs4bs2(egXegV(di,di*(b
+sPbsN(cz4cz2(ek<ek:w0w.(bp,bp*(csPcsN(cyTcyRed8ed6(ec0ec.(dxDdxB(dp,dp*(~4~2edHedFHFec<ec:(dd<dd:(eo(enZw0w.edLedJ(dw<dw
+:<:vXvVwPwN(d|Ld|JeeLeeJekDekBx4x2(d|Xd|Vec4ec2(PNefPefN(ca4ca2(d}8d}6d~<d~:d|(d{Zel,el*ei8ei6(cx@cx>(em@em>d~Dd~Bd~Td~R
+ec@ec>(eo,eo*(cmLcmJ(dsLdsJLJd{,d{*(dw4dw2(cs(crZ,*(eo0eo.(eiTeiRw,w*(buLbuJec8ec6(el(ekZduTduR(cs,cs*du(dtZ(dg(dfZ(dg,d
+g*(dsPdsN(egTegR(dc8dc6(uTuR(v0v.doTdoR(dcTdcRvTvRdy0dy.(eiHeiFdv@dv>(buPbuN(baTbaR(ccHccFv8v6(wHwF(~8~6ec(ebZej4ej2ecDe
+cB(c~0c~.(dg0dg.(|L|JecHecFdv(duZd~Xd~Vdu(dtZdr0dr.ei<ei:emHemFdqTdqReo,eo*(dr(dqZed<ed:dsDdsB(ei<ei:c~Hc~FdsPdsN(caPcaN
+@>eeDeeBeg(efZdwHdwFejPejNei0ei.ei@ei>dwLdwJdqXdqVv4v2(x<x:(ei@ei>(eb0eb.(dsTdsReg8eg6(efXefVcwPcwN(c~@c~>(ddLddJvXvV(de
+<de:(dl<dl:(by(bxZdk,dk*(c~Dc~B(cpTcpRec(ebZ(ehPehN(daXdaV(byTbyR(dr@dr>(du(dtZdr(dqZ(dq4dq2dz<dz:dd4dd2(dgLdgJ(d~(d}Zei
+DeiB(xTxRc|Lc|Jds0ds.ej8ej6(bs8bs6(eb<eb:ea(d~ZdnTdnRdy4dy2(c{Lc{J(d|@d|>(djPdjN(cpHcpF(edHedF(eaDeaB(eb@eb>(dgPdgNv<v:e
+l0el.w<w:xPxNdoTdoR(dr,dr*eqDeqBeiPeiNPNedPedN(dbPdbNdfTdfReiTeiR(em0em.cy8cy6ehTehRwTwR(b{Tb{ReePeeNecHecF(ecLecJ(dz<dz
+:(v0v.(v(uZ(d~(d}ZdsHdsFdnXdnV(vPvNw(vZ(vTvR(d|Ld|J(d},d}*(c},c}*(d~(d}Z(ccLccJ(ej8ej6(eiDeiB(co<co:(cmTcmR86d{0d{.(dn4d
+n2cy<cy:ej<ej:(b{Xb{Vd}Xd}Vdy8dy6(c}(c|Z(buTbuR(dt,dt*(dlLdlJ(clHclFeb<eb:eb@eb>ehXehVd|,d|*(emDemB(ccPccNds4ds2(dxDdxB(
+c~Hc~FedTedR(cbHcbF(dnHdnFecLecJ(d~,d~*ecXecV(dr0dr.(xHxF(ckTckR(dv0dv.(cs,cs*x(wZ(djTdjRxDxB(dv,dv*d~(d}ZdoXdoV(ehTehR(
+dzDdzBeh0eh.ea,ea*ebDebB(d}Dd}B(dx4dx2(buXbuVej8ej6(dqTdqR(buDbuBeeDeeB(c~4c~2(cs0cs.egLegJv4v2d~,d~*(c{Pc{N(cnTcnR(eb4e
+b2vPvN(d~0d~.(dnDdnBdy<dy:(dk(djZdfXdfVx,x*(cxDcxBd}0d}.(ejPejN(ci(chZxHxFea0ea.(ckXckV(dm(dlZ(clLclJx4x2(cl(ckZ(d}8d}6d
+r4dr2(dvLdvJw,w*do(dnZwTwR(bh0bh.emXemV(bl<bl:emLemJ,*vHvF(cqTcqR(dt0dt.emPemNv0v.(uHuFemTemR(dyDdyBdz@dz>dp4dp2eeTeeRcz
+HczF(bfPbfN(co@co>efXefVdqHdqF(emHemF(bs<bs:(djXdjV(db(daZ(c{,c{*dmPdmN(dzHdzF({P{NeeHeeF(cs4cs2(dl4dl2ebHebFv4v2(cfTcfR
+(bb@bb>dp(doZ(b|(b{Zdg(dfZ(d{8d{6xTxR(w(vZ(dm<dm:dw,dw*dw0dw.(eb@eb>(dv,dv*(ebDebB(dtLdtJ(d{Hd{F(du<du:c|Pc|NefXefV(bh4b
+h2duXduV(deXdeV(eb,eb*(dp0dp.uXuVd|0d|.ebLebJ(dnHdnFdo,do*(d{Ld{J(egHegF(byPbyNedTedRepLepJwXwVeg,eg*(el@el>(ee,ee*el4el
+2(b~Pb~N(cz@cz>x8x6xPxN(dyHdyFel8el6v4v2(dk(djZdo0do.(caTcaR(dt(dsZ,*dsTdsRdu<du:d|4d|2(cnDcnBec,ec*(b}Pb}N(du@du>(du(dt
+ZcwLcwJc|Tc|Ref4ef2ecXecV(d|8d|6cy@cy>emXemV(dd@dd>dr,dr*ei(ehZ(dk8dk6ea0ea.x,x*(dr,dr*(cuPcuN(d{<d{:bnDbnB(bu,bu*el8el6
+edXedVea4ea2(@>eaTeaR(d{Ld{J(drPdrNeg(efZ(d|Pd|Ned(ecZdsXdsVdsLdsJ(eaHeaF(dn8dn6(ec0ec.(bh8bh6ed@ed>dk0dk.dr8dr6(ed@ed>(
+dp4dp2(dv4dv2d{4d{2dsPdsN(eo4eo2vTvR(bxLbxJeaDeaB(cpXcpVv8v6(d{@d{>(coDcoB(bv(buZ(br0br.c|Xc|V(bp4bp2(dsLdsJ(bh<bh:dr0dr
+.(x4x2eiTeiRv4v2(dcXdcVed@ed>ec<ec:(cl,cl*dzDdzBei,ei*el<el:(eiHeiF(clPclN(ci,ci*(ci(chZwPwN(ccTccR(w8w6ed(ecZ(vXvV(dwPd
+wNebPebNdu@du>(d}Hd}F(dp8dp6(dpPdpNdsTdsR(byXbyV(ddXddV(dxHdxF(d~Ld~J(ef4ef2(duDduB,*LJ(dw4dw2(b|,b|*(c|Dc|Bed,ed*d{Pd{N
+xXxV(w<w:dq@dq>(dt,dt*v8v6ea8ea6(dq8dq6dy@dy>(dx,dx*(dg<dg:x0x.(dq8dq6v8v6dyXdyVd|8d|6(cmPcmNelTelRv@v>(do4do2(btLbtJ,*x
+TxR(dh@dh>(vHvF42xTxR(bbDbbB(dnLdnJ(ec(ebZdr,dr*(ef@ef>(dxHdxF(bt<bt:x4x2(dz(dyZ(ei8ei6cyDcyB(dz@dz>xTxRDBefTefRx(wZ(cl0
+cl.eeLeeJ(dk<dk:(by4by2XVegHegF(x(wZ(ed4ed2vLvJd{8d{6du,du*(dlPdlN(cuXcuVeqHeqF(dk,dk*(bh@bh>dnDdnBef,ef*cyHcyF(du8du6(b
+~Tb~R(efPefN(dr<dr:(dk@dk>(b|0b|.x,x*(cq0cq.(bmHbmF(dn<dn:(czHczF(dsLdsJ(cq(cpZ(csTcsRepPepNdu0du.(di4di2dzHdzFejPejNd|<
+d|:d{<d{:(dfLdfJ(dxLdxJ(dl@dl>(by8by6(bu0bu.(coHcoFeg<eg:(cwLcwJee(edZ(dqDdqB(ea,ea*(dhDdhB(dv8dv6vPvNdr<dr:(d{Pd{N(duHd
+uFehDehBds8ds6ed0ed.(cl4cl2(by,by*dg,dg*(dr0dr.dn,dn*(dt8dt6(bl@bl>w@w>0.(eb8eb6(c}Tc}R(bhDbhBc}(c|Zec0ec.ec4ec2ej<ej:(c
+aXcaVed,ed*ei0ei.ee4ee2v(uZvTvR(c{Tc{R(coLcoJed0ed.(eeDeeB(bw0bw.eg,eg*(d{Dd{Bdn0dn.(ed<ed:ed@ed>(ceHceF(dzLdzJeh<eh:d~H
+d~Fec8ec6efXefV(bqTbqR0.(emLemJ(cl8cl6(b~Tb~RxTxR(dyHdyF(ec4ec2wDwB(c|,c|*(bfTbfR(v4v2(d{(dzZ(clTclReeXeeV(w@w>x0x.ea<ea
+:dr@dr>(ea(d~Z(clXclV(cl<cl:efDefBdv(duZwDwB,*(dx<dx:(dkDdkB(c}Xc}Vd{@d{>x8x6eh@eh>(diXdiVdd8dd6(be0be.(eg,eg*(cy(cxZxTx
+Rel<el:dv,dv*dn4dn2(ce0ce.(cxHcxF(dvHdvF(dx0dx.(cy<cy:(cs8cs6(drTdrRei4ei2(c~8c~6(dmPdmN(bw@bw>eaXeaVd~@d~>el@el>x0x.(wX
+wVw,w*(d~0d~.v8v6uPuNdv0dv.dv,dv*x4x2uXuVv(uZehPehNehTehR(dx<dx:dsXdsV(bnHbnFv,v*(doDdoB(de@de>ec<ec:(dk0dk.d|@d|>(bxPbx
+N(bhHbhF(eeLeeJdd<dd:ee,ee*wXwVej@ej>eqLeqJed4ed2(c~Pc~Ned8ed6ds<ds:(dr4dr2PNdzLdzJ(du,du*(dq8dq6vXvVx8x6dqLdqJ(wDwBej@e
+j>(ee4ee2(wXwV(ef<ef:(ef@ef>(dqXdqVdp,dp*(cqXcqVed(ecZduDduB(c{Lc{J(dfPdfN(cm(clZ(|P|NdiPdiNee0ee.edDedB(dwTdwR(dr4dr2do
+4do2dyDdyB(d~8d~6elDelBd|Hd|F(dt4dt2(edTedRdg0dg.(c}Tc}R(ci0ci.(dw(dvZec@ec>(bz<bz:(b~Xb~V(d{Hd{FecDecB(ei@ei>(doTdoR(x8
+x6(bbHbbF42(dw8dw6ed<ed:du,du*v8v6(dx8dx6(dw<dw:x8x6(edHedFx<x:(dw<dw:(dl8dl6(dbTdbR(co4co2ebTebRd}Td}R(dn@dn>(bp8bp6(dy
+0dy.edHedF(d|Dd|B(bmLbmJd~Dd~Bei4ei2(ccHccF(dy(dxZ(DBd}Xd}Vdu0du.(dx(dwZ(dpTdpR(buPbuN(buTbuR(db,db*elHelF(cs<cs:ecPecN(
+bx(bwZ(d}@d}>v@v>42(dzDdzB(c|(c{Z(eiXeiV(cvPcvN(ci4ci2(ejTejRxLxJ(bo0bo.wHwFea@ea>(d}<d}:(drXdrVejDejB(dhHdhF(x,x*(edXed
+V(ca@ca>(ea4ea2(br4br2(ch(cgZ(ec4ec2({T{R(dxDdxBed,ed*duHduF86(bx,bx*ebTebR(bp<bp:en(emZ86wXwV(d{Td{R(d{8d{6ec0ec.(ek@ek
+>(bx0bx.(dsXdsV(ee0ee.(ee4ee2(b}Tb}RecPecNed0ed.en(emZcyLcyJ(dq<dq:d{Dd{B(blDblBcwLcwJee4ee2(dzPdzN(c~<c~:ei8ei6uXuVeaDe
+aB(byTbyRee@ee>(ebPebN(cmTcmRehXehV(d{<d{:ec@ec>ee8ee60.0.eqPeqN(dw8dw6dqDdqB(cl@cl>dzPdzNecDecBdyHdyFds@ds>xTxR(dc<dc:e
+iXeiVej(eiZd~Hd~FecHecFx4x2ei<ei:vDvB(dv<dv:(bbLbbJ(d{@d{>(ei<ei:cyPcyNdqHdqFed@ed><:ej,ej*dm8dm6(di(dhZ(ek@ek>x,x*0.(d~
+Ld~J(egXegVehHehF(ec<ec:(dyLdyJ(emPemN(cxDcxB(eeDeeBdk4dk2ef0ef.(dnLdnJ(dxHdxF(ee8ee6(d}Dd}B(ea,ea*(eaLeaJ(uTuR(be4be2(e
+h(egZ(dn4dn2ef(eeZecTecR(eb<eb:(dv@dv>xDxB(wLwJelLelJ(d|Dd|BegLegJ(d|@d|>du4du2d|Ld|J(dr8dr6(ehXehV(dnPdnNdz(dyZ(be(bdZe
+lPelNeqTeqR(dt0dt.vHvF(ej<ej:(ea0ea.(de(ddZ(dxLdxJ(ej@ej>(dtXdtV(eh0eh.ecLecJdt(dsZXVvDvB(ebLebJ(TR(eh<eh:(dc@dc>(c{Pc{N
+(ciTciR(cfXcfVXV(ebPebNeeTeeR(d|Xd|V(cm,cm*(bnLbnJc{8c{6(dw<dw:ds0ds.(wDwB(b{4b{2(cvPcvN(v8v6(cx<cx:eiHeiFx@x>duLduJ(c|X
+c|V(v4v2(eh(egZ(ed@ed>(dk4dk2(dyPdyNuTuRdn8dn6ed4ed2(blHblFdqPdqN(ci,ci*dt,dt*ecPecNebTebRdsDdsBdzTdzRds4ds2dd@dd>(btPbt
+Nv0v.(bpXbpV(ef8ef6x<x:dzXdzV(cuTcuRw0w.(coPcoN42du8du6du<du:dnDdnBeqXeqVw,w*(bs4bs2(uHuFv<v:vHvF(dcDdcB(cs@cs>(dn(dmZwD
+wBw4w2dg4dg2edDedBdqTdqR(edDedBbnDbnBdo8do6(bxTbxR(edHedFef,ef*(bdDbdB42c~Lc~JecDecB(c~Lc~JeeXeeV(|T|Reg0eg.diTdiReaHeaF
+(c}(c|ZczLczJw(vZ(dyTdyRd{Hd{FPNdyLdyJ<:(bz4bz2ddDddB(dn,dn*(coTcoR(eb@eb>ebXebV(bz(byZ(ciHciF0.(dv0dv.(dkPdkN86(ebTebR(
+bbPbbNdvDdvB(vPvNdu@du>(dnTdnRv(uZvLvJ(cg(cfZ(ebHebF<:drDdrBdvHdvFv(uZ(dxPdxN(w@w>(dyLdyJ(bt(bsZx8x6(ciXciV(vTvR(ee,ee*d
+t(dsZ(dvTdvR@>(dx@dx>(d~Pd~NeePeeNd~Ld~J(d~<d~:vPvN(x(wZ(dr<dr:(dk8dk6(ef,ef*(dg4dg2(emTemR(ca(b~Zd{(dzZecXecVdwPdwN(ekD
+ekBdt,dt*(dd(dcZef(eeZen,en*dk8dk6(dt4dt2(di4di2v@v>w4w2(b~Xb~V86(vTvReiLeiJ(ctPctN(dp8dp6(doXdoVc~Pc~N(ebDebBdqLdqJdg8d
+g6(eiLeiJ(d{0d{.dyPdyN(dj0dj.@>(ctTctR(d|Hd|Fx<x:86vTvR(ed0ed.edDedB(c|<c|:(ci8ci6d~0d~.d{Ld{J(do<do:(cxHcxF(do@do>(biHb
+iF(d}Hd}F(cj4cj2(eh(egZef(eeZ(w<w:eiXeiV(eo8eo6eiPeiNdvLdvJ(bt,bt*(ccXccVd~4d~2duDduB(c{0c{.(doLdoJ(dcHdcF(y<y:wTwRx@x><
+:ebXebV(cxLcxJ42x(wZduHduFc},c}*(d}0d}.(d|Pd|Ndt0dt.edLedJefHefFd|Dd|B(d}4d}2xHxF(cg,cg*ebTebReeDeeB(eePeeN(cx(cwZvDvB(b
+c4bc2(x@x>(dxPdxN(c~8c~6x@x>ecLecJdt0dt.dr8dr6ecTecR(wXwVekHekFen,en*(0.dyTdyR(ebXebVdr4dr2eg4eg2v<v:(czDczBecHecF(dsPds
+Nw,w*(c},c}*drHdrFed8ed6(dd,dd*(blLblJ(cx,cx*dsHdsFecLecJd{,d{*(dcLdcJej0ej.(el0el.({X{VekLekJ(bfXbfVebXebV(dr(dqZ(cmXcm
+Vdz,dz*ecPecNec(ebZen0en.ehTehRdo<do:v<v:(b{Xb{V(ca(b~Z(biLbiJ(ck@ck>(dzHdzF(cvTcvR(cmXcmV(clDclBd|Hd|F(dr@dr>(efDefB(dd
+0dd.d{0d{.(ds,ds*(w(vZdt4dt2dqXdqVegPegNec,ec*(ec8ec6eiTeiR(bmPbmNc}0c}.(du8du6dsLdsJ(x8x6ddHddFc~Tc~Rw0w.42el(ekZ(bjDbj
+B(dbHdbFec0ec.do@do>elTelRdm8dm6(d}@d}>(dr,dr*dnHdnFed<ed:(edXedV(c}Xc}Vee<ee:x<x:eh,eh*(du(dtZ(dd4dd2(csDcsBcwLcwJx,x*(
+efHefFehXehVdv4dv286dz0dz.(efLefJ(bp0bp.dp0dp.(dvLdvJ(cq,cq*(ek4ek2(bg(bfZ(cy,cy*ecLecJeh0eh.dp8dp6(cbLcbJ@>(cr(cqZ(cbPc
+bNLJdwTdwR(ee(edZxXxVx<x:(d~4d~2dz4dz2doXdoVv,v*(b}4b}2bnDbnB(dm<dm:(czLczJ(c{4c{2(dd8dd6(c}0c}.(di8di6(ccLccJ(bp4bp2(cz
+PczN(eeHeeFel,el*ddLddJ(c|0c|.xDxB(dp(doZdr(dqZPN(dkHdkF(ejDejB(c~(c}Zdp<dp:(bv,bv*(djTdjR(ehTehR(eg<eg:(dj(diZ(cm0cm.(e
+b0eb.dnLdnJ(eb4eb2en4en2vXvVdp(doZ(dvXdvVw0w.(dw<dw:(}8}6(ch,ch*(du0du.(blPblN(czTczRdp@dp>c~Xc~Ved@ed>(dtPdtN(dp(doZejD
+ejBdv8dv6(bv0bv.dsPdsNeeHeeF(ec(ebZ(dhLdhJdqPdqN(eiPeiN(dv4dv2x(wZv,v*(dp<dp:(doDdoB(dlDdlB(dhHdhF(dyHdyFej4ej2(dkHdkF(e
+cLecJ(cy@cy>dr,dr*d{Pd{N(dvDdvB(dvHdvF(bs8bs6v<v:(ceLceJ(eh@eh>(xDxB(b}Xb}V(ea<ea:(bs<bs:(doHdoFejHejF(c{Xc{V(djXdjV(ej0
+ej.(y@y>v@v>(wDwB(ebDebBd|Ld|J(eaXeaV(eb<eb:dw4dw2(cm4cm2eaLeaJv4v2(ec4ec2(ec,ec*(bc8bc6(c|@c|>d{4d{2(c|Xc|V(c|Dc|B(blTb
+lR(di,di*(d~4d~2(egHegF(bhLbhJ(ec<ec:dv0dv.dk<dk:(vHvF(cm8cm6(do(dnZ(cuXcuV(dt8dt6dvPdvN(db0db.dk@dk>da(c~Zds8ds6(bq(bpZ
+edDedBec4ec2(dd<dd:(dzPdzN(crHcrF(dr0dr.(dxHdxF(elLelJwHwFd~Pd~N(di0di.(dd@dd>eo<eo:86x0x.(c},c}*(efHefFdz8dz6vDvB(dj4dj
+2(bp@bp>cyTcyRedHedFdn<dn:wPwN(czXczVen8en6dz<dz:(eiTeiR(de,de*ej(eiZxHxF(bv<bv:ef0ef.(dsXdsV(drDdrBddPddN(bo4bo2(dfTdfR
+(dlHdlFv,v*dr0dr.(blXblV(cy0cy.egTegRec(ebZ(dt@dt>(,*HF(dnLdnJd{Td{Rdv4dv2(ci0ci.DB(cb(caZ(baXbaVdm8dm6(dw@dw>v@v>(x<x:d
+sTdsRdz@dz>(ed(ecZxXxVer(eqZed(ecZef<ef:(cq4cq2(ek8ek6v0v.(b~(b}Zdn@dn>(d|Ld|JdkDdkB(ddDddB(drLdrJddTddRdp,dp*(dnPdnNdoD
+doB(bo8bo6ee8ee6(bg,bg*(csHcsFLJeg@eg>eh4eh2v(uZed,ed*ekPekNvPvNd{Xd{V(<:(bv4bv2dr<dr:(d}Ld}J(c|Hc|FxPxNd~Ld~JedPedN(ef(
+eeZ(cs0cs.(dp@dp>(cxPcxN(bpDbpBeb,eb*(dk<dk:(beTbeRd{8d{6(ehXehVXVen<en:d|Pd|NdnDdnBxLxJei(ehZ(dh@dh>(xLxJ(ef(eeZ(dr@dr>
+ejLejJecTecR(x@x>(dw@dw>(dw@dw>(cvXcvVec4ec2vLvJd|Td|R(eg0eg.(ec8ec6(PNdv8dv6dzDdzB(dmTdmR<:(bq@bq>dyXdyV(b{8b{6(cj8cj6(
+cn(cmZ(dxDdxB(cg0cg.(dk(djZHF(dq@dq>(eg,eg*(bv8bv6(eb@eb>bnDbnB(cg4cg2@>(df(deZej8ej6dr4dr2dr8dr6(xLxJw8w6c}4c}2(ej4ej2e
+cXecVdp4dp2(dnDdnB(ec,ec*d|(d{Z(ci4ci2d{Td{Rv@v>el@el>(vPvN(cv(cuZedHedF(dw@dw>(coXcoVw4w2c}8c}6x@x>cwTcwR(c~Pc~NxXxV(ce
+PceNwHwFeh4eh2xXxV(clHclFc}<c}:v0v.(d}Dd}B(d~Dd~Bed,ed*(eiDeiB(cxLcxJ(v8v6dvPdvN(dv<dv:ed4ed2PN(dsPdsNecHecF(caDcaBv8v6(
+dv8dv6ecLecJ(ed<ed:ec4ec2(cg8cg6ec8ec6(@>ddXddV(d|(d{Zer,er*(bg0bg.dv<dv:(efLefJed8ed6(du,du*ee@ee>(dnTdnR(eg<eg:(bc<bc:
+(ei4ei2da,da*(b|(b{Z(vHvF(duHduFdg<dg:(dt(dsZ(di4di2ed(ecZ(d~,d~*(diHdiF(bs@bs>(em4em2(bmTbmReh8eh6(|({ZczPczN(da<da:eg0
+eg.(dt8dt6dsXdsV(ef0ef.(ch0ch.(du<du:(d}Hd}Fen@en>(dxLdxJ(cg<cg:(bo,bo*el0el.(di<di:du4du2(bz8bz6(by0by.(dzDdzB(dt(dsZ(c
+sLcsJ(bsDbsB(dp4dp2d|,d|*(dnHdnFecPecNdg@dg>(d{4d{2(w,w*@>enDenBdnHdnFd|0d|.(b|4b|2(cg@cg>(w(vZ(bv<bv:(dfXdfV(|X|V(cwLcw
+Jef4ef2(ci8ci6cyXcyV(di8di6eh<eh:(b}8b}6(ca,ca*(emXemVdgDdgB(d~Pd~N(b}<b}:dvTdvRDB(d{Dd{BHF<:(ciLciJ(cp(coZ(ebHebF(cgDcg
+BeiXeiV(bsHbsF(dp8dp6ej(eiZ(ee<ee:(dyLdyJef8ef6(bv@bv>(dsTdsR(d{Ld{JeaPeaN(da0da.(cv(cuZdvTdvR(dlLdlJXVdzHdzF(dmXdmVcwLc
+wJ(dqDdqBw4w2dwXdwV(eiLeiJda0da.da4da2cwLcwJ(yDyB(d~8d~6(xXxV(cbTcbR(dl<dl:(ef4ef2(cq0cq.v@v>(cj(ciZLJ(d{4d{2(dd8dd6dt8d
+t6(bpHbpF(42epTepRxDxB(bm(blZ(dtDdtB(dbLdbJ(ctXctV(dm,dm*dkHdkF(di<di:(d}Td}R(ddHddFdkLdkJ(el4el2(cn,cn*(d}Ld}J(di@di>(c
+q4cq2(cvTcvR(eiXeiV0.ehLehJ(by<by:(dp<dp:(ecPecN(dk,dk*ei(ehZ(v@v>(bp8bp6eh8eh6enLenJ(dz,dz*(cbXcbV(dy4dy2(csPcsNdw8dw6(
+bsLbsJ(doLdoJ(yHyF(cx@cx>(d}Pd}N(x,x*dr<dr:(vDvB(cxTcxR(ei(ehZ(ei,ei*(drDdrB(ecPecN(ejXejV(du<du:,*42dw<dw:(dl(dkZ(dp@dp
+>(cyDcyB(dyPdyN(ehXehVea4ea2(biPbiN(dn8dn6(da4da2(clLclJ(deDdeB(dzLdzJ(ba,ba*wDwB(cvXcvVepXepV(XV(b|,b|*(~<~:(~@~>(ebLeb
+J(dcXdcV(em8em6d|Xd|V(ejDejB(x(wZ(d|Pd|NegXegV(ddDddB(d{Hd{F(dwXdwVwLwJ(dv<dv:(b}@b}>(dwDdwB(duDduB(dw(dvZ(zDzB(djHdjF(e
+i4ei2(dx0dx.ec,ec*(w@w>(eh4eh2(dn<dn:d{Xd{Veq@eq>(x,x*(eeLeeJ(x0x.ei,ei*(dxTdxR(wHwFx0x.(bg4bg2(dx4dx2(ed4ed2ec<ec:(bg8b
+g6@>(dm,dm*(bc@bc>(cd(ccZdpDdpB(dk@dk>de(ddZduPduNdmTdmRv,v*ec@ec>ehPehN(d|Td|R(en(emZ(~D~B(bq,bq*wHwF(x0x.(dzPdzN(c|,c|
+*(c}4c}2ejHejF(b~,b~*(bm,bm*xDxBej<ej:dnHdnF(dt<dt:d~8d~6(bm0bm.d}(d|Z(dq<dq:dzLdzJ(w0w.(d~8d~6ec(ebZ(cxPcxNdm8dm6dv@dv>
+(dqHdqFen0en.d|4d|2(x@x>ef,ef*elXelV(ei(ehZ(cb,cb*ec,ec*eg(efZ(eeLeeJxHxF(clPclN(dj,dj*x8x6d|8d|6d|<d|:dkPdkN(v(uZ(eh4eh
+2(bz<bz:v0v.(drXdrVds<ds:ed0ed.ed4ed2dnLdnJ(c}8c}6(bp<bp:(df,df*(ck(cjZ(co@co>duTduR(ecTecReaTeaRx,x*(bo<bo:drLdrJ(cs4cs
+2xPxNde,de*d|@d|>(c{8c{6(dyTdyRbnDbnB(ee0ee.(csXcsVeg(efZecPecN(drTdrRdvDdvBdvHdvF(dyXdyV(deHdeF(czHczF(cb0cb.(dt,dt*ecT
+ecR(dzTdzR(dm@dm>(bsPbsNd|Dd|Bdp8dp6(eiPeiN(cgHcgF(bm4bm2xTxRelDelBdt(dsZ(eg@eg>(eiTeiRd},d}*(dq@dq>xXxVdt,dt*(d}<d}:(cv
+,cv*(dcPdcNvDvB(cbHcbF(cxXcxVeg8eg6(dtXdtV(cv,cv*dv<dv:0.(dx8dx6xLxJ(eb(eaZeg,eg*w(vZ(dt0dt.ehDehBdr0dr.(bz,bz*(cgLcgJ(c
+i<ci:(bvDbvB(cgPcgN(bhPbhNdz(dyZed,ed*d~Td~R(dfXdfV(bvHbvF(efPefN(w,w*(bxXbxV(du0du.vHvFefPefN(by(bxZ(eaPeaN(ed8ed6d|(d{
+Zv8v6czTczR(c{4c{2v4v2(ck,ck*(eeTeeRda8da6(ef8ef6edLedJdnPdnN(eiDeiB(ef<ef:(d~Td~R(bb(baZd|,d|*d}0d}.(dm@dm>(egDegB(eo<e
+o:(ed<ed:(bg<bg:DB(d{Pd{N(em<em:(~H~Fec0ec.dzPdzNer0er.(ceTceR(dmDdmBec4ec2er4er2er8er6(d{8d{6XV(dt@dt>(cbLcbJdnLdnJ(cw(
+cvZ(cb4cb2(bqDbqBxHxF(x0x.(cgTcgR(ej(eiZ(bs@bs>(cp,cp*d|Hd|F(dhDdhB(c}0c}.ei0ei.em(elZ(bsTbsRDB(cd,cd*(db4db2(doPdoN(dbX
+dbVx@x>(dt4dt2(dwDdwB(uXuV(cn(cmZwLwJeeDeeBej,ej*wLwJ(w,w*(dxTdxR(ej,ej*x4x2(cx0cx.dt<dt:edLedJebTebRvPvN(ek8ek6dvXdvVxP
+xN(dlPdlN(dn(dmZ(ct(csZ(bvLbvJ(ck0ck.(b~0b~.(dd<dd:(bsTbsRef,ef*xLxJda<da:eaXeaV(bsXbsV(|,|*(cy(cxZdw@dw>(ei(ehZ(dyXdyV(
+bt0bt.(dr<dr:(ei8ei6ebTebR(ebXebVer<er:(cyHcyFd~<d~:(d}(d|Zeh<eh:x0x.x,x*eh@eh>(dx,dx*dz,dz*(c~(c}Z(dp,dp*(cq8cq6ej,ej*(
+bvPbvN(cq<cq:(dt,dt*ed,ed*(cy<cy:(dtDdtB(db8db6(cq@cq>dr@dr>(dp<dp:d{<d{:cz(cyZ(dp0dp.ejPejN(bqHbqF(cxTcxRdrDdrB(biTbiRe
+dXedVduXduVczXczV(bp@bp>vDvBw0w.(bt(bsZ(dhLdhJ(cn0cn.ec8ec6(dxXdxV(ds0ds.cwXcwV(dp@dp>(bvTbvRw<w:(d}Td}R(d}Xd}VwXwVx4x2(
+ceXceV(dhPdhNd~@d~>(dt<dt:w4w2(biXbiV(csTcsRebXebVej0ej.ed0ed.(cs8cs6d|0d|.(bqLbqJ(dv@dv>(dpDdpBd|Ld|Jei4ei2(efTefR(bqPb
+qN(xXxV(dxXdxV(dvLdvJ(bpLbpJd}@d}>ecHecF(bt4bt2(de0de.dmXdmVx0x.(cp0cp.(dtHdtF(dzXdzVec8ec6er@er>(ekHekFei@ei>dr@dr>d|Ld
+|JenHenFedHedFec<ec:ecDecBd|Pd|N(dmHdmFdn(dmZdnPdnNd{@d{>(c}0c}.(cpLcpJ(cn,cn*vTvR(d{8d{6(ec0ec.(TR(ba0ba.(}(|Z(bo@bo>(d
+dPddN(c~Xc~VehHehF(ea@ea>dnTdnR(dhPdhNem(elZecTecRej4ej2ej8ej6d}4d}2egPegN(by@by>(bb,bb*d}8d}6(d~<d~:(drLdrJ(dxHdxF(ca0c
+a.PNdnPdnN(cu(ctZea8ea6(d|Xd|VdkTdkR(dpHdpFx4x2(byDbyBenLenJw,w*(dqPdqNvDvB(dk0dk.(bwLbwJ(bdXbdVejTejR(v,v*ea<ea:(ej0ej.
+(dj8dj6w8w6wPwN(cyLcyJej<ej:(@>wTwR(eg4eg2ec<ec:x,x*vXvVel4el2(ei8ei6(c}4c}2d}<d}:(d{<d{:ei8ei6(c|4c|2d|Pd|Nv4v2(dz(dyZd
+wDdwBeb(eaZ86(d{Ld{J(dl@dl>(duHduFdu8du6da@da>dt@dt>(d}Ld}Jw,w*v<v:(d{Td{Rv4v2(eg(efZeg,eg*wTwR(cy,cy*(dePdeN(c}<c}:(cpP
+cpN(bvXbvVcx(cwZem,em*(bmXbmV(d|,d|*(diDdiB(c|4c|2d|Td|R(yLyJ(cy0cy.(ejHejFegDegB(bo0bo.(w<w:wTwRerDerB(b}Db}B(duLduJ(ei
+<ei:(dd@dd>ecXecVeeHeeF(z0z.(d}Pd}N(dy<dy:ekTekRdp<dp:dnXdnV(dpXdpV(dvPdvNHFedTedRd}Dd}B(dvDdvBecLecJd|Td|Rdv@dv>(dlDdlB
+dnTdnR(bu4bu2(dqDdqBcz,cz*eeHeeFdtDdtB(d{Pd{N(ck4ck2ebTebRdpHdpFedPedNejXejVwPwN(csXcsVdp@dp>(ekLekJc{(czZecTecRd|Xd|VxX
+xV(bz0bz.dgHdgFecDecB(dzTdzR(ej4ej2ebXebV(ee,ee*(dm0dm.do(dnZcwLcwJ(dn,dn*(dvPdvNehXehVvHvFd}(d|Z(xXxVem0em.(cf(ceZ(dl,d
+l*(dm4dm2diXdiV(ddHddF(d}@d}>dpDdpB(dhTdhR<:(en,en*(d|4d|2(dz0dz.(bpDbpB(cu,cu*(dj0dj.wPwN(bw(bvZed8ed6dwHdwF(cu0cu.de0d
+e.(dtXdtVecHecFenPenN(dg(dfZ(dnLdnJ(ch4ch2(ei@ei>(dpXdpVdr4dr2(ckDckBdv(duZ(dg@dg>(du4du2dnXdnV(c}8c}6DB(b~4b~2HFed0ed.(
+czTczR(eg<eg:(eg,eg*(dwHdwF(bnPbnNel8el6v8v6LJ(d|Pd|N(d~0d~.(bpHbpFdv,dv*dvXdvV(eh,eh*eg<eg:(dw@dw>(deDdeB(dmLdmJdgLdgJ(
+df0df.(ca4ca2do,do*(d{Pd{N(bz@bz>(cpTcpRdo0do.(dnXdnV(ej(eiZ(d{Td{R(d|0d|.(b}Hb}F(cyXcyV(x,x*do4do2(dl0dl.ef@ef>(egDegBd
+tHdtF(dg@dg>ee<ee:ef0ef.erHerFdtLdtJecHecFenTenRdpLdpJdaDdaB(d|@d|>(cz8cz6(dqTdqR(ci<ci:ed4ed2w<w:(ba4ba2(vXvV(cnXcnVdvD
+dvB(xDxB(dxLdxJ(bw,bw*(dmDdmBdwLdwJ(cz(cyZ(dz,dz*erLerJ(dmTdmRdvHdvF(du8du6(w4w2(ej8ej6(duLduJ(d~Td~Rdx(dwZx8x6do8do6eb(
+eaZdx,dx*(duPduNecLecJej@ej>(d~Xd~VwXwVd{Dd{B(cn4cn2(dj4dj2do<do:(d}(d|ZeeLeeJ(dg<dg:(efPefN(ef@ef>(dg(dfZd}Hd}Fd~(d}Zv0
+v.d~,d~*(xDxB(eePeeN(vLvJef8ef6x(wZ(dr@dr>edXedV(uHuF(eg@eg>em4em2(d{Dd{B(efTefRen4en2(dnPdnNedTedR(dqHdqF(v(uZ(ekPekN(d
+|Hd|F(ec<ec:(dy(dxZ(dpLdpJd~Xd~V(ec@ec>(dvHdvF(ed8ed6(c|(c{Z(d{Xd{Vdr8dr6(ddLddJ(ca8ca6(c{8c{6dgPdgNdt0dt.dj(diZ(d|8d|6d
+o(dnZ(dxPdxN(cgXcgVeo@eo>eb,eb*d|4d|2d}@d}>ef<ef:(c|,c|*(dt<dt:edXedVdkXdkV(cj<cj:(efXefV(cj@cj>dz0dz.(ba8ba6,*eeLeeJeeP
+eeNx4x2(be8be6(vLvJ(b{<b{:,*daHdaF(dt8dt6(ec@ec>(dz(dyZel<el:(da8da6(d{Xd{VecPecNdx0dx.(do(dnZ(dn0dn.(dqTdqR(ds(drZ(dkDd
+kB(dqXdqV(efPefN(ei0ei.enXenVdn,dn*(dl4dl2w0w.ee(edZeiPeiN(eh4eh2dp(doZed8ed6(w4w2(uHuFekDekBenXenVenXenVedHedF(ed<ed:d~
+0d~.enXenVd~4d~2d~8d~6d~<d~:d~@d~>d~Dd~Bd~Hd~Fd~Ld~J(dmLdmJ(ebPebN(XV(ebTebR(ec(ebZ(ec,ec*(ec0ec.(TR(dm<dm:(dm@dm>(dmLdm
+J(dmPdmN(dmTdmR(d~@d~>(d~Pd~N(ea(d~Z(ea,ea*(ejLejJ(ejPejN(ejTejR(dvXdvV(dw(dvZ(dw,dw*(dw0dw.elHelF(dvTdvRdu<du:duDduBduH
+duFduTduRduXduVdv(duZdv,dv*dv0dv.dv4dv2dv<dv:dv@dv>dvDdvB(d~@d~>(d~Dd~B(d~Hd~F(d~Ld~J(d~Pd~N(d~Td~R(dkPdkN(dr(dqZ(dr,dr*
+(dr<dr:(dr@dr>ec@ec>ecDecBecHecFecTecRegTegReh(egZeh,eh*eh0eh.eh4eh2eh<eh:eh@eh>ehPehN(d}Xd}V(d~(d}Z(d}Dd}B(dq(dpZ(dq0dq
+.(dq4dq2(dq8dq6(dq<dq:(ed0ed.eaXeaV(dmLdmJ(ee,ee*(dp,dp*(d~Hd~Fd|Dd|B(dxTdxRdqHdqF(du@du>(daPdaN(ba<ba:(duXduVd~Dd~B(xTx
+RdyDdyB(dtHdtF(dnTdnRehLehJ(c~8c~6(ef@ef>(dyTdyR(dzTdzR(blTblR(0.(egPegN(dk8dk6(ebDebB(ebHebF(du<du:(duDduB(duHduF(duLdu
+J(dv(duZ(dv,dv*(dv0dv.(dv8dv6vTvRvXvVxTxRw(vZw4w2w<w:w@w>wLwJwTwRwXwVx(wZ(eaDeaB(eaHeaF(eaLeaJ(eaXeaV(dr<dr:(dkTdkR(dkXd
+kV(dr@dr>(dl,dl*(dl0dl.(dl4dl2(drDdrB(dl8dl6(dl<dl:(dlDdlB(dl@dl>(dlHdlF(dlLdlJ(eb@eb>(ebDebB(bx,bx*(ebLebJ(ebPebN(dyTdy
+R(d}Td}R(ecDecB(ecPecN(d~(d}Z(d~0d~.(ej@ej>(ds,ds*(ds4ds2(d~Hd~F(ds<ds:(ds@ds>(dsDdsB(bp0bp.(dsLdsJ(dsTdsR(dt(dsZ(dt,dt*
+(dt0dt.(dt4dt2ecTecRed(ecZed,ed*ed4ed2(dm@dm>efLefJefPefNefTefRehDehBeg(efZ(dmLdmJeg,eg*eg0eg.eg<eg:eg@eg>(dqTdqR(wHwF(c
+d(ccZee,ee*efDefBee4ee2ee<ee:ee@ee>eeHeeFeePeeNeeXeeVefHefFef,ef*(d~0d~.(d~4d~2(d~8d~6(dk8dk6(dk<dk:(dk@dk>(dkHdkF(eb(ea
+Z(eb,eb*(eb0eb.(dxTdxR(dqHdqFeb0eb.eb8eb6eb@eb>(diXdiVebHebFebLebJee,ee*ebXebVec,ec*ec4ec2ec@ec>ecDecBecHecFecPecN(edHed
+F(edLedJ(diHdiF(diPdiN(diTdiR(diXdiV(dj,dj*(dj0dj.(dj4dj2(d},d}*(d}0d}.(d}8d}6(ej0ej.(ej4ej2(ej8ej6(dc(dbZdqHdqF(doXdoV(
+eg@eg>eaDeaBdpTdpR(ds0ds.dxDdxB(c|Lc|J(d|@d|>(edDedB(dz(dyZ(xPxN(dvHdvF(br4br2(en(emZ(d|Dd|B(efXefV(duXduV(bxDbxB(byLbyJ
+uLuJwPwN(dfXdfV(cl@cl>(dc0dc.(dv,dv*(cgLcgJ(cfLcfJduTduRx8x6(dt@dt>dzDdzB(db8db6d{<d{:(dxXdxV(x,x*(dw@dw>ed0ed.dr<dr:(c{
+Dc{B(df4df2(df<df:(ds@ds>dw8dw6(ehXehV(bcXbcVef(eeZ(dhXdhV(d{@d{>(bwLbwJv(uZep,ep*(b~8b~6(b}Pb}N(dc8dc6edXedVek8ek6v8v6w
+HwF(~(}ZdqLdqJ(cx4cx2dxPdxNdyTdyRdnHdnFehXehVduDduBdcDdcB(cz4cz2v,v*(cf@cf>(egXegV(ec@ec>(dsHdsF(dl8dl6(bl4bl2(c}Pc}NeeL
+eeJdr0dr.w,w*x4x2(ei<ei:du4du2(dvTdvR(dt4dt2(cx,cx*(ca(b~Z(dt@dt>(drTdrR(bqDbqB(cx0cx.(dhTdhR(bq0bq.(bwPbwNeeTeeR(coPcoN
+(de8de6(ehXehVuLuJ(dv(duZ(bxDbxB(cy@cy>(dvXdvV(cyDcyBdw@dw>drTdrRecPecNedLedJ(dpDdpBw<w:(b~8b~6djPdjN(b}Pb}NemLemJwDwBdy
+<dy:di(dhZ(byLbyJ(dw(dvZ(doXdoV(ck,ck*(dzTdzRee<ee:dqDdqB(~(}Z(ceXceVdqLdqJ(dePdeN(d|Hd|FwPwN(bu,bu*(cdXcdV(dfXdfV(c~4c~
+2(daHdaF(da(c~Z(dsHdsFdfPdfN(dl8dl6(di,di*dr0dr.(x4x2v8v6(emPemN(dv@dv>du4du2ddDddBx8x6(bz(byZ(dvTdvR(ee,ee*<:(dt4dt2(c|
+<c|:(ca(b~Zd{Pd{NdoDdoBec(ebZ(drTdrR(cgLcgJ(bqDbqB(cx0cx.(bmXbmVenXenV(ds( 0)na2 ,)na2 -fr/vqT-gUbstP-/4-+1*-*0-*<--4-10
+--0-,8-,1+-,4,0-+0<-.1*--4-10-.8-50,4-.0--0-.0-,1*-*0-*<,0,40,4,4,4-*0-*5*-+40-+0--4,04,40--D-*80-*0-71*48-*0-*4-/8<-N4-
+*1,4-+4,<0A*H-84-+4,0,0L040<1+,08<-F4,0,4-+0-*0@-*40<4,5*080-==*1*-*1+,4,1,41*804b00-?0-*4,<-*4-*041+-*1*,0-+0-,1*80-40-
++0-,1*-*41*<4-*0-98-*<0-,8,04-*4-31*-*4-*4,0-*0,80,8-<0-*1*,H41*-30<48,0-,05*0-14,1*-.04,4-,4H,<--0,0,0,0--0-,0,0-+41*,0
+-+0-*8-+0-*0--0,4-,0-*40,0-+4-00-*8--0,0-*8-,4-.0-48,@-/1*-1<-*0-.0-*0,1*408-*0-*1*,80--0,1*,4-5<4-,0<,D-44,0<-3<,480-30
+-+0-00,4-,0,0,1*-+4-68-*0-+8-24--4-+4-.@-90-,1--*4-.0,<,0,0D0-41*-.04,480,1*5*-/1*,0-.40-,0,0--0-+0-,0-*0-+<-*0,5*,0-,8-
++0,0-+04-+0,0-,04@,<08-+0-;0-+1+-*1*-+0-,4-*0-+4-+0-00,0-/0-*0-+80-104-+0-+0-+4,8H9*0-304-+=*-41*4-,0,040-+0,1*,<1*-*1+-
+*0,0-@0-+1,4-+404-+1*4-*04-*0<-,0-91*4,0,4,0-*0-+0,8D<-M0-*5*-*4,4-.0,1*-+040-+8-*0-.0-E0,41+--1.-30,4-*1*-*0-V<5+8-+04-
+*8<-*4,D1*-X1+-.0,0-,8,48-J0-,8-+1*4,81+4-60-90,0,0,1*<0-*04--1*8-20-74,D0,0,1+-60-*04-.0-54-80--1*-.40--0-*<0--8-/0-00-
+,8--0-+0,1*--04--0,<-+<,0-*4,1*-+0-10-*0-*8-30,1+-+0,0D-@0,0@-*<1*4,4-,0-,0-.4--1*-/1*8-80-30-+0-,0,<0,04-90,4-*0-.0,0,4
+,0@,05*<-:1*-*5,,0-+8,4-+0-+0-<@<0,<-*0,40-+0-90-*0,841*-*4,0,0,0-6<1*-+1*,040-64,0,1,-50,08-.4-*0<-,0-10,0-08,0-01*-04-
+*1*-*0-104-.D0--4-/0-.0,8-*0--<4-+40-/1*-,0,D--1*,0-+0-+8-20-,8,40-*0-,1*4-20,0,0--1*,0-+0,041*,@->48-+<1*,0-004-*1+-64-
+.1*-+5*,4,1,,0-G4-,08-+0,0,0-*0-00-.4,4,0-.0-40-.0-+0-/0-*40-+4-*0,1*,0,0-H1*-+D40-*5*-?48-+<4,1*8-;0-*40,0-+0,5*-60,1*-
+.0-.0,1*,0,1*-54-+0,1*-10-.0,80,<-*1*8-+0,0--1*-+4,0,1*,0-*4-+04-*8,0-.04@--@-01+,<4-04D-20-*08-+8-15*@-+@-*4-,4--0-/0-*
+4D4,0,0,0,0-.4-,0-+0,0-60-28-+<-+<-,04--4-*0--0--0-*0-+4-+0-+0-*0-.0-04-<1+<0-70-*1*P-*1+40-*1*-D0--0--0-14-*08,1*-+1*-?
+4-,5*,<1*-*0,1*40-@0-/0-*4-.41*,4-G0,0,1*-?40,0-*0-904-*0-*0,1*-70,4,1*-448-?1*,0-,8-+0,0-*4-*0-,4,0,0-.1+,1*-+0-+4-+0-,
+0,0-10-*4,8-,0-.0-/0,1*-.0,8-104,80-21*-14,0-048--0-+8-,4--0,8,04-00-,0,4-*0-/81*-20-,0-.0-*1*-10<-04,40-.8-.404-.4H-+08
+--1*-,1*-*4-*4-*1*4,4,0-10-*4,4,0-.0-+0,80-.0-00-+4-.1*--0-01*-*1*,0-,0,<0,0-,1*-,480-+1*-01*--0,<-+0@-48--41*40-1<--<-0
+1+-+0,0-10-+0-*4,1*-*<-/@,0-*0,04,0-*0,0,80-<0,1*,0<08,4-*D-+0-*0-B8,80,0,1*,0-*4,04<,D4-L08-*080,0<,4-*48,0->H0,<-,<1*-
+*1,,D<-P@H-*40,04-*8-+4-+8,0-.0-90-+4,0-*0,0-+04,1*8<-;40,8,048,0,0,04@,0,4,8-:0,481*8-00,85*,0-:1*40-+0,H-240--4-*0,0-9
+0-,8--0-+@-/0-*08,4-*8-10-+4-*4-+04-+1*,84-*0-,8,1*-,<,1*4-/4,0--0-+0-00,1*,0408,40,4--408,0-=0,4-+0-*0-*0,4-+0H4X4-E<1*
+8-,84--0,0-*8-M04-*0-084-*80,0,@--0-=80,0,4-*4,4-*4,4,<04,0-*1*,4,<,0<0-H1*,8,0-,4-,0-*4-*80-,1*4-*0<-50-60,0-*1*,1*4-00
+4,0<4-+0-*0-*0-U0-.0--1*-*1*-*0-+<0-G1*-.<0-*4,8-+4-*1*41*-?5*0,84,41*5*0-4<4-+41*--40-,0-*1,-50,0-+0--0-*4--0-/8--4-*0-
+20-+<0-*8-.0--4-.80,8-24-*4,0-+0-40-00-,5*-/0--8-+0-10-*4-640,1*--1*-*0-+0,0,4--0-,1+-*H--4,0--0-+0-40,04,4-,40-2<4,0,5*
+0,9*-/0,40,5*,0-*8,<,4-6<-*5+-;1*84D-/48,484-/0-30,841*-+8-7404-240,@-/40,<,<0-:0,1*-+8--0,0-+0,1+,1*,4-*40,<8,1*-.8-/4-
+*0-*0-*8-20-*4,5*,040-*0,0-/4,0-+<0,0-,08-604@1*-*5*--1*4,4,1*<4-C5*,8-,0,0,4-+0-+D,<,8,0--0,0,8<,1*,0-+0-<4,4-,4,4-25*0
+-*48,@04-+05*-P1*-+04--41*4-/0-*4,0-*1*@-*4-+0804-C4-*@,1*,<0-+4,0-*4-*1*-*0--<-*4,4-,04,4--0-40-C0-*1*,0-*1*,0-.0-+0-*8
+04,4<0,0D-*1*8-94-B0,0,0-+4,0-+<-,5*,0,0-*4040-*0,@0,0-50-F@,0-+0--1+40,0-+4-,<,1+,41*-.0-F0,<0-,4,5*-+04-+8-+04,0-+0-/0
+-G4-*0-+0-*40-*0,0-+5+->0-+0,0-+4,0,4-=0--D->4-/0-64-,80-.0-.4-.0-/0,0-+0-80-20-+4-+9*-00,4-.0,0-+1*-,0-+4,0-.4,0--1*,4,
+0-30-,4-*0-+4-,80-,4-+0-*0--1*-70-.1*-/0-+40-,0-,1*-+0,4-+1*-*04-40,4,8,0-?4-00-*0-A0-,0-.0-20,0-/0-/4-60-.4-+D-20,8040L
+-21*,0,1,,0,4,P,4,0@<-A4040-+4,<48,40-*480<,<0-,0,<0-<0-,0,0,8-*4-*1+,4-,1*<0-*0,4H,0-N40-+0@41*-,0,8-,0,0,08,8,0<-J4-*0
+,05*-*0,4,D,0-*04-*08,49*080,1*L-@4-E408<0,80,1*808-+8-+0,4,041*,5*-*0-*0-*0,4,4-,0-80-C4-+40-*40,0,1*,4-*04,8,0,0-+<,4,
+0,08-*0-60->0,40-+5*-,5*1*,1*,1*,0-*4-,04--<,<-+0-*80-D1*,0,P41*--<-*0-*1*841*4<1+,4-B1*4,4-,41*,0,0-+0<,5*-D1*4,<,0-+05
+*1*-:0-*0,0-*81*-*08-/4,0D-*0,8-540-+4-*1*-20-.0,0-.1*-+0-04--4--0-,4-10-*8-,0-*4,0-*0-*0,0,8-20,0--D,0-*4->04-*0-*0-+4,
+40->0-.0-*0--0-+0,0-<41+-,0--@-+0-10-85*1,-*41+-*0D,0-J0,0-*404-+0,1*-+1*-40-*41*,0-*0,04-84-*0,1*-+40,1+8,0-74-+8-+8-80
+48-.4-*4-,1*-*1*--4-+0-/0-*0-*4-+0,0-+0,1*,0-+4,0,0-+1*-.4-,8,0-*0-+0,1*,4--1*-10,1*-/0-/0,0-/0-,0-/0-/0-*0-C0-,0-00-*8-
+11+-00-+1+-+1*-84,0,4-70,H-:4-/0,<8-+0-/0,0<-,0,04-44,4-30-+1*-24-*0-*0-4@-,40-,04,4,0-/0-,8-,0-0@-08-,41+-34-*1+-+1*-*0
+840-10-*0,0-*40@,84-+0-30,0-*4,0@-10-/0-.0-*9*08P1*-88<-+0,0--1*H-10<,8,0@-4404,48-=0-*<4-105*-+1*-/0-*0-*1*--0-*0-/0-,0
+-*1+-/0-01*-.0--0-*0-20-:0-/4-78--0-/1*-21*,0-/04-.4-+0--1*-.0-.0,841*-*0-+@-,0<0,4-*0-,41*-10-440,0-+4,0,0--4,0-01*-*1*
+-3@,48041*-60,4-*<-240,0-*8,0->08-+40,8-481*,0-+0-*4-30-,81*-:4,4--0-54,041*-,0,40-*0-10-+8,8-,85*-/0,4041*4,0,0-*1*-+0,
+0--80-.0-/0-70-,1*-*0-31*,1*-*08--1+,0,1*,4-*0-*40-+0,0-140-/5*0,0,0,D->4,1*-+5*-:0,480-00-+4-,0->0-.4-*<40,0-20-01*-*8-
+?04,0-70,0-+1+-20-+04,0,0-5080-51*-*0-81*,0-*0-*0-/1--.1*,4-2<-.0-00,04-;0,8-+4,1+-@1*-00-;4,0--4,5*-:0-*0-,0-+<1*-*0-A0
+-*4,8-*0-20-080-,0,04,<,4-40-+0-,41*-10-+40,<-*0-:05*-*0-00-50,8-*0-*0->4-*D-20,@,9*0-,8-<0-,1*,4-7480,0-40-10-,5*-*0-+4
+-+4-,848--0,4--0-,4,0-80,84<-60,0-=8,1*<-70,0408-90--0,0-84084-64-+4-20-+0-28-41*-20-.4-*0-+H-+81*-140-.8,0-/4,0-040-*4-
+*0-,0,8-/4-24-,1+-70-*0-*0-.5*-,0--4-21+,1*--1,,04-340,1*-+<-*40-*1*-*0-<5*8D0-=4-+80,1*,1+-.0-*0-90-*04-*0405*,4-?0-*0,
+0-*0-,1*,048-,0-D4-+1+,0-*1*,4-?0-*0--1*--1+-*1*-A<-,0,4-F4-+8-40-/4-,1+-34,4-.40--1*-/0-30,0,0-,0-*0-.0,04-20,D-20,8-30
+,8-24-*0-88-,4@0-11*-70-*0-*0-+0--4,0-*0H-940,0,8D-*8-P4D0-*4-/<,0-K0,0-,0,1+,8,08-*0<,0-C04-+0-*0,0-.4-*0-+0-<0-*0480<8
+4,048-+0,0,<-U80840,04,0,0-+1*,1*-b*<-+4-*04,0H-B0,481,4,0@-<0,1*<4-*0,4-9804-+0,0-68,4-04040-140--0,0,0-+4,0-14--040-*<
+,0-+4-+0-.08-+0-*0-*04,4-,0-+08,0,4-+0-*4,4-,1*-,<-,0,4-30-*4,0-/0-*0-/04-/0-*0--1+-*0-/8-/0-.84--0,041*-+0-*0,8-+1*-+08
+,0-04-,0@-+0-*0-20-*0-*0-*0-*0-.0--1*-,0,0-*0-00-+40-*0-*0-A@--8-/4--80-*4-/0,1*40-,4,4,81*5*-+0->40-*1+--4,8,04,4-.0-11
+*,0,4-+4-*0,@-;1*4-.4,1+-*4-<4-*0,0-+0-*4,0D-E0-*8-+1*,4,0@-:481*4-*0-@080,0-54--0,8-28,<0-*0-*0--1+-00-+4-+0--1*-+0,4-+
+4--0,0-+4,0,1+40-+0,0,0-+0-*0--1*--0-28-/0@-.0-.0-+1*-:0-04-*0-20-.1+,4-*1*-+0--0-10-55*-*1*-/8,1*8b,0-*8<-,0->0@0-*4<08
+-*0-,04-+8P,4->0-*4-004-*0D4,0,0,0-*04-+<-U4-+0-*0-*0-00-*4-*0-*4,1*4<0-,<-70-=5*,0-*40-+041*-*0,8-.1*-*<1*,0-*0-,5*,@-A
+0-A0--0-*0,4,4-/0,4--0-.4-,1*,0,@1-,0-.0-B0-*0-+0,0,1*--0-+1*,1*-*<,<1*,80,40,0-*0-K<0,0-.4,0-,0-10840-*41*4-*040-S1,,0,
+8,0-+05*-+0,04-*<0-J0-*1*-*05*0,1*,0,1,--84-904-00--0-.0-*<-90--4--4-*4-:08041*4,4-/0-780-11*-*1*-=0,1*-C0,4-+4-.4-*4-50
+-/0-*1*--<-7<-,1*-44-*8-.8,0-20-+81*-:0-*1*,4-*4-+0,4-;40,1*4,0<-,0-81*4-*0-*0,4-040,4-*4->1*--1+-,4-*80-,0-,1+-<4-/4-10
+-,4,4-80-,4-,40,0-*0,0,4--0->4-+1*-/0,0,0-21+,0-,0-.0-10-*0-608-=4-,0,1*-20-*0--0,4-+4-*0,1*4,0-*0-.0,0-,1+-+0-,84-/0,1*
+-+0-*4-*04-*0-.4-50-28,0-20,1*,04,4,41*-00--1*8,4-*4-,0-:0,1*-*040,8-<1*,4-+0-21*4-,0,0-:0-51*-*08-,0-00,0,0,0,0-90-+0-+
+<-20-*0-.4-80-48--0,0--0-/0-.0,0,4-+1*-+1+--0-;0-,0,0-/0-44-*4-/41*4D-71+,40-+0,0-*0-J1*-*80,0-+0-+0-+4,@,0,1*-I8,0,0=*0
+-*0,0,0,0<-*0-J4-*1+,1*-*0L0-E1*--0,04,1*,1-,0-*0-Q4<,05-81+8-A0,0-+1*4,04@,0-90,1*,4--0-*1*-+0-71*-,0,8-+1*80-80--0-+4,
+8-30,0-,0-.4-241+-*4,0-+1+-61*-08,0--1*-90-+0-04--1*-*4-/0-34-24-/04-/1*-+0-31*-+0--48-849*<8-:81+-<1*-441*@0-*1*->0--0-
+68-24-*5*--1*-*0,40--0-,4-+0-*0--4,4-80-*0-+0-21*-60-50,0-50-30-90-20,0-*0-20-+5*-,8-*1*-91+-+08,1+-40-008-44-*0-/8-10-=
+0-*8-,0,1+-3<0,0-30-*0,0,4,4-:1+-+0-00-*1+,40-+5*-,0-10-.4-*0-00-,0-70--0-.04-/0-80->0,0-2@-:0-+1*8-<<-3@--@-74,0-+40-48
+04-00,0-34-*1*-/4-,8-+4,4--0,0,4-*1*-+404-40,04<-04,08-10-.0808,1*-*0,<,0,<40-09*,<4,H-40,480-/1*,4-+1+P-*4<40-/0-*<-.0<
+1*-,0H,4,1*-*4--0-*0-.04,1+-.81*,0-.0-*08-+0-@8,4-3041*-+4-40-+0-90,0-/0-+0-*4-/0-,0,8-,0-10-10-*4,1*-*0-,4-6<-040-20D-2
+0-*1+-,0,1*-91*-*0-28,40-,04-50,1+,1+5*-04-*4-25*,0,0-.0-<0-.0-,0,80,0-+04-Z5*0-+8-*0-*1*,80-+0-*0,0-*08-b+4-+1*,1*-,0-+
+1*4@-b:0,40-30-,0,04-+0-.0-+4-+0-.0-T084--1*-/4-+0,8-*H484->0-I080--0,0-*8--0--41*-+0--1*-L1*-.04,4-*1*4,0-*4,0-X0-*48-+
+0-+8-*<41+-K0-*0-.4-14,4-*4-20-C4-041*->1*-,1*-+4-30-,0,1*4-40-/8-,1*-+<-A0-,8-.0,4<-60--0-/8,4-98-*0-41*<-?0-*4<-9<-.1*
+-*040,0-50,0-+1*-*4,0-40-*41*-08,0-30@<-41*-*0H-14--8-*5*-,0,48-/4-14--<-/4-+4--4,4-+0,0,<-+0<-40,0-+D-+4-34-,40-,48-,0-
+2D-,<040--0,1*-20-/4,0-11*-.4-*0-01--*0-40-*<--1*-20-/0-,0-/80-/1*-*4,4-21+-00-60-00,1*,8-10,0-04-71*--0-60-.0-*0-.0--8-
+,4-/0-+1*--4-+1*--1*-,1*,4-+1*-.0L-58-90,04-+0-540--80-80,0-*8-4<-*8-:8-*0-?8-20-.1*-*0-*4-41+-00-10-10-10,0-.1*-,1*-+0-
+/0-+4-.4-.480-50-,<-<0-,40-90<,0-60,1*-,8-11+40-80,4-+0-40,4--8,8-040-/0-.0-10,0--0--0-+0,0--4-*5*-00-.0,0-64-,<,0,4@-<0
+-,1*,4,0->0,1+8-44,0,080-;040-B1*,0-+<-80D-70<,0,0-.5*--0-.0-*4-.1*-.0-,0-54,0-54-20-00-*04-*1*-81*4-1041+--8-+0-+0--4-0
+40--1*-.1*-*4-+0,0-+0-.<-,0,0-30-/48--0,08-/0,0-.0-?0-/0-+0-A0,0-10,8-*0-J0--5+-F0--0-+0,4-J1*-+0--1*-*0-W0-51*4,040-Q4-
+.8-=4,0-*8,0-/0-@0-,0,4-*0-:0,0-*0-F0-,0-*40-340-<0,<0-@0,0,40-*0-*0,1*-M0-,0-+0-,40-H04-/5*-?0,0,40-+0-*0,0-,0-+0-I0-*0
+--0,0-+0-<0,0-+4,40-*040,0-B0,40-=0,8-+<-+4-640-.0-80-10-,0,40--0,0,0-*0,1*,0-34,0,8-*0--1+--0-.4-20-/0--0-540-.0-41*-*0
+--0-.0-*1+@-*0-10,0-/4-,1*,0-*1*,8,1+-*0-+040,0-30,0-10-04--0-,0-+4--0-<0-+0-,1*-*0-18-240-+8-20-*4->0-+04-10--0-*0ev|6-
+flK|H-meWckx@-+ ,uH-QxJxPxJ-,x@x:-*x8-jPcc6cc<-jQdl>dlD-eTeaReaX-dZeqJ-eV -F -5`,
+  ],
+  [
+    `
+kok`,
+    "",
+    `
+,)*0 f|8-*b< gd0bJ ,)+ fog8(-* uLuF)* 0)+ ,)+ -fr/e|X,eq~P,eq~N-b10-,:eqz,eqyF-mAgx.-bgYbz@-bdxG ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+ku`,
+    "",
+    `
+,)I,)cO p80,4,T-*X0,4,T-*hH,sy<,nX-1cD-+udJ0)*8)*P0),b,0)*8)*P0),mD)*,)*bH)*,)*f0),,),eH),,),j4)*,)*sk,)*,)*,)*,)*b8)*,)
+*f8),,),,),,),,),,),f()*,)*b8)*,)*bX),,),T),,), cc,cV,eTeV,eTbZcZ-*eP,bZcV,eTeV,eTbZcZ-*eP,eV,eTeV,eTeV,eTeV,eTeZ-*eP,eZ
+-*eP,eZ-*eP,eZ-*eP,eV,eTeV,eTeV,eTeV,eTeV,eTeV,eTeV,eTeV,eTeZ-*eP,eZ-*eP,eZ-*eP,eZ-*eP,eZ-*eP,eZ-*eP,eV,eTeV,eTeV,eTeV,e
+TeZ-*eP,eZ-*eP,eZ-*eP,eZ-*eP, ,)9,)7*)A,)c+,)1 fog8,(,(0)*6,(,(0)**(2fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fog<fog
+:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fogHfogFfogHfogFfogHfogFfogHfogFfog8,)*,)*-*),6,)*,)*-*),2fog:fog<fog:fog<fog:f
+og<fog:fog<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFf
+ogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfog<fog:f
+og<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:f
+og<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFf
+ogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFf
+ogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@fog>f
+og@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFf
+ogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF(fogHfogF( ,uHuFuHuFuL*uF(uHuFuHuFuL*uF)+
+b4b2b4b2b4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDr,r6r8r6r<r:r<r:d6uHuFuH(uFuHuFuL*uFuL*uFuHuFuH(uFuHuFuL*uFuL*(s:c2c4s<s:s
+<s:c2c4s<s:s<s:c2c4s<s:s<s:c2c4s<s:s@s>s<s:c2c4s@s>s<s:s@s>s<s:c2c4s@s>s<s:s@r:r8r6d6d8r<r:r8r6r<r:r8r6d6d8r<r:r8r6r8s>c
+.c0s@s>s@s>c.c0s@s>s@qNdRdTqPqNqPqNdRdTqPqNqPqFdZe(qHqFqHqFdZe(qHqFqHqFdZe(qHqFqHqFdZe(qHqFqLr*r(qZdFdHr,r*r(qZr,r*r(qZd
+FdHr,r*r(qZr,qJqHqFdZe(qLqJqHqFqLqJqHqFdZe(qLqJqHqFqLqRqPqNdRdTqTqRqPqNqTqRqPqNdRdTqTqRqPqNqPr*dBdDr,r*r,r*dBdDr,r*r,r*d
+BdDr,r*r,r*dBdDr,r*r0r.r,r*dBdDr0r.r,r*r0r.r,r*dBdDr0r.r,r*r0r:4r,r64dBd84r0r:4r,r64r0r:4r,r64dBd84r0r:4r,r64 c<)/c2)/c4
+c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)4c2)4c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2c4c2c4c2)2c4c2c4c2c4c2
+c4c2c4c2)2c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2c4c2c4c2)2c4c2c4c2c4c2c4c2c4c2)2c4c2c4c2c4
+c2c4c2c4c2)2c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2c4c2c4c2)2c4c2(c4c2(c4c2(c4c2(c4c2)8 4)/.)/0.0.)*0.)*0.)*0.)*0.)*0.)
+*0.)*0.)*0)4.)40.0.0.).0.0.0.).0.0.0.0.0.)20.0.0.0.0.)20.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.0.0.)20.0.0.0.0.)20.0.0.0.0
+.)20.0.0.).0.0.0.).0.0.0.0.0.)20.(0.(0.(0.(0.)8 -frJevzLevzF-?evxXevxR-b.evt@evt:-d3evgHevgB-KevdXevdR-c8bmT-eIcb6-kKsL-
+beuL ,uH,uF-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+ky`,
+    "",
+    `
+,(,( csTg0eFc@ b~L( ,)+ fog8)+ ,)+ c<c2c4c2 4.0. -fr/blP-:euoHeuoB-cKbxR-k=m8-bfaX -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+lkt`,
+    "",
+    `
+,)3,)F uH,g<,c0,i(,e4,sqT,txB8,TDL8,TDfXc@eD,eD,o4,sm4,4-+e4,dH-, ca()F ,)1,(*)1,)< fog8(4(,(2(,(,fogBfogDfogBfog8-,6-,6
+fog6fog8fog6fog<fog:fog<fog:fogDfogBfogDfogBfogDfogBfogDfogBfog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogDfogBfogD
+fogBfogHfogFfogHfogFfogHfogFfogHfogFfog@fog> ,)2c(bZc(bZ)2c0c.c0c.c0c.c0c.c0c.c0c.dPdNdPdNdDdBdDdBc0c.c0c.dXdVdXdVdDdBdD
+dBdDdBdDdBe,e*e,e*e, c<c2c4c2c4c2c4c2c4c2c4c2)*c4),c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2), 4.0.
+0.0.0.0.)*0),.),0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.), -frJevzLevzF-b+evv@evv:-6evu<evu6-d?evgHevgB-bLeu~Teu~N-bfh: -f
+0 -*c4c.-C -5`,
+  ],
+  [
+    `
+ln`,
+    "",
+    `
+,), ba(Pp,rv(cnD  ,), wxHk2k4evmL( uLuFuHuF( c<(c2bLN 4(.(0 -fs.XR-2evx(evwR-bfn2 ,uHuB-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+lo`,
+    "",
+    `
+        -fr/k}T-b3ldF-cw1f(-bcu[ -f0 -F -5`,
+  ],
+  [
+    `
+lt`,
+    "",
+    `
+,)R,)b* gTc@hLc@0<,D,L-+bH,dP,L,D,4-*<,nT,sp8,b@,b@,PgT-/ueV1*(8P0(<D1*(8P0(<fXc@j0,g0,i(,b0,r,),rx(-+f@,b0--c,-+cL,d8,T
+, cc0c.:cD(c.FcPc.c0c.:cD(c.FcPc.),F(H(:(B,0eL,e>)+<(F)-H)+:(2)+ ,(,)**)7,)**(,)8*)9,)1*),,);,( wr()*wqZwr(wqZwr(wqZwiL(
+ev|H(evxR)+eD(evt<(evdJ)+pJwqZwr(wqZwr(wqZfog@(evt>wqZwr(wqZfog<fog:fog<fog:xcLxcJxcLxcJwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr
+(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwiLev|HevxR(eDevt<evdJ(evdPev|Nev|HevxR(eDevt<evdJ(evdP.fog6fog8fog6fog<fog:fog<fog:xc
+LxcJxcLxcJfog<fog:fog<fog:wm@wm>wm@wm>)-wm@wm>wm@wm>wm@wm>wm@wm>fog<fog:fog<fog:xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJfog@
+fog>fog@fog>fog@fog>fog@fog>wm@wm>wm@wm>xcLxcJxcLxcJxcLxcJ(xcLxcJ( uP)*t>t@t>t@sVsT(uF(uL(*)+uF(uL(*(,t2t4t2t4sVbN(uLs:s
+<s:c6c(bZc(sLsVsXsVsXsJsLsJsLt*t,t:t<t:t<r.r0r.r0rJrLrJrLsNsPsNsLuFuL*(uFuL*uFuHuFuL*(uFuL*uF(c0c.c0c.c0c.c0sDr:r<r:d6dP
+dNdPqXsBsDsBR*LF*t@qRqTqRqTqJqLqJdZdDdBdDr0r*r,r*r,qJqLqJqLqRqTqRdRdDdBdDdBe,e*e,qHr.r0r.r0r.r0r.r0r:4r0r:4 c<c2c4c2),c4
+c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4)0c2)0c4c2)*c4c2)*c4c2)*c4
+c2)*c4c2)/c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2), 4.0.),0.0.0.0.0.0.0.0.0.)*0.0.0.)*0.)*0.)*0
+.),0.)*0.)*0.)*0.)*0)0.)00.)*0.)*0.)*0.)*0.)/0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.), -frJevzLevzF-eRevg@evg:-bLeu~L
+eu~F-bfh: ,uH,uF-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+lv`,
+    "",
+    `
+,)b0,)bF gTc@hLc@0-*T,<,b0,D,T,8,L,@,L,L,L,T-*<,i@,f8,sj(-+e<-+b@,b@,b@,PgT-/ueV1-,0,4,0<D1-,0,4,0<fXc@c4,b@,bH,dH,b@,d@
+,b,,e@,d@,b0,si4,bP-+b8,e,,b0--c,-+T,bP,b8-+bH-+T,bnP b~<HFcLcJcL)*cJcLc*FHFHFcLcJcL)*cJcLc*FH)*F)-H(F)/H(F)1H(F)-H)+F)5
+cL ,(,)**)?,)**(,)B*)A,)Y,(*(,(. fogH)*fogFfogHfogFfogHfogFfog8(,(,(,(0(,(,(,(,(,(,(,(FfogFfogHfogFfogHfogFfoh8(6fogZfoh
+(fogZfogHfogFfogHfogFfog@fog>fog@fog>fog@fog>fog@fog>foh(fogZfoh(fogZfoh(fogZfoh(fogZfoh0foh.foh0foh.foh4foh2foh4foh2fog
+HfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfog8-+0-0Z-+0-0Vfog:fog<fog:fog8fog
+6fog8fog6fog@fog>fog@fog>fogLfogJfogLfogJfoh0foh.foh0foh.foh4foh2foh4foh2foh(fogZfoh(fogZfoh4foh2foh4foh2foh(fogZfoh(fog
+Zfoh0foh.foh0foh.fog@fog>fog@fog>fog8fog6fog8fog6fog@fog>fog@fog>fog@fog>fog@fog>fogLfogJfogLfogJfoh0foh.foh0foh.foh4foh
+2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh8foh6foh8foh6foh8foh6foh8foh6fog8fog6fog8fog6fog@fog>fog@fog>fogLfogJfogLfog
+Jfoh(fogZfoh(fogZfoh(fogZ(foh(fogZ(foh4foh2foh4foh2foh4foh2(foh4foh2(fogP ,)*b4b2b4b2bPbN)@b@b>b@b>bPbN)*c4c2c4c2c8c6c8c
+6b8b6b8b6b4b2b4b2b8b6b8b6b4b2b4b2c(bZc(bZbPbNbPbNc(bZc(bZbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbV)Bc0c.c0c.c4c2c4c2c4c2c4c2c
+4c2c4c2c0c.c0c.c4c2c4c2d8d6d8d6d8d6d8d6c4c2c4c2dPdNdPdNc0c.c0c.dLdJdLdJdTdRdTdRe(dZe(dZe(dZe(dZdDdBdDdBdHdFdHdFe(dZe(dZd
+TdRdTdRdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBd84dBd84dBdDdBdDdBd84dBd84dB c<c2c4c2),c4c2c4c2c4c2c4c2c4c2c4c2c4
+c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4)4c2
+)4c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2),c4 4.0.),0.0.0.0.0.0.0.0.0.0.0.0.0.)*0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0
+.)*0.),0.)*0.)*0.)*0.)*0)4.)40.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)
+*0.)*0.)*0.),0.)*0.),0 -fr1ev|Hev|B-@evzPevzJ-?evy(evxV-GevvHevvB-BevtH,evtF-;evs4evs.-2evr@evr:-LevoLevoF-9evn<evn6-Xev
+jLevjF-Hevh4evh.-KeveDeve>-b(evaDeva>-bfh: -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+mk`,
+    "",
+    `
+,)-,)1 ct(Lb(c@c(LfF(<0(bX(<0( b~0eXeB:eXeVeXeB:eX ,(,(*)+,*)+,*( fog8,eun:xwZxx(xwZfog8,*(eun6xwZfog<(*(eun6xwZfog<( ,)
+*b<b:b<b:),b<b:),b<b:( c<(b>N),c4(b>Nc4(c2)- 4)*.),0)*.0(.)- -fr/blP-8euoPeuoJ-=0-Zeuj0euj*-b7bxR-k=m8-bfaX -f0 -*c4c.-C
+ -5`,
+  ],
+  [
+    `
+ml`,
+    "",
+    `
+,)0-*)- iq0eDc(cL--6hRb,<H0, ivX(mj4mj2mj4mj2mj4mj2mj4mj2mj4mj2mj4 0*(,)4 }x<c<}zN}zHd*d4cRcTc2c4c.c0bJbLe6e8cRcTe6e8d2d
+4cRcTc2c4c.c0bJbL ,uHDBuFv(uZuXuVuTuRuPuNuLuJv,v*)*v,v*v(uZuXuVuTuRuPuNuL 0),c4c2c4c2c4c2c4c2c4c2c4c2c4c2)3 ,)E -fr/glD-
+b+0-70gr.-i:dy@-bZct>-eIcv4-ZfT-b>l>-b>~R-f*v8-bAftJ-kKsL-n4bz@-bdxG ,uH-.uZ-d=h@h:-bL -*c4c.-C -5`,
+  ],
+  [
+    `
+mn`,
+    "",
+    `
+        -fr/blP-d*nlT-cDppR-k=m8-dk>k8-bbrX -f0 -F -5`,
+  ],
+  [
+    `
+mr`,
+    "",
+    `
+,)*0( f|8-*b<D gd0bJbLdF ,), fog8(-+ uLuF)+ 0), ,), -fr/e|X,eq~P,eq~N-b10-,:eqz,,eqyJ-mAgx.-bgYbz@-bdxG ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+mt`,
+    "kf-upper",
+    `
+,)/,)9 u@,bH,<,g@,y*8)*b@L8)*b@fXc@eD,tjH-+ b~HbgZ,bgX)*bgZ,bgX)1 ,)9,)/ fog8(,(0(,(60(*460(*46fog6fog8fog6fog<fog:fog<f
+og:fogHfogFfogHfogFfogHfogFfogHfogF ,):c0c.c0c.c0c.c0c.dDdBdDdBe,e*e, c<c2c4c2c4c2c4c2c40+*(c2c4c2)*c4c2)*c4c2)*c4c2)*c4
+c2)* 4.0.0.0.0(*,(.,*)*0.)*0.)*0.)*0.)* -frIevzPevzJ-b+evvDevv>-6evu@evu:-3evtHevtB-eXeu~Xeu~R-bfh; -f0 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+my`,
+    "",
+    `
+,)8,)bC,)kT,)dS,)b6, krH0-0T-*Db(,0g*(,(,(,(-*(,(,(-*(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(,(-*(,(-*1*(H)*0(0)*@8(,(,e:c<
+)b/0)b00)b/0)b/0)b2,)b2,)b40)b40)b4P,c6b(-*)b50)*0)c>c4e>H(b()b/9*)*c> kt@,*,*,*,(*,*,*,(*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,(*,*,)*<b6b8b2DLJLbB,b@B<,*,(6*e:e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e,e*e0e*e(dZe,dZdXdVe(dVdTdRdXdNdLdJdPdJdHdFdL
+dFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>cD
+c>c<c:c@c:c8c6c<c6c4c2c8c.c,c*c0c*c(bZc,e>e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e,e*e0e*e(dZe,dZdXdVe(dVdTdRdXdNdLdJdPdJdHdFdL
+dFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>cD
+c>c<c:c@c:c8c6c<c6c4c2c8c.c,c*c0c*c(bZc,RDe.e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e,e*e0e*e(dZe,dZdXdVe(dVdTdRdXdNdLdJdPdJdHdF
+dLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>
+cDc>c<c:c@c:c8c6c<c6c4c2c8c.c,c*c0c*c(bZc,e>e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e,e*e0e*e(dZe,dZdXdVe(dVdTdRdXdNdLdJdPdJdHdF
+dLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>
+cDc>c<c:c@c:c8c6c<c6c4c2c8c.c,c*c0c*c(bZc,e>e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e0e*e(dZe,dZdXdVe(dVdTdRdXdRdTdNdLdJdPdJdHdF
+dLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>
+cDc>c<c:c@c:c8c6c<c6c4c2c8c2c4c.c,c*c0c*c(bZc,bZc(bVbXe>e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e0e*e(dZe,dZdXdVe(dVdTdRdXdRdTdN
+dLdJdPdJdHdFdLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcF
+cDcBcHcBc@c>cDc>c<c:c@c:c8c6c<c6c4c2c8c2c4c.c,c*c0c*c(bZc,bZc(bVbXe>e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e0e*e(dZe,dZdXdVe(dV
+dTdRdXdRdTdNdLdJdPdJdHdFdLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJ
+cPcJcHcFcLcFcDcBcHcBc@c>cDc>c<c:c@c:c8c6c<c6c4c2c8c2c4c.c,c*c0c*c(bZc,bZc(bVbX6,*0e6e<e:e@e:e8e6e<e6e4e2e8e2e0e.e4e.e0e*
+e(dZe,dZdXdVe(dVdTdRdXdRdTdNdLdJdPdJdHdFdLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZd,cZcXcVd(cVcTcR
+cXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>cDc>c<c:c@c:c8c6c<c6c4c2c8c2c4c.c,c*c0c*c(bZc,bZc(bVbX6,*0e6e<e:e@e:e8e6e<e6e4e2
+e8e2e0e.e4e.e0e*e(dZe,dZdXdVe(dVdTdRdXdRdTdNdLdJdPdJdHdFdLdFdDdBdHdBd@d>dDd>d<d:d@d:d8d6d<d6d4d2d8d2d0d.d4d.d,d*d0d*d(cZ
+d,cZcXcVd(cVcTcRcXcRcPcNcTcNcLcJcPcJcHcFcLcFcDcBcHcBc@c>cDc>c<c:c@c:c8c6c<c6c4c2c8c2c4c.c,c*c0c*c(bZc,bZc(bVbXb.b0b*b,4,
+*,:c>bHd2e0*e*e0*e*e0*c>c84cBcD.JdFe<NdFe@RdBe8NdBe<Rd>e4Nd>e8Rd:e0Nd:e4Rd6e0Rd2e(Nd2e,Rd.dXNd.e(Rd*dTNd*dXRcZdTRcVdLNcV
+dPRcRdHNcRdLRcNdDNcNdHRcJd@NcJdDRcFd<NcFd@RcBd8NcBd<Rc>d4Nc>d8Rc:d0Nc:d4Rc6d,Nc6d0Rc2d(Nc2d,Rc.cXNc.d(Rc*cTNc*cXRbZcPNbZ
+cTRbVcLNbVcPRbRcHNbRcLRbNcDNbNcHRbJc@NbJcDRbFc<NbFc@RbBc8NbBc<Rb>c4Nb>c8Rb:c4Rb6c,Nb6c0Rb2c(Nb2c,Rb.c(Rb*bXe.e0*c>c84cBc
+D.dZe0*b*d6e<b*d6e@b.d2e8b*d2e<b.d.e4b*d.e8b.d*e0b*d*e4b.cZe0b.cVe(b*cVe,b.cRdXb*cRe(b.cNdTb*cNdXb.cJdTb.cFdLb*cFdPb.cBd
+Hb*cBdLb.c>dDb*c>dHb.c:d@b*c:dDb.c6d<b*c6d@b.c2d8b*c2d<b.c.d4b*c.d8b.c*d0b*c*d4b.bZd,b*bZd0b.bVd(b*bVd,b.bRcXb*bRd(b.bNc
+Tb*bNcXb.bJcPb*bJcTb.bFcLb*bFcPb.bBcHb*bBcLb.b>cDb*b>cHb.b:c@b*b:cDb.b6c<b*b6c@b.b2c8b*b2c<b/*c4b*b.c8b.b*c4b.Zc,b*Zc0b.
+Vc(b*Vc,b.Rc(b.NbXb*d:e<Zd:e@b*d6e8Zd6e<b*d2e4Zd2e8b*d.e0Zd.e4b*d*e0b*cZe(ZcZe,b*cVdXZcVe(b*cRdTZcRdXb*cNdTb*cJdLZcJdPb*
+cFdHZcFdLb*cBdDZcBdHb*c>d@Zc>dDb*c:d<Zc:d@b*c6d8Zc6d<b*c2d4Zc2d8b*c.d0Zc.d4b*c*d,Zc*d0b*bZd(ZbZd,b*bVcXZbVd(b*bRcTZbRcXb
+*bNcPZbNcTb*bJcLZbJcPb*bFcHZbFcLb*bBcDZbBcHb*b>c@Zb>cDb*b:c<Zb:c@b*b6c8Zb6c<b*b2c4Zb2c8b*b.c4b+*c,Zb*c0b*Zc([*c,b*Vc(b*R
+bXe.e0.0RbZcTe>e@,b.b(cBbRe@J:d:e<F:d:e@J:d6e8F:d6e<J:d2e4F:d2e8J:d.e0F:d.e4J:d*e,F:d*e0J:cZe(F:cZe,J:cVdXF:cVe(J:cRdTF:
+cRdXJ:cJdLF:cJdPJ:cFdHF:cFdLJ:cBdDF:cBdHJ:c>d@F:c>dDJ:c:d<F:c:d@J:c6d8F:c6d<J:c2d4F:c2d8J:c.d0F:c.d4J:c*d,F:c*d0J:bZd(F:
+bZd,J:bVcXF:bVd(J:bRcTF:bRcXJ:bNcPF:bNcTJ:bJcLF:bJcPJ:bFcHF:bFcLJ:bBcDF:bBcHJ:b>c@F:b>cDJ:b:c<F:b:c@J:b6c8F:b6c<J:b2c4F:
+b2c8J:b*c,F:b*c0J:Zc(F:Zc,Rd6e0*b*cZe0*Zd:e@,b.d*e0*(c>bFe0. -*)/*)+-+.*)b20*,.(,*,*(,*).,)/0.)b.0.)b/0.)b.0.)Z*)g20.)dQ
+<2,(.)/0.)Z*(0.4 bfs@(b(Zb0b.b8b6bDbBbXbVbXbVeirTeirReirXeir2eir8tP,cNejgFcFd(eitPeiv.DdXejfTejhNb(eir0(D(D(D(E*(D(D(E*(
+D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(E*(D(E*ejgJejf4ejgNbE*bBejf8ejgReitHnPd<ejgNejdTd(ejgReit<(rDejgVejj@J0*0,r2eiu6e
+is8eis6eis8eis6eisTeisReisTeisReit<eit:eit<eit:eitXeitVeitXeitVb(iRkLcReiu@eiu>eiv(eiuZeiv(eiuZeivDeivBeivDeivBeiw,eiw*e
+iw,eiw*eix0eix.eix0eix.eixLeixJeixLeixJeiy4eiy2eiy4eiy2eiyPeiyNeiyPeiyNeiz8eiz6eiz8eiz6eizTeizReizTeizRei{<ei{:ei{<ei{:e
+i{Xei{Vei{Xei{Vei|@ei|>ei|@ei|>ei}(ei|Zei}(ei|Zei}Dei}Bei}Dei}Bei~,ei~*ei~,ei~*ei~Hei~Fei~Hei~Feja0eja.eja0eja.ejaLejaJe
+jaLejaJejb4ejb2ejb4ejb2ejbPejbNejbPejbNejd,ejd*ejd,ejd*ejdHejdFejdHejdFeje0eje.eje0eje.ejf4ejf2ejf4ejf2ejfPejfNejfPejfNe
+is<eis:eis<eis:eisXeisVeisXeisVeit@eit>eit@eit>eiu(eitZeiu(eitZb8j.kLcReiuDeiuBeiv,eiv*eiv,eiv*eivHeivFeivHeivFeiw0eiw.e
+iw0eiw.eix4eix2eix4eix2eixPeixNeixPeixNeiy8eiy6eiy8eiy6eiyTeiyReiyTeiyReiz<eiz:eiz<eiz:eizXeizVeizXeizVei{@ei{>ei{@ei{>e
+i|(ei{Zei|(ei{Zei|Dei|Bei|Dei|Bei},ei}*ei},ei}*ei}Hei}Fei}Hei}Fei~0ei~.ei~0ei~.ei~Lei~Jei~Lei~Jeja4eja2eja4eja2ejaPejaNe
+jaPejaNejb8ejb6ejb8ejb6ejc4ejc2ejc4ejc2ejd0ejd.ejd0ejd.ejdLejdJejdLejdJeje4eje2eje4eje2ejf8ejf6ejf8ejf6ejfTejfRejfTejfRe
+jc8ejc6eis@eis>eis@eis>eit(eisZeit(eisZeitDeitBeitDeitBeiu,eiu*eiu,eiu*bXjNkLcReiuHeiuFeiv0eiv.eiv0eiv.eivLeivJeivLeivJe
+iw4eiw2eiw4eiw2eix8eix6eix8eix6eixTeixReixTeixReiy<eiy:eiy<eiy:eiyXeiyVeiyXeiyVeiz@eiz>eiz@eiz>ei{(eizZei{(eizZei{Dei{Be
+i{Dei{Bei|,ei|*ei|,ei|*ei|Hei|Fei|Hei|Fei}0ei}.ei}0ei}.ei}Lei}Jei}Lei}Jei~4ei~2ei~4ei~2ei~Pei~Nei~Pei~Neja8eja6eja8eja6e
+jaTejaRejaTejaRejb<ejb:ejb<ejb:ejcLejcJejcLejcJejd4ejd2ejd4ejd2ejdPejdNejdPejdNeje8eje6eje8eje6ejf<ejf:ejf<ejf:ejfXejfVe
+jfXejfVeisDeisBeisDeisBeit,eit*eit,eit*eitHeitFeitHeitFeiu0eiu.eiu0eiu.eirTeizJkLcReiuLeiuJeiv4eiv2eiv4eiv2eivPeivNeivPe
+ivNeiw8eiw6eiw8eiw6eix<eix:eix<eix:eixXeixVeixXeixVeiy@eiy>eiy@eiy>eiz(eiyZeiz(eiyZeizDeizBeizDeizBei{,ei{*ei{,ei{*ei{He
+i{Fei{Hei{Fei|0ei|.ei|0ei|.ei|Lei|Jei|Lei|Jei}4ei}2ei}4ei}2ei}Pei}Nei}Pei}Nei~8ei~6ei~8ei~6ei~Tei~Rei~Tei~Reja<eja:eja<e
+ja:ejaXejaVejaXejaVejb@ejb>ejb@ejb>ejcPejcNejcPejcNejd8ejd6ejd8ejd6ejdTejdRejdTejdReje<eje:eje<eje:ejf@ejf>ejf@ejf>ejg(e
+jfZejg(rN(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(E*(D(E*sB(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D
+(D(b8(D(D(E*(D(E*s>(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(E*(D(E*eR0nN(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(
+D(D(D(D(D(D(D(X(X(D(D(E*(D(E*e>0o.(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(D(E*(D(E*t*(tL,ejj2b6e(eit4(,l@0
+n>(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(D(E*(D(E*qFlT0lVc*(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D
+(b8(D(D(D(E*(D(E*sB(D(D(D(E*(D(D(E*(D(D(D(D(D(D(D(D(D(D(D(D(D(D(D(b8(D(D(D(E*(D(E*ejj6eizPo8ejqBei~<r0iVejd*ejdTejbVeiu<
+eiuRd<cVeiu<eiv2eiv4eis.eisDeisBeisDeisBeit,eit*eit,eit*eitHeitFeitHeitFeiu0eiu.eiu0eiu.eirTeizJkLcReiuLeiuJeiv4eiv2eiv4
+eiv2eivPeivNeivPeivNeiw8eiw6eiw8eiw6eix<eix:eix<eix:eixXeixVeixXeixVeiy@eiy>eiy@eiy>eiz(eiyZeiz(eiyZeizDeizBeizDeizBei{,
+ei{*ei{,ei{*ei{Hei{Fei{Hei{Fei|0ei|.ei|0ei|.ei|Lei|Jei|Lei|Jei}4ei}2ei}4ei}2ei}Pei}Nei}Pei}Nei~8ei~6ei~8ei~6ei~Tei~Rei~T
+ei~Reja<eja:eja<eja:ejaXejaVejaXejaVejb@ejb>ejb@ejb>ejcPejcNejcPejcNejd8ejd6ejd8ejd6ejdTejdRejdTejdReje<eje:eje<eje:ejf@
+ejf>ejf@ejf>ejg(ejfZejg(p2*c.ei|2g,eix8eiz:bTeix0rD ,)8uHuF).uLuJ)*uHuFuHuFuHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHu
+FuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuF(uHuFuHuF)8uHuF)4uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uH
+uF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uH-**,*,*,(*,*,*,.-**,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,.-**,.(uFuHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHu
+FuHuFuHuFuHuF(uHuFuHuF)*uHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuH
+uFuHuFuHuFuHuF(uHuFuHuF),uHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFu
+HuFuHuFuHuFuHuF(uHuFuHuF),uHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuF
+uHuFuHuFuHuFuHuF(uHuFuHuF(uHuF)-uLuJ),uHuFuHuFuHuFuH(uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuF
+uHuFuHuFuHuFuHuFuHuFuHuFuHuF(uHuFuHuF)-uL,*,*,*,(*,*,*,.-**,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,.-**,.(uFuHuFuHuFuHuFuH(
+uFuHuFuHuFuHuF(uHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuF(uHuFuHuF)*uHuF(uH)*uFuHu
+FuHuF)*uHuFuHuF)*uHuF)*uHuF)*uHuF)*uHuF),uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*u
+HuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuF)*uHuFuL*uF),uHuF 0(c4c2c4c2c4c2c4c2c4c2c8c6c4c2c4c
+2)bCc8c6c4c2(c4c2):c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*cDcBc4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c@c>c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c
+4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c
+4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c<c:c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6)*c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c
+8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c
+8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6)k=c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2
+c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2
+c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)1 ,)yK -lO40-ff7nb0-b20-51*-*1*4-00-0@6<-+<-<eipH,eipF-*eipD-eQejl*b0081*,Peji<-.ej
+f.-8eje(-*eje*-3noB-dhOnH-bcd5 ,uH-*uJ-e-0-[ -*c4-,c>-C -5`,
+  ],
+  [
+    `
+nb nb-no nn no`,
+    "",
+    `
+,)V,)d.,)* p,-*P@080@-*P@080b<,D,e4-+c4,hL-/0,4,bP--d8,uk@vs.)b28P(@)*X)G8P(@)*l((,(i<(,(d@(,(b,(,(e@(,(sn((,(iL(,(,(,(,
+(,(d0(,(d8(,(bH(,(,(,(T(,(ue6(c@ f(c@h8--c,--c,--p<,b4-+bX,<-+cL,r80ruX,m4-?bs8tuZc>424e<b{RjP--c01*p@b80c(@0cPr80rv(m81
+3scJc>424e<eF0.0.42424242424242420.0.4242424242420.0.424242424242424rFr,qZr(qZr( ,).,*).,*)1,);*)*,);,)-*)-*(,)-,);+*),,
+*,)1,)**)**(,)*,)1.),,)T,)+*)+,). fog80.evyVevz((eva.eFpBevu40.evyVevz((eva.eFpBeJ(evyX(,)+eva.)*xg2xg4xg2xg4xg2xg4xg2xg
+4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog8fog6fog8fog6fog8fog6fog@fog>fog@fog>fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:fog<fog:fo
+g@)+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>
+fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>fo
+g@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog
+@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fo
+g>(fog@fog>(fog@fog>fog8,(eva.)*xg2fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@
+fog>(fog@fog>(fog@fog>(fog@fog>fog@fog>fog@fog>fog80(fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fo
+g@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog8,(eva.)*xg2fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2xg4xg2xg4xg2xg4xg2fog<fo
+g:fog<fog:fog<fog:fog<fog:xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog@fog>fog8fog6fog@fog>xg4xg2
+xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog8fog6fog@fog>fog8fog6fog@fog>fog<fog:fog<fog:fog<fo
+g:fog<fog:fog<fog:(fog<fog:(fog<fog:(fog<fog:(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2(fog@fog>(fog@fog>(fog@
+fog>( uLuF(uL*uFuHuF(uHuF(uL*uFuHuF(uH(,)+,(*(*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6t8s6s8s6c6c8c6c8c6b4b2b4b2b4b2b4b2b4b2b4t<s
+6s8s6c6uH)*t6t8t:t<t.t0sJsLsRsTsZt(t6t8t:t<t.t0sJsLsRsTsZt(s6s8s6s8t2t4t2t4s:s<s:s<t*t,t*t,sRDs8sRDs8sF8s8sF8s8sZ:t<sZ:t
+<rBrDrBrDr:r<r:r<sFsHsFsHuFuHqVqXqVqXr*r,r*r,rFrHrFrHt.2t<t.2t<t..t8t..t8t.bDrHt.bDrHt.@sLt.@sLr*c*t0r*c*t0t2.t<t2.t<t2*
+t8t2*t8t2bHrHt2bHrHt2DsLt2DsLr*c.t4r*c.t4sZt,*,*,*t:t<(t6t8t:t<t.t0sJsLsRsTsZt(s6s8t2t4s:s<t*t,sRDs8sF8s8sZ:t<rBrDr:r<sF
+sHuFuHqVqXr*r,rFrHt.2t<t..t8t.bDrHt.@sLr*c*t0t2.t<t2*t8t2bHrHt2DsLr*c.t8*,*,*t:t<s:c2c4s<s:c2c4s<s:s@s>s<s:s@s>s<r6r<r:r
+8r6r<r:r8r6r<r:r8r6r<r:r8s:s@s>s<s:s@s>s<qVdJdLqXqVdJdLqXqZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRqPr*dBdDr,r*dBdDr
+,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4r,sF8s8sF8s8sF8 c<).0bBR).c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4,*,c6c8c6c8c6c8c6c8c6c8c6c4c2c4c2c4c2c4c2c4c2c4c2c8c6c4c2
+c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6c4c2c8c6c4c2c8c6c4c2c4(,c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c
+4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6c4)-c2)bEc4c2c4c2),c4c2c4c2),c4c
+2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2(c4c2)/c4c2c4c2),c4c2(c4c2)/c
+8c6(c4c2), 4)0.)00.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0(*,.0.0.0.0.0.,*,*,*,*,*,*0.,*0.,*0.,*0.,*0.(,*(0.(,
+*(0.(,*(0.,*0.,*0.,*0)*.,*0.,*0.,*0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0.0)-.)bE0.0.),0.0.),0.0.)
+,0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.(0.)/0.0.),0.(0.)/0.(,*), -fyC0-Oeuz,-*euz.-bfg4 ,uH-*uJ-f. -*c4,c2-2
+bDb>-8 -5`,
+  ],
+  [
+    `
+ne`,
+    "",
+    `
+        -fr/e|X-bZffJ-bgYi(-bef@ -f0 -F -5`,
+  ],
+  [
+    `
+nso tn`,
+    "",
+    `
+,)C,)E pDPbLPi8,tb@,gL-1L-1uc.P8b<P8mL,f8,f(,fH,d@,b0,sk,-+f@,gD,b@,bH, b~4(PN(PN(P(N)+P(N)-P(N)- ,)-,)=*)-,)=,( fog8,*-
+*)*fog>fog@fog>fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<fog:fog<fog:fog<fog:f
+og<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog8-*.-*.fog6fog8fog6fog@fog>fog@fog>fog<fog:fog<fog:fog<fog:fog
+<fog:fog@fog>fog@fog>fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog@fog>fog@fog>fog8fog6fog8fog6fog<fog:fog<fog:fog
+<fog:(fog<fog:( ,).c(bZc(bZb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdB).c4c2c4c2c0c
+.c0c.d8d6d8d6c4c2c4c2dPdNdPdNc0c.c0c.dTdRdTdRe(dZe(dZdDdBdDdBdDdBdDdBdDdBdDdBd84dBd84 c<(c2(c4c2c4c2)*c4c2)*c4c2)*c4c2)*
+c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)*c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+), 4(.(0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)*.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.), -fs.evxTevxN
+-cPevmPevmJ-bEevgDevg>-bfj+ -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+om`,
+    "",
+    `
+0)d6 f0)8,)8D)84)<0)84)0b4)0,)0D)04)20)04)0vo4)8 fDc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4tz>c@hLc@0j0-*o8,s
+s<,PgT-/ue:c@o@,t0,slH-1i4ty6oDt4slL1,i4ty6oDt4slL1,i4ty6oDt4slL1,i4ty6oDt4slL1,i4twZk00j4o@ss@PgX1+ubVoDt4slL1,i4ty6oDt
+4slL1,i4t{Nc@o@,t0,slH-1i4 ,(,)6*(,)6*(,)6*(,):*(,)6*,)/*,)/*,)/*,)/*,)1*,)/*,)/*(,)6 fog8)*fog6fog8fog6fog8fog6fog8fog6
+fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<)*fog:fog<fog:fog<fog:fog<fo
+g:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@)*fog>fog@fog>fog@fog>fog@
+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD)*fogBfogDfogBfogDfogBfo
+gDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfo
+gDfogBfogH)*fogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogF
+fogHfogFfogL(fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfog8(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fo
+g6fog8fog6fog8fog6fog<(fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@(fog>fog@fog>fog@fog>fog@fog>fog@
+fog>fog@fog>fog@fog>fog@fog>fogD(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogH(fogFfo
+gHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogL(fogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJf
+og@)*fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog
+> ,)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVd
+XdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b4b2b4b2bPbNb@b>b@b>bPbNc8c6c8c6c(bZc(bZbHbFb8b6b
+8b6dDdBdDdBd(cZd(cZbXbVbXbV)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,
+e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b4b2bPbNb@b>c8c6c(
+bZbHbFb8b6dDdBd(cZbXbV(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdD
+dBbPbNbPbNc0c.c0c.dXdVdXdVe, c@*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c
+6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c4c2c8c6c4c2c8c
+6c8c6c4c2c8c6c4c2c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c4(c2
+c4c2c4c2c4c2c4c2c4c2c4c2c4c2)c*c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2 4*,.,*0.,*0.,*0.,*0.,*0.,*
+0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*,*0.,*0.0.,*0.,*,*0.,*0.,*0.,*0.,*0*,.,*0.,*
+0.,*0.,*0.,*0.,*0.,*,*,(*,*,*,*,*,*,*,*)c*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,* -fy2eu~D--eu~R-bfh: -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+or`,
+    "",
+    `
+,)+0 hgL-*h,fJ hmDbJ ,), fog8-*eqdZeqe, ,)*uHuF 0), ,), -fr/fuT-6eqfT-*eqfV-A0-0eqd8eqd2-8}*-fMf8-gQgx.-bgYbz@-bdxG ,uHu
+B-f. -F -5`,
+  ],
+  [
+    `
+pa pa-guru pa-guru-in`,
+    "",
+    `
+,)0 gr(,dP4@c4-*4  ,(,(*,)+ )*|x(|wZ|uH|uF(|uX|uV|v(|uZ|v<|v:|w@|w> uP*uFuPuNuP(uNuPuNuPuNuPuNuP 0)6 ,)6 -fr/fl(-WPJ-0r:
+-d5eD-j?egV-eIdeN-t*sL-n4bz@-bdxG -d@0*gP-*gN-bI -F -5`,
+  ],
+  [
+    `
+pl`,
+    "",
+    `
+,)?,)bI q4c@b8-+b8,d,-+bL,c8-+sw0,h(,j(,ucF0(0L(,(8(D)*D0(0L(,(8(D)*fX(c@(h4(,(bT(,(f((,(fH(,(d@(,(soT(,(,(,(,(,(bP(,(dH
+)*,)*,)*,)*e4(,(bH(,( cc0cZeXbVcZeXeVeXeVeXeV@e@bVcZeXbVcZeXeVeXeVeXeV@e@eVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVe
+XeVeXeVeXeVeXeVeXeVeXeVeXeVeXeVeXeV@e@eV@e@eV@e@eV@e@eVeXeVeXeVeXeVeX ,)9,)-*)A,)b+,)+ fogL(:(,(,(,(,(0(,(,(Bfog:fog<fog
+:fogPfogNfogPfogNfogLfogJfogLfogJfog8,(,0(,(,(-**B,(,0(,(,(-**>fog:fog<fog:fog<fog:fog<fog:fogHfogFfogHfogFfogHfogFfogHf
+ogFfogPfogNfogPfogNfogPfogNfogPfogNfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogPf
+ogNfogPfogNfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogPfogNfogPf
+ogNfogPfogNfogPfogNfogTfogRfogXfogVfogTfogRfogTfogRfogXfogVfogTfogRfogTfogRfogXfogVfogTfogRfogTfogRfogXfogVfogTfogRfogLf
+ogJfogLfogJfogLfogJfogLfogJfogLfogJ(fogLfogJ(fogLfogJ(fogLfogJ( ,):c0c.c0c.c(bZc(bZd8d6d8d6)Bc0c.c0c.c0c.c0c.c0c.c0c.c0c
+.c0c.c0c.c0c.c0c.c0c.d8d6d8d6d8d6d8d6c4c2c4c2c4c2c4c2dPdNdPdNdPdNdPdNdDdBdDdBdDdBdDdBe,e*e,e*e,e*e,e*dTdRdTdRdTdRdTdRdDd
+BdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBe,e*e,e*e,e*e,e*e,e*e,e*dDdBdDdBdDdBdDdBd84dBd84dBd84dBd84 c<c2c4c2c4c2c4c2c4c2c4c2
+c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4)4c2)4c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4
+c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2),c4c2(c4c2)/ 4.0.0.0.0.0.0.0.0.0.)*0.)*0.)*0)4.)40.0.),0.0.),0.0.
+),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.),0.0.0.).0.0.0.).0.0.),0.(0.)/ -fr1ev|Hev|B-@evzPevzJ-?evy(evxV-bMevr0evr*-Le
+vo<evo6-9evn,evmZ-bEevgTevgN-bLeva,,eva*-bfh: -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+ps`,
+    "",
+    `
+,)M,)1 eaL--4c(@-,0,cD-*@b0LbX<X40-+80840,0qqD,q~Z)*@c(-+k(L eeD-**). ,)B,*)-,*)4 fog<*etk6oToRq,bJdJf<(zm*),y{()*bPc<b8
+f40cXH)+zk:zk<@(b4)+zm*zk<zjB(fof@etk6(d4l0@b4)*bJ ,(uH(40/**0@0*.*6*46)-0uNuL(m.m<2,0*.(m.m,(,uJuH42uFuH<)*uZ 0),c8c6):
+c4c2)9c8c6c4,c6c4 ,)Y -fr/cq8-+0-*0--etk<etk6etk<etk6-:82-*0--b(V-+TN-/1*-.4.,0-482-*0,0,.4-b20-X0-:0-7deN-t*sL-beuL ,uH
+--uV-bUnD-,nN-d4 -*c4,c2-C -5`,
+  ],
+  [
+    `
+ro`,
+    "",
+    `
+,)I,)G oXXbDXbD,h(,4,nX-+svX-;t~R(HP(,(b((HP(,(l,(,(d0,s|@(,(d8,iT(,(d0, b~486cP,*,cR86cP,*,cR8686)*8686)*8686( ,)5,);*)
+5,)9 fog<,*,.(4(,(*(,(2fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog8fog6fog8f
+og6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<*0,(,(2*0,(,(2fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog
+>fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog>fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog> ,)6b4b2b4b2b8b6b8b6d(c
+Zd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdB)6c4c2c4c2c4c2c4c2c4c2c4c2dLdJdLdJdLdJdLdJe(dZe(dZdDdBdDdBd
+DdBdDdBdDdBdD c<(c2(c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4).c2).c4c2c4c2),c4
+c2)*c4c2c4c2),c4c2)*c4c2c4c2),c4c2)* 4(.(0.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)..).0.0.),0.)*0.0.),0.)*0.0
+.),0.)* -fr1ev|H,ev|F-c+evt@evt:-d3evgHevgB-=evf(eveV-bfiI -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+se`,
+    "",
+    `
+,)b[,)dF oT0-+P,4-*08040-+P,4-*080b,,4,dT,@,<-+b(,<,L,X,e<c8-/0-.0-1T--d(,4-+hPsg(-+bP,i,-1D,bp,vs.)-09*4)*,),80)*<D)-09
+*4)*,),80)*<fXc@c4)-,)-c4,b@,b,)*,)*bT,b@(,(d@)+,)+b,(,(DdX)+,)+d@,j8sa0)-,)-dP-+b8)*,)*,)*,)*,)*,)*bP,b0(,(,(,(,(,(c,-+
+T)-,)-d8)+,)+bH)+,)+,(,(T(,(bnP b~008,0e4e*)*R0ePeR,<4c4c.64e<e6R08,0e4e*)*R0ePeR,<4c4c.64e<e6)*R08,0e4eV08,0e4e*)+R0ePe
+V0ePe*(6424J,<4J,<42424,N,<4J,<4,)*R08,0e4eV08,0e4e*)+R0ePeV0ePeV0ePeV0ePeV0ePeV0ePe*(642424242424,)+R08,0e4eV08,0e4eR,<
+4J,<4J,<4J,<424242424, ,)V,)5*).,(*(,)-*(,)+*,)9*)<,*)<,*,)Q*,)1*,)b;,)/*)+,)+. fog8b((+*B4D)*6evaRbXeu}0b((+*B4D)*6evaR
+bXeu}4(4(4)+D(6(.(eu}N(bV(evaP(Beva2xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2foh8foh6foh8foh6foh4foh2foh4foh2foh0foh
+.foh0foh.wp<evv8(,(H)*foh:foh<foh:fogD(Lfoh2foh4foh2foh0foh.foh0foh.foh,foh*foh,foh*foh4(0foh:foh<foh:foh<foh:foh<foh:fo
+g@Xfoh:foh<foh:foh<foh:foh<foh:fogXfogVfogXfogVfoh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:f
+oh<foh:foh<foh:foh<foh:foh4Vb(*,*V,8-*)*D),>evaJ)*xg2foh(Jb(*,*V,8-*)*D),>evaJ)*xg2foh(Ffog:fog<fog:fog8fog6foh8foh6foh4
+foh2foh8foh6foh4foh2fog8fog6fog8fog6foh8foh6foh4foh2foh8foh6foh4foh2fog8fog6fogLfogJfogLfogJfogPfogNfogPfogNfogTfogRfogT
+fogRfogTfogRfogTfogRfogTfogRfogTfogRfogXfogVfogXfogVxg4xg2xg4xg2xg4xg2xg4xg2foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<
+foh:foh<foh:foh<foh:xg4xg2xg4xg2xg4xg2xg4xg2fogDTfoh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:fogXfogVfog
+XfogVfogD2fog6foh8foh6foh4foh2foh8foh6foh4foh2fog8fog6fog8fog6foh8foh6foh4foh2foh8foh6foh4foh2fog8fog6fogPfogNfogPfogNfo
+gPfogNfogPfogNfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfo
+gTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogXfogVfogXfogVxg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2
+xg4xg2foh(fogZfoh(fogZfoh(fogZfoh(fogZfog8fog6foh8foh6foh4foh2foh8foh6foh4foh2fog8fog6fog8fog6foh8foh6foh4foh2foh8foh6fo
+h4foh2fog8fog6foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<fo
+h:(foh<foh:(foh<foh:(foh<foh:(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2(fogP ,uHuF)*uH-**uJ(uH(uFuHuF)*uH-**uJ
+(uH(uF)+uH(uF(uH)+uF)+uL(uJ)*uHs6s8s6s8t:t<t:t<t*t,t*t,t6t8t6b6c8c6c8s8s6s8s6c6c8c6c8c6),uT)*sBsDsBc6)*b4b2b4b2b4b2b4b2b
+4b2b4t<(uFc8c6c8s<s:s<s:c6uLt>t@t>t@sVsXsVbNc(bZc(sPtBtDtBtDt>t@t>t@rNrPrNrPsRsTsRsTr2r4r2r0r:r<r:d6(uH(uF)-uH,*0*uJuH4u
+RuH,*t:b2(uH(uF)-uH,*0*uJuH4uRuH,*t:b2(c0c.c0c.c4s<s:s<s:c2c4c2c4c2c4c2c4s<s:s<s:c2c4c2c4c2c4c2c0c.c0c.c0c.c0s@s>sDsBs@s
+>s@s>sDsBs@s>c.c0c.c0s@s:s@s>s<s:s@s>sDr>r<r:d6d8r8r6r@r>r<r:d6d8r8r6r8r6r<r:r8r6r<r:d6uPsBs@s>c2c4s<s:sDsBs@s>c2c4s<s:c
+2dPdNdPdN(dLqXqVqXqVdJdLdJdLdJdLdJdLqXqVqXqVdJdLdJdLdJdLdJdDdBdDdBe,e*e,qDr*r0r.r,r*r,r*r0r.r,r*r,qBqHqFqDqBqDqBqHqFqDqB
+qDqNqTqRqPqNqPqNqTqRqPqNdRdDdBdDr,qZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRdRdDdBdDdBe,e*e,e*dDr,r*r,r*dBdDdBdDdBdD
+dBdDr,r*r,r*dBdDdBdDdBdDr4r2r0r.dBdDr,r*r4r2r0r.dBdDr,r*r4r>4r0r:4dBd84r,r64r4r>4r0r:4dBd84r,r64r,r*r0r.r,r*r0r.r,r64r0r
+:4r,r64r0r:4dB c<)4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4(c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4(c2c4c2c4c2c
+4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2)+c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)=c2c4c2)>c4c2)*c4c2c
+4c2c4c2c4c2c4c2c4c2)4c4c2)*c4c2)*c4c2c4c2c4c2).c4c2)*c4c2c4c2),c4c2c4c2c4c2c4c2)0c4c2c4c2),c4(c2c4c2c4c2c4c2)0c4c2)+c4c2
+c4c2c4c2c4c2c4c2c4c2)4c4c2)*c4c2)*c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2)*c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2)*c4
+c2)*c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2)0c4c2(c4c2(c4c2(c4c2)5c4c2c4c2),c4c2(c4c2)/c4 4)4.)40.0.0.0.0.0.0.0.0.0.0
+(.)*0.)*0.)*0.)*0.)*0.)*0.)*0(.0.0.0.)*0.0.)*0.)*0.)*0.0.)*0.)+0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)=.0.)>0.)*0.0.0.0.0
+.0.)40.)*0.)*0.0.0.).0.)*0.0.),0.0.0.0.)00.0.),0(.0.0.0.)00.)+0.0.0.0.0.0.)40.)*0.)*0.0.0.).0.0.0.).0.0.0.).0.)*0.0.),0.
+0.),0.0.),0.)*0.)*0.0.0.0.0.0.)40.0.0.0.)00.(0.(0.(0.)50.0.),0.(0.)/0 -fr>ev{Hev{B-<evz,-*evz.-5evy4evy.-M0-/evuLevv6L-R
+evr@evr:-b*evn8evn2-b[evf<evf6,0-2fDf>-b:0-OeuzP--eu{*-bfg4 ,uH-+uN-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+si`,
+    "",
+    `
+,( i{(,  ,( fog8, ,( 0( ,( -fr/gr8-:epj,,epj*-10*0-Vbz6-m9gr.-bgYbz@-bdxG -f0 -F -5`,
+  ],
+  [
+    `
+sk`,
+    "",
+    `
+,)A,)bA p,b5+bT,fP,D,c0,h<,svP,i,-1uc>0)9X4,E*0)9X4,DfXc@c4,g4,D,f(,fH,d@,sj@,gT,4,4,dH-+T,d8,bH, b~Lby.c@o@,t0,s4rx<-1i
+4sd*P)*6by.c@o@,t0,s4rx<-1i4sd*P),6(8)+N)+P(6(8)16(>)+ ,)3,)5*)*,)+*,)2*).,)+*,)2*)+,)E,( fog8424.(4(,(,(>fog6fog8fog6fo
+gLfogJfogLfogJfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog80)*fog>fog@fog>fog@fog
+>fog@fog>fog<,fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD-+>0)*fog>fog@fog>
+fog@fog>fog@fog>fog<,fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD-+:fog:fog<
+fog:fog8fog6fog8fog6fogHfogFfogHfogFfogLfogJfogLfogJfogDfogBfogDfogBfogDfogBfogDfogBfogLfogJfogLfogJfog8fog6fog8fog6fogH
+fogFfogHfogFfogHfogFfogHfogFfogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfog8fog6fog8fog6fogDfogBfogDfogBfogDfogB(fog
+DfogB( ,)4c8c6c8c6c(bZc(bZb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdB)+b@b>b@b>bDbBbDbB(c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXd
+VdXdVe,e*)/b@b>b@b>bDbBbDbB(c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*),c0c.c0c.c4c2c4c2c0c.c0c.c0c.c0c.d8d6d8d6c4c2c4
+c2dPdNdPdNdLdJdLdJdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBd84dBd84 c<(c2(c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4c
+2)*c4c2)*c4c2)*c4c2)*c4c2)*c40*,c:c8c6c<c:c8c6c40c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c8c6c4)+c2c4c2c4c2)*c4c2)+c4c2)*c
+4c2)*c4c2)*c4c2)*c4c2)0c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2), 
+4(.(0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0(*,.,*0.,*0(.,*0.,*0.,*0.,*0.,*,*0)+.,*,*)*,*)+,*)*,*)*,*)*,*)*,*)00.)*0.)*0.)*
+0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.), -fr1ev|Hev|B-@evzPevzJ-b:evu<evu6-bUevmXevmR-Xevj4evj.-HevgPevgJ-bL
+eva(eu~V-bfh: -f0 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+sl`,
+    "",
+    `
+,)5,)A u0,<,4,g,,c0,sw(,h0,txB)*b4DL)*b4DfX)*c@)*j0,o4,sr(,dH-+ b~0Te,e*(RTe,e*(RTe,eVTe,e*)1 ,)1,)+*)1,)7 fog<(*(0(,(,(
+2fog:fog<fog:fogDfogBfogDfogBfog<*,0,2*,0,2fog:fog8fog6fog<fog:fog<fog:fog8fog6fog<fog:fogDfogBfogDfogBfogDfogBfogDfogBf
+ogDfogBfogDfogBfogHfogFfogHfogFfogHfogFfogHfogF ,)2c0c.c0c.c(bZc(bZ)2c0c.c0c.c0c.c0c.c0c.c0c.c0c.c0c.dPdNdPdNdDdBdDdBdDd
+BdDdBe,e*e, c<c2c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4),c2),c4c2c4c2c4c2).c4c2)*c4c2)*c4c2)*c4c2)*c4c2)* 4.0.0.0.0.0.)*0.)*0),.)
+,0.0.0.).0.)*0.)*0.)*0.)*0.)* -frJevzL,evzJ-1evz,evyZ-eHevgHevgB-bLeu~Teu~N-bfh: -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+smn`,
+    "",
+    `
+,)b*,)c9 oP-.T<0H-.T<0bD,4,dT,c0,c0,h<,4,bP--d8,spX,eL-1bt,vs.)/0T)*,8E*)/0T)*,8DfXc@c4)/,)/eX)*,)*bT,f(,fH,d@,sj@)/,)/f
+8)*,)*,)*,)*,)*,)*bP,dH-+T)/,)/d8,bH, b~,-+<0e0,e*R0ePe:8(V-+<0e0,e*R0ePe:8)+V-+<0e0,eZ-+<0e0,eV0ePeV0ePe*(6)+8(V-+<0e0,
+eZ-+<0e0,eV0ePeV0ePeV0ePeV0ePeV0ePeV0ePe*)-V-+<0e0,eZ-+<0e0,e:)+ ,)E,)?*)F,)bM,( fog8PNH,/*evn:evnT:>PNH,/*evn:evnT;*(,(
+evn.(evn4(,(<fogZfoh(fogZfogLfogJfogLfogJfogTfogRfogTfogRfogLfogJfogLfogJfogPfogNfogPfogNfoh0foh.foh0foh.fogDfogBfogDfog
+Bfog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fogTBPNH,.BPJevn*)*evnTF,6PNH,.BPJevn*)
+*evnTF,2fog:fog<fog:fog8fog6foh,foh*fog8fog6fogXfogVfoh(fogZfogTfogRfog8fog6foh,foh*fog8fog6foh,foh*fog8fog6fogXfogVfoh(
+fogZfogTfogRfog8fog6foh,foh*wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6fogDfogBfogDfogBfoh0foh.foh0foh.foh0foh.foh0foh.fogDfogB
+fogDfogBfog8fog6foh,foh*fog8fog6fogXfogVfoh(fogZfogTfogRfog8fog6foh,foh*fog8fog6foh,foh*fog8fog6fogXfogVfoh(fogZfogTfogR
+fog8fog6foh,foh*wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx8wx6wx
+8wx6fogDfogBfogDfogBfogHfogFfogHfogFfogHfogFfogHfogFfog8fog6foh,foh*fog8fog6fogXfogVfoh(fogZfogTfogRfog8fog6foh,foh*fog8
+fog6foh,foh*fog8fog6fogXfogVfoh(fogZfogTfogRfog8fog6foh,foh*foh0foh.foh0foh.foh0foh.(foh0foh.( uLuF)-uHuF(uHuF)-uHuF)-uL
+(uJ),c8c6c8c6c8c6c8c6b4b2b4b2b4b2b4b2b4b2b4b2c8c6c8c6c(bZc(bZb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBuHuF),uHuF(uL*,uJ)*
+uHuF),uHuF(uL*,uJ)+c0c.c0s@s:c2c4c2c4c2c4c2c4c2c4s<s:c2c4s<s:c2c4c2c4c2c4c2c4c2c4s<s:c2c4s@sBs@s>sDsBsDsBs@s>sDsBc.c0c.c
+0c.d8d6d8d6c4c2c4c2dPdNdPqTqVdJdLdJdLdJdLdJdLdJdLqXqVdJdLqXqVdJdLdJdLdJdLdJdLdJdLqXqVdJdLr(r.r,r*r0r.r0r.r,r*r0r.r0qFqDq
+BqHqFqHqFqDqBqHqFqHqRqPqNqTqRqTqRqPqNqTqRdRdDdBdDdBdDdBdDdBe,e*e,qDr*dBdDdBdDdBdDdBdDdBdDr,r*dBdDr,r*dBdDdBdDdBdDdBdDdBd
+Dr,r*dBdDdBdDdBdDdBd84dBd84 c<)1c2)1c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2)*c4)7c2)6c4c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)8c4c2c4c2c4c2).c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4
+c2c4c2)8c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)8c4c2)*c4c2), 4)1.)
+10.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)7.)60.)*0.0.0.0.0.0.0.0.)80.0.0.).0.)*0.)*0.)*0.)*0.0.0.0.0
+.0.0.0.)80.0.0.).0.0.0.).0.0.0.).0.)*0.)*0.)*0.0.0.0.0.0.0.0.)80.)*0.), -fr1ev|Hev|B-@evzPevzJ-1evz,evyZ-eHevgHevgB-bLeu
+~T-/eva6-bfh: ,uH,uF-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+sq`,
+    "",
+    `
+,)-,)e- p88c08td8,tq6,)8,0),<)70),8);,)8,)88)80)8L,)0,0)*<)/0)*8)1,)0,)08)00)0m0,uT,sk,-+m,, cc,b{Bc@o@,t0,slH-1i4scFbxZ
+c@pD,o<bc6c@pP--ta@-/ttNc@pD,o<bbRc@r<--o,-+sqL-/twBc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i4t{Nc@o@,t0,slH-1i
+4sa2by*oDt4slL1,i4scFbvBpHo<~RpT1*taD1+tr6pHo<~:r@1*o00sqP1+tu*oDt4slL1,i4ty6oDt4slL1,i4ty6oDt4slL1,i4ty6oDt4slL1,i4scF)
+1 ,)+,(*)*,)6*)*,)**(,)/,(*)+*(,)**(,)5,(*(*(,)6*(,)6*(,)6*(,)6*(,)/*(,(*,)+,*(*,(*,).,+*,)/*,)/*,)/*,)9 fog80.0.fog6fog
+8fog6fog8,)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:
+fog<fog:fog@,)*fogBfogDfogBfogDfogBfogH)*fogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfogHfogF(fogHfogF(f
+ogHfogFfogHfogFfogHfogFfogHfogFfogL)*fogJfogLfogJfogLfogJfogP)*fogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPf
+ogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN(fogPfogN(fogPfogNfogPfogNfogT)*fogRfogTfogRfogTfogRfogTfogRf
+ogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogX)*fogVfogXfogVfogXfogVfogXfog
+VfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh()*fogZfoh(fogZfoh(fogZfoh(f
+ogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh,)*foh*foh,foh*foh,foh*foh
+,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*fog8,(fog:fog<fog:fog<fog:f
+og<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog@,(fogBfogDfogBfogH(fogFfogHfogFfogHfogFfogHfogFfogHfogF(fogHfogFfogHfogFfogL(
+fogJfogLfogJfogP(fogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN(fogPfogNfogT(fogRfogTfogRfogTfogRfogTfogRf
+ogTfogRfogTfogRfogTfogRfogTfogRfogX(fogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh((fogZfoh(fogZfoh(fog
+Zfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh,(foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*fog@fog>fog@fo
+g>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog> ,),b4b2b4b2)+b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbN
+c0c.c0c.dXdVdXdVe,e*)+b@b>b@b>bDbB)*b4b2b4b2c0c.c0c.bDbBbDbBdDdBdDdBdDb2c6dDb2c6e,e*e,e*dTdRdTdR)*b@b>b@b>bDbB)*b4b2b4b2
+c0c.c0c.bDbBbDbBd,d*d,d*d4d2d4d2c(bZc(bZdDdBdDdBdDb2c6dDb2c6e,e*e,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dX
+dVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0
+c.dXdVdXdVe,e*)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)*b@b>bDbB
+(b4b2c0c.bDbBdDdBdDb2c6e,e*dTdR(b@b>bDbB(b4b2c0c.bDbBd,d*d4d2c(bZdDdBdDb2c6e,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDb
+Bc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*c4c2c4c2c0c.c0c.dTdRdTdRe(dZe
+(dZdDdBdD c<(c2(c4c2)*c4,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c4,*,c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8
+c6c4c2c8c6c4c2c8c6(c4c2(c8c6c4c2c8c6c4c2c8*,c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c
+2(c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4
+c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8
+c6c4c2c8c6c4c2c4c2)cEc4c2)*c4c2)*c4c2)*c4c2)*c4c2)* 4(.(0.)*0(*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0(*,.,*,*0*,.,*0.,*0.,*0.,*
+0.(,*(0.,*0.,*0*,.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*
+0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*)cE0.)*0.)*0.)*0.)*0.)* -frSevz(evyV-5evy(evxV->ev
+w8evw2-?evuDevu>-b:evp0evp*-Bevn0evn*-bEevgXevgR-=evf8evf2-5eve8eve2-UevaTevaN-9eu~Deu~>-bfh0 -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+sr sr-cyrl sr-cyrl-ba sr-cyrl-me sr-cyrl-rs`,
+    "",
+    `
+,(,( cuLc@cBc@ b~D( 0)+ xx(xwZxx(xwZxx(xwZxx(xwZ ,b<b:b<b:b<b:b< XN)*PN)* 4.)*0.)* -fr/blP-N0-c6bxR-k=m8-bfaX -f0 -F -5`,
+  ],
+  [
+    `
+sv`,
+    "",
+    `
+,)b.,)bE p,-*P81*80@-*P81*80b<,D,e4-+c4,hL-/0,4,bP--d8,sy,-1bpLvs.(8P)*@)*X(8P)*@)*l((,(i<(,(d@)*,)*b,(,(e@)*,)*sn((,(iL
+(,(,(,(,(,(d0(,(d8)*,)*bH)*,)*,(,(T(,( b~L0c8cV@424e<eF0c8cV@424e<eF0.0.424J@4J@42424J@4J@420.0.4242424242420.0F@4J@4J@4
+J@424242424 ,)/,*)/,*)1,)E*)0,*)/,)Z,)-*)+,)+ fog<*,evyZevz,)*eva2eFpBevu8*,evyZevz,)*eva2eFpBeJ(evz((,)+eva2)*xg2xg4xg2
+xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog8fog6fog<fog:fog<fog:fog@fog>fog@fog>fog@
+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog8,*-*)*eva2)*xg2fog<*-*)*
+eva2)*xg2fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg2fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xg4xg2x
+g4xg2xg4xg2xg4xg2fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg
+2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog>fog@fog>fog@fog>fog@fog
+>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2( ,(uH
+,0uRuH(uF)+uH,0uRuH(uF(uH(,)+,(*(*s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6b6c8c6c8s8s6s8s6c6b4b2b4t<t:t<t:t<t:t<t:b2c8c6c8sDtFtHtF
+tHtBtDtBtDrRrTrRrTsVsXsVsXr6r8r6dB)*uL0uRuL*,*t:b2(uL0uRuL*,*t:b2c4c2c4c2c4c2c4s<s:s@s>s<s:s@s>sHrBd6d8r<r:rDrBd6d8r<r:r
+8r6r<r:r8r6r<r:rDsFc2c4s@s>sHsFc2c4s@s>c2dLdJdLdJdLdJdLqXqZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRdRdDdBdDdBdDdBdDr
+8r6dBdDr0r.r8r6dBdDr0r.r8rB4dBd84r0r:4r8rB4dBd84r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4 c<)/,b>R)/c4c2c4c2c4c2c4c2c4c2
+c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)1c2)2c4c2c4c2),c4c2c4c2
+),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2(c4c2(c4c2)2
+c4c2c4c2),c4c2(c4c2)/ 4)1.)10.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)1.)20.0.),0.0.),0.0.
+0.).0.0.),0.0.0.).0.0.),0.0.),0.0.),0.0.),0.0.),0.0.0.).0.(0.(0.)20.0.),0.(0.)/ -fyC0-Oeuz,-*euz.-bfg4 ,uH-+uN-f. -*c4c.
+-2b@b:-8 -5`,
+  ],
+  [
+    `
+ta`,
+    "",
+    `
+-*)>-* hqHb@8,1*,8,8-*8-3cN( hw<)?bJbLbJbL ,)A fog8-+b4b.-,PJ-+<64+*@-+0* ,)A 0)A ,)A -fr/f{,-5eqaLeqaFeqaLeqaFeqaLeqaFe
+qaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFe
+qaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaLeqaFeqaL,eqaJ-4bbZ-h)e(-fRgx.-bgYbz@-bdxG -f0 -F -5`,
+  ],
+  [
+    `
+te`,
+    "",
+    `
+,)* h{<-*  ,)* fog8-* ,)* 0)* ,)* -fr/ga(-8ep{D-*ep{F-b-bhN-i(fT-e;gx.-bgYbz@-bdxG -f0 -F -5`,
+  ],
+  [
+    `
+th`,
+    "ka-shifted",
+    `
+,)+,( jjD,b<H)* jjDb@ -**(,( bdg8(ela(ek~Zela(ek~Zela(ek~Zela( ,)0 0(c<.c2(c8*( ,)0 -kTbbwHbbwB,tiLtiF-eyI0-lEkxT-Vela<e
+la2,0-.0-,:k}2-cuXf,-bcw3 -dO@:-,4-b5 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+tk`,
+    "",
+    `
+,)E,)b3 p,4b0@,D4b0@,fL,bL,c8,gL-/0,fP,siL,tq>0T,80(8(,D0T,80(8(,kH,eX,d<,d@,b,,e@,sn(,f8--d(--c,-+T,d8,bH-+T,4(,( b~Lc<
+c*6c<c:eHf.eXe*6c<c*6c<c:eHf.eXe*6(8(6)18)-6)-8)+6)1BeXeVeX ,)7,)5*)-,*)0,*)*,)I,(*(,(*)+ fog<*80,>*80,6(0(2(8fogNfogPfo
+gNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfog<fog:fog<fog:fogHfogFfogHfogFfog8fog6fog8fog6fog<*4-+(fogNfogT(:+*4
+-+(fogNfogT(:*fog:fog<fog:fogDfogBfogDfogBfogPfogNfogPfogNfogHfogFfogHfogFfogPfogNfogPfogNfogHfogFfogHfogFfog<fog:fog<fo
+g:fogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfog@fog>fog@fog>fog@fo
+g>fog@fog>fog<fog:fog<fog:fogHfogFfogHfogFfogHfogF(fogHfogF(fogPfogNfogPfogNfogPfogN(fogPfogN(fogTfogRfogTfogRfogTfogRfo
+gTfogR ,)8c8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b6c8c6c8c6c8c6c8c6b4b2b4b2).b4b2)1b4b2)+c4c2c4c2c0c.c0c.c4c2c4c2d8d6d8d6d8d6d8d6
+c4c2c4c2dLdJdLdJdDdBdDdBe,e*e,e*dTdRdTdRdHdFdHdFe(dZe(dZdTdRdTdRdDdBdDdBe,e*e,e*dDdBdDdBdDdBdDdBd84dBd84dBdDdBdDdBd84dBd
+84dBdDdBdDdBdDdBdD c<),c2),c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4).c2c4)*c2)2c4c2)*c4c2)*c4c2)*c4c2)*c
+4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2),c4c2c4c2), 4),.),0.0.0.0.
+)*0.)*0.)*0.)*0.)*0.)*0.)*0)..0)*.)20.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0.),0.0.
+), -frJevzLevzF-?evxXevxR-b;evs@evs:-b*evo8evo2-9evn(evmV-bEevgPevgJ-Keve,evdZ-UevaHevaB-bfhA -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+to`,
+    "",
+    `
+,)N,)dE oTH8@E*H8@D@,b8,bP,c<-+c4,jX,q(r}<-+e<-+d(,h8,b(,udJ)*8)*8)*<)7,)*@)*X)*8)*8)*<)/,)*@)*l()*,)*b@)*,)*bH)*,)*f0)*
+,)*d@)*,)*b,)*,)*e@)*,)*eL)*,)*si4)*,)*bP)*,)*,)*,)*b8)*,)*f8)*,)*,)*,)*,)*,)*d0)*,)*bP)*,)*b8)*,)*,)*,)*bH)*,)*,)*,)*T)
+*,)* b~04eLeV4eLeV4eLb}Fc@nX-/p(,b(,soL,ry.4eLeV4eLeV4eLeV4eLeV4eLb{.o(1+p,b,soPry.4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4e
+LeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4e
+LeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eLeV4eL ,)=,(*,)5*)2,)5*)7,).*)-,)c1,)-*)-,)- wiLdPeDgHj
+,xZdPeDgHj,xZ(dP(eD(evt8(evmJ(j,(j*wxFwxHwxFwqTe:wm>wm@wm>wm@wm>wm@wm>wxHwxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJwxHwxFwxHwxFxc
+LxcJxcLxcJwiL)*dP)*eD)*evt8)*fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog
+6fog8fog6fog8fog6wxH)*j,)*xZ)*dP)*eD)*evt8(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6wxH)*j,)*xZwiJwiLwiJwiLwi
+JwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZxcLxcJxcLxcJxcLxcJxcLxcJxcLxc
+JxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwm@wm
+>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm
+>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wq
+Zwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(xcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ( uL)1,)-uJ(uL),s>s@s>c2uLt:t<t:t<t>t@t>t@t:t<t:t<t>t@
+t>t@sVsXsVsTr6r8r6r8r6r8r6r8,*(,*(,*uF)*b@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.bDbBbDbBb4b2b4b2c8c6c8s8,*(,*(,*(,*(,*uF(b@b>b<b
+:c(bZc0c.bDbBb4b2c8s8,*(,*(s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s:s<s:s@s>s<s
+:s<r6r<r:r8r6r8r6r<r:r8r6r8r6r<r:r8r6r8r6r<r:r8r6r8s:s@s>s<s:s<s:s@s>s<s:s<s>sDsBs@s>s@s>sDsBs@s>s@qVr(qZqXqVqXqVr(qZqXq
+VqXqNqTqRqPqNqPqNqTqRqPqNqPqFqLqJqHqFqHqFqLqJqHqFqHqFqLqJqHqFqHqFqLqJqHqFqHqZr,r*r(qZr(qZr,r*r(qZr(qFqLqJqHqFqHqFqLqJqHq
+FqHqNqTqRqPqNqPqNqTqRqPqNqPr*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r*r,r*r0r.r,r
+*r,r64r0r:4r,r64r,r64r0r:4r,r64r,r*r0r.r,r*r,r*r0r.r,r*r,r64r0r:4r,r64r,r64r0r:4r,r64 c<),c2),c4c2c4c2c4c2c@*.c2c4c2c4c2
+)*c4(c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)0,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4)-c2)Ec4c2c4
+c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).
+c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2c4c2
+c4c2).c4c2c4c2c4c2).c4c2(c4c2(c4c2)2c4c2c4c2c4c2).c4c2(c4c2(c4c2)2 4),.),0.0.0.0.0.0.0.)+0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)1
+*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0)-.)E0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0
+.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.0.0.).0.(0.(0.)20.0.0.).0.(0.(0.)2 -ft24-b8evo,evnZ-dHtVu(-
+bfh: ,uH,uF-f. -*c4-+c:-C -5`,
+  ],
+  [
+    `
+tr`,
+    "",
+    `
+,)O,)O fHjL<-+D@Tb0@cH,L1,dD,iH@-/d<0c@,siL,cL0lT0jsvLkiwR80@80(b,8H80(n8,Tf4,d@,b,,e@,sq<f<--g<0,bH-+T, cc,cB-*c<c:eHc2
+cB0c<c:eHeN(-*)/*,)-*,)/ ,(,)+*).,)+*)*,)7,*(*).,*),,)=,(*(,( wr,evt4evt2wr*wr,wr*wr,wr*wr,wr*fogD0:406(evt6wr*wr,wr*wr,
+wr*wr,wr*wr(evtH(evtBwr*fogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJwr,wr*wr,wr*fogDfogBfogDfogBfog8
+fog6fog8fog6wr,wr*wr,wr*(wr,wr*wr,wr*fog@.,evt:evtD-*(fogJfog8,0-*(fogJfog<fog:fog<fog:wr(wqZfogLfogJfogLfogJfogDfogBfog
+DfogBfogLfogJfogLfogJfogDfogBfogDfogBwr(wqZfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJwr(wqZfogDfogBfogDfogBfogDfog
+B(fogDfogB(fogLfogJfogLfogJfogLfogJ(fogLfogJ( ,)*b8b6b4b2b@b>bPbN)/bXbVc8c6b<b:c4c2)+bDbBc8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b
+6d,d*d4d2c8c6c8c6b4b2b4b2e(dZbPBb2d(cZdDdB)/b4b2)-b4b2c0c.c0c.c4c2c4c2c4c2d8d6d8d6d8d6d8d6c4c2c4c2e(dZdHdFdHdFe(dZe(dZdT
+dRdTdRdDdBdDdBdDdBd84dBd84dBdDdBdDdBd84dBd84 c<)*c2c4c2c4c2c4c2c4(c2)*c4c2c4c2c4c2c4c2c4c2c4(c2c4c2c4c2)*c4c2)*c4c2)*c4c
+2)*c4c2c4c2c4c2)*c4c2)*c4c2c4c2(c4c2c4c2b,b0).c2)/c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2
+),c4c2)*c4c2), 4)*.0.0.0.0(.)*0.0.0.0.0.0(.0.0.)*0.)*0.)*0.)*0.0.0.)*0.)*0.0.(0.0.(0)..)/0.)*0.0.)*0.)*0.)*0.)*0.0.)*0.)
+*0.)*0.0.)*0.),0.)*0.), -frJevzLevzF-b+evv@evv:-A0*evt@evt6-bHevmXevmR-bEevgLevgF-Keve(evdV-bfi; -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+ug`,
+    "",
+    `
+,)5 eb4c08-*hH0b8@-*4=*  ,).,*)- fog<4,@,J*.fog6fogT*0-*N ,)/iDiB)- 0)6 ,)6 -fr/cq8-7etk8,etk6-cIes~T-*es~V-Yes{4-/es{J-
+MdeN-t*sL-beuL -f0 -F -5`,
+  ],
+  [
+    `
+uk`,
+    "",
+    `
+,),,( ct8g0e<,dqi,dqsNg0 b~L( ,). fog<(*(,)* ,). c@c6c4c2c4,c6 4.0.(0. -fr/blP-.eupDeup>-Geun0eun*-c7bxR-k=m8-bfaX -f0 -
+*c4,c2-C -5`,
+  ],
+  [
+    `
+ur`,
+    "",
+    `
+,)b1,)? d~<-,b(-+1+-8D,0-*04-.0,c0L<H0LDb8@T80-*P@,fmrL,fnaZ(,1*40b@-*0(0dH<H0LbT@TDT@ eeD,i0)/i.i0i.i0)/i.i0i. ,)b),*)F
+ )-fok<dZetk:Jetp0dZ9*,8-*8,80-1<1*etoByz6)1fogX6L@<4T0H8es~BzkNfok4(40(e6(,etk:etkD8<@<bD1*etoFetoT8d>6L@<b,0H08, )-,(u
+H)*uF)?v(0*:0*D,.6uV)2v4v2uHuF(uHuF)*uHuF)/uHuFuHuF)/uHuFuH c<,0*0cB)b+bPJb*)? 4),.)bE -fr/cq8--etl,etkV-0etk<-XetoNetoT
+-*es~Jes~P-+etoB-dH0-KdeN-t*sL-beuL ,uHuB-c,m8-+m.,m0-,m:m@mV-+8-cV -K -5`,
+  ],
+  [
+    `
+uz`,
+    "",
+    `
+0)b3 f0)88)*H)*8)8b4)08)*H)*8)0 fDc@o@,t0,slH-1i4t~6buPti4u}ZbuPti4u{>c@o@,t0,slH-1i4ty6oDt4slL1,i4t~6buPti4u}ZbuPti4uxZ
+oDt4slL1,i4 ,(,)6*)/,)6*,)/*).,)/ fogD)*fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogD
+fogBfogDfogBfogDfogBfogDfogBfogDfogBfog<)**)*0)*fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@
+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogD(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog<)**)*0(
+fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog> ,)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdV
+e,e*)0b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)/b@b>bDbBc(bZdDdBbPb
+Nc0c.dXdVe, c@*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c4)-,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c
+8c6c4c2c8c6c4c2c4c2)P 4*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*,)-,*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*)P -fy<eu}P-+eu}V-bfh0 -f0 -*c4
+,c2-C -5`,
+  ],
+  [
+    `
+vi`,
+    "",
+    `
+,)b>,)U oXHPb,HPb,,b(,l(,b,,fa@n~L-;D-1L-;<-1ue6(8P(@X(8P(@l((,(b@,gT,d@,fH(,(eL,si4(,(bP-+k4(,(bP,b@,bH, b~486(bX(bV86(
+bX(bV8686(bX(bV)*bXbVbXbV)*8686),8686)- ,)6,)b/*)3,)G,( fog<0,20,6(0(4(,(fogNfog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog
+<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog
+DfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfog
+HfogFfogHfogFfogHfogFfogHfogFfogHfogFfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfog
+PfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfog<*4-+:*4-+:fog:fog8fog6fog<fog:fog8fog6f
+ogDfogBfogDfogBfogPfogNfogPfogNfogHfogFfogHfogFfogHfogFfogLfogJfogHfogFfogLfogJfogDfogBfogDfogBfog<fog:fog8fog6fog<fog:f
+og8fog6fogDfogBfogDfogBfogDfogBfogDfogBfog<fog:fog8fog6fog<fog:fog8fog6fogDfogBfogDfogBfogHfogFfogHfogFfogHfogF(fogHfogF
+( ,)5uHuFb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXb
+VdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXb
+VdDdBdDdB)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2d8d6d8d6c4c2c4c2c4c2c4c2c0c.c0c.dLdJdLdJdLdJdLdJdTdRdTdRe(dZe(dZdDdBdDdBdDdBd
+DdBdDdBdDdBdDdBdDdBd84dBd84 c<)*c2)*c4c2c4c2c4c2c4c2(c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c
+4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)-c2)
+-c4c2c4c2),c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2), 4)*.)*0.0.0.0.(0.)*0.)*0
+.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)-.)-0.0
+.),0.)*0.)*0.)*0.0.),0.)*0.0.),0.)*0.)*0.0.),0.)*0.)*0.), -fr1ev|H,ev|F-Jevz,evyZ-5evy,evxZ-cPevn(,evmZ-c5eve,evdZ-bfi; 
+-8t@t6bLb*Jc8c.-.0-40--0-e4 -*c4c.-C -5`,
+  ],
+  [
+    `
+wo`,
+    "",
+    `
+,)5,)bE oPL0@0b(L0@0gL,tm,,ucF(8)*L,(b<(8)*L,(l@(,(b@)*,)*d<,gX(,(fH(,(eL)*,)*si4(,(bP)*,)*,)*,)*d8--gD(,(bP)*,)*b@(,(bH
+(,( b~,eXeRDe<eN.eXeZeXeRDe<eN.eXeZeXeVeXeRDe<eVDe<eN(.eXeVeXeVeXeVeXeVDe<eVDe<eZeXeVeXeRDe<eVDe<eVDe<eVDe<eN)-2eXeVeXeR
+De<eVDe<eVeXeVeXeVeXeVeX ,)3,(*)7,)b1,)+ fog8-+0:-+0*(,fogJfogLfogJfog8(-**1*(:(-**1*(:fog6fog8fog6fog8fog6fog8fog6fog<f
+og:fog@fog>fog<fog:fog<fog:fog@fog>fog<fog:fogDfogBfogDfogBfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLf
+ogJfog<fog:fog@fog>fog<fog:fog<fog:fog@fog>fog<fog:fog8fog6fog8fog6fog8fog6fog8fog6fog<fog:fog@fog>fog<fog:fog<fog:fog@f
+og>fog<fog:fog<fog:fog@fog>fog<fog:fog<fog:fog@fog>fog<fog:fogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog8fog6fog8f
+og6fog8fog6fog8fog6fog<fog:fog@fog>fog<fog:fog<fog:fog@fog>fog<fog:fogLfogJfogLfogJfogLfogJfogLfogJfogLfogJ(fogLfogJ(fog
+LfogJ(fogLfogJ( ,)4d8d6d8d6)8c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c0c.c0c.d8d6d8d6d8d6d8d6c4c2c4c2c4c2c4c2c0c.c0c.c0c
+.c0c.c0c.c0c.dLdJdLdJdLdJdLdJdTdRdTdRdTdRdTdRdTdRdTdRe(dZe(dZe(dZe(dZe(dZe(dZdDdBdDdBe,e*e,e*dTdRdTdRdDdBdDdBdDdBdDdBdDd
+BdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBd84dBd84dBd84dBd84 c<),c2),c4c2c4c2)*c4)/c2)/c4c2c4c2),c4c2c4c2c4c2).c4c2)*c4c2c4c2
+),c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2c4c2).c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2
+(c4c2)/ 4),.),0.0.)*0)/.)/0.0.),0.0.0.).0.)*0.0.),0.0.),0.0.0.).0.0.),0.0.0.).0.0.0.).0.)*0.)*0.)*0.0.),0.0.0.).0.0.),0.
+(0.)/ -fr1ev|Hev|B-XevxX,evxV-c>evo8,evo6-9evn,evmZ-bfkI -f0 -*c4c.-C -5`,
+  ],
+  [
+    `
+yi`,
+    "",
+    `
+,)2,)=, dzXfk~,0X0H@H,@0fle*8).8)+0L<,Hfk}X0<bT0. dx02bX8fk~TbT8b<flg2cTfk~Tc0fle2(@>:T(24><, 0*)*,*(0.).,)+*(,(*),-**)*
+, yuDyuByu((etqD(fogBytLetqLetpRyuB(fog@06(etqF)+ytJytLytJytLytJytLytJyu()*ytZyu(ytZfog<-+etqFetqDfogBfogDfogB(fog8fog6f
+ogDfogBytLytJfogDfogB( ,fToP0uN(fPoTuF(fT*fN)+uH-*(pJpHoVp(oZoXp2p0,(pFpHoVfN)+uPuNfLfJfP*fJfPfNfPoTp.f>fP* 0c4c2)/c4c2)
+P ,)[ -fr/ckL-*etqXetqR-/etq<etq6--etq(etpV-,etpL,etpJcm6-rIbT-be{8 ,uH-*uJ-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+yo`,
+    "",
+    `
+,)5,)C t}8,<,g,,b(,<,T,L,ucV0)/H8b<0)+H8mL,f8,f(,fH,eL, cbPb{Jc@tn<--rtB)*by2tn@1*rtB)3 ,(,(*(,(*(,)+*)*,)-*)+,)**(,)1 f
+ogD)*fogBfogDfogBfog8)*fog6fog8fog6fog@)*fog>fog@fog>fog@fog>fog@fog>fog8,)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:
+fog@,2,(fog:fog<fog:fog<fog:fog@,2fog6fog8fog6fogDfogBfogDfogBfog@fog>fog@fog>fog@fog>fog@fog>fog8fog6fog8fog6 ,)*c(bZc(
+bZ)*b@b>b@b>)*b@b>b@b>d8d6d8d6)+c(bZc(bZdDdBdDdBe,e*e,e*),c(bZdDdBe,e*)*c4c2c4c2c0c.c0c.d8d6d8d6c4c2c4c2c0c.c0 c<c2c4c2)
+*c4c2c4c2)*c4c2c4c2)*c4c2)*c4,*,c6c4c2c8c6c4c2c8c6c4c2c4(c2)1c4c2)*c4c2)*c4c2)*c4c2)*c4c2)* 4.0.)*0.0.)*0.0.)*0.)*0(*,.,
+*0.,*0.,*0(.)10.)*0.)*0.)*0.)*0.)* -fs.evxTevxN-Gevv@evv:-c0evmTevmN-bEevgHevgB-bfj+ -f0 -*c4,c2-C -5`,
+  ],
+  [
+    `
+zh zh-hans zh-hans-cn zh-hans-sg zh@pinyin`,
+    "",
+    `
+,)m5,)mX,)@ oP,D,4,<,@,08,D,4,<,@,08,b8,D,b0,bT,4,8,c4,hD-7b4,T,sn@-+d(,b8-+d(,f0-+bX-+T-+kgT,40-*0,H1*<,0H4-*0b(-*b(<08
+0@80,481+-*b(-e-dTdP-*{@-5jX-Oe<-Xb4-3e(gT-@T-,h@-FrfDdD,h<ceDgrXb@,bfL{XiTbtTb|8n4du4lHcP<cwHbe<k(r,dw(cnLbc@nP,e4,j0jL
+biTcp@bl,vP,f(b8bfD~8bp(g0deLsLDi,e,xPl<l(gTb40k,u<bkHbc4k<c8e@g8dHc(b~pTbD,HcreP,czm4-*0-O<-0H,k{|Z)-8)-8)-8)-,)-,)-@)/
+X)-8)-8)-8)-,)-,)-@)/gD)-b<)-b,)-b<)-H)-,)-b@)-,)-bH)-,)-bL)-,)-d<).,).d@)-,)-b,).,).e@)-,)-eL)-,)-si4)-,)-bP)-,)-,)-,)-
+b8)-,)-bH)-,)-4)-,)-,)-,)-,)-,)-d().,).,).,).,).,).d0)-,)-bP)-,)-b8)-,)-,)-,)-bH)-,)-,).,).T).,).bu|XqrPh{0cib(c{()e2fqm
+R)-b4)-b4)-b4)-fqj0 b~,,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,e
+Z,4He(,eZ,49*e(,4f2,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e
+(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,
+4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(
+,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,
+49*e(,eZ,49*e(,dgnLbb}>erVbgq<dimN-/0-24-+hT--0-,@--DcL1/811b4041*@1*<1*810b41*,1*cLd@8b(0@1+H80@1+@1+@08H1.shD1=@1Hb412
+X1;@13b41+bn4,txV.0*,0.PNePeNeTe:FHBD69*6e8e6e<eR.0*,0.PNePeNeTe:FHBD69*6e8e6e<vNr, ,)b),(*(,)+*(,)-*)+,)/*)f10)K.)b(,)0
+,)**)2,)6*)+0.)0,)=.)c/0)0.)c1,)fM,)3*)5,)5*)+*)>,)b4,(*)*,*(,*)4,(*,*),,*),,(*(,*)2,*)0,)+*)+,*)*,)**)8,)1*)*,),*(,)1*)
++*,*)?0 wiL(dP(eD(gH(j,)*xZ(dP(eD(gH(j,)*xZ(dP)+eD(f4)+b<(j,(xZ(i8(gH(j,)1j*wxFwxHwxFww4(jNwm>wm@wm>wm@wm>wm@wm>wvD(c,wx
+FwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJwm@)+l0wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJfon4LF4-,0-,bpxFbpxL-=(l2ckw*dPb0Lc0f
+PLbDc@b~<d8Xc4c0c(fLbLXq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@b~p(Fb~hBfTDbi0Pb8b4n4M*mTXb4Th0b@c0j4b}LePc(cl0Pk4
+b@bPc0e(<}0bXdHdf<iXcHh8d(LHh(@cTdl(bnHb8L@Pc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,}m4}a2h@b0LdPi(Tbh
+0M*TbHb@Dj8<b(df(dXboXb<c0}Hb<tn4ta*bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4d
+Pbk,bjLb0dXdPTb8b4f(8bHHb<cTbPPg<b8HdDcgrFeh>ehLeiNo4nBhg@hg:d@d:bdi(bdb*fJbZjb@bqZg{6ddg2dcs(dcrV*ddc4ddc.*dcsLdcsF*djz
+0djz**ddcPddcJ*dfk(dfjV*dcs4dcs.*dfjTdfjN*dc{,dczZ*dg{Ddg{>*dxz(dxyV*ebs@ebs:*d}h@d}h:*dx}Hdx}B*fbg0fbg**dkb,dkaZ*dwyXdw
+yR*dyu8dyu2*dxz,dxyZ*ejtDejt>*dhpXdhpR*edl(edkV*e{u4e{u.*ejw<ejw6*dgn,dgmZ*ddj<ddj6*dhzTdhzN*dnr4dnr.*ehnPehnJ*ddm8ddm2*
+e{zXe{zR*dg}0dg}**ejxPejxJ*ddnDddn>*err8err2*ers(errVdip,h{(ge(tk@bjhFo4nBhg@gw:ch4cvNcvHcnNea@q}@hx@dkZeiRbhhDbvf*mxTbz
+<z2py@bcdFzz,xj4q|Rbdj6bdx,eiVya>bscLby{>b|LvvXbhs,cc|.cb,v}@yy6d@d:nfTil*rJg{@f.x{Dbeb>bxnHbt|Neu(cvnZdduTdduNdduPdduJd
+duLdduFdduHdduBdduDddu>ddu@ddu:ddu<ddu6ddu8ddu2ddu4dduR*dduXdduR(dduTdduR,dduPupBerHcrwZdlv0dlv*dlv,dluZdlv(dluVdluXdluR
+dluTdluNdluPdluJdluLdluFdluHdluBdluDdlu>dlu@dlv**dlv0dlv*(dlv,dlv*,dlv(dlv*0dluXdlv*4dluTdlv*8dluPdlv*<dluLdlv*@dluHdlv*
+DdluDdlv*Hdlu@dluZ.dlv0dluZ*dlv,dluZ(dlv(dluZ,dluXdluZ0dluTpoRdg@do@pe2dw8pxLeo:fuDd}Vhx6nmNbgf8dtp:dcuPdcuJdcuLdcuFdcuH
+dcuBdcuDdcu>dcu@dcu:dcu<dcu6dcu8dcu2dcu4dcu.dcu0dcuN*dcuTdcuN(dcuPdcuN,dcuLdcuN0dcuHdcuN4dcuDdcuN8dcu@dcuN<dcu<dcuN@dcu8
+dcuNDdcu4dcuNHdcu0dcuJ.dcuTdcuJ*dcuPdcuJ(dcuLdcuJ,dcuHdcuJ0dcuDdcuJ4dcu@dcuJ8dcu<dcuJ<dcu8dcuJ@dcu4dcuJDdcu0dcuF2dcuTdcu
+F.dcuPbuu@cH:bVd.eTF,6cZdXb6ZbBVc(bH*e:gHcVb<R<*HdReHd.Be,g.b8eHJ,dF,dXfV<4b@bNg8dRbBc@bHPeV*d0*bBdLd.>b*b<Dd*c(e4g>(<g8
+,bxzNgh.gfZehFipPbmvLbmu.ip>t{4jeLjrVqpFlj<l|RrgLqwBbhu,hw*uzTbpgJdyJwyDkoZs(r~.Lb|i(bobZnc>ev<m{4bg~HbhpRuc@~Pbdk6wnLge
+.*mbX~v6ct,bv|8fanRdxuPdxuJ*dckDdck>*dcy,dcxZ*dnmLdnmF*ebr,ebqZ*dtp@dtp:*ehe8ehe2*dgiTdgiN*dwa<dwa6dre4j~.cp~6)-dP)-eD)-
+eD)-L)-b<)-j,)/xZ)-dP)-eD)-eD)-L)-b<)-j,)/u2)-u4)-u2)-u4)-xZwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiL
+wiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(
+wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcL
+xcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxH
+wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxH
+wxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@
+wm>wm@wm>wiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@
+wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(
+wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvD
+wvBwvDwvBww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4
+ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcL
+xcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcL
+xcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwiL
+wiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@
+wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwxFwxHwxFwxH
+wxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwx
+F(wxHwxF(xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ
+(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(fokDja:jcTbvd.bu|0b|a*b|dHja:i{0,4D1*804@,8D0,0<0
+T,@<LgFfog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fogHfogFfoh8foh6foh8foh6foh8foh6foh8foh6fojDfojBfojLfojJfojLfojJfojLf
+ojJfojLfojJfojLfojJfom4fom2fog8fog6fog8fog6fog8fog6fogHfogFfogHfogFfogHfogFfogHfogFfoh0foh.foh8foh6foh8foh6foh8foh6foh8f
+oh6foh8foh6fohPfohNfohPfohNfohPfohNfohPfohNfohXfohVfoi0foi.foiHfoiFfoiLfoiJfoiLfoiJfoiLfoiJfojDfojBfojDfojBfojDfojBfojLf
+ojJfojLfojJfojLfojJfok8fok6fok8fok6fok8fok6fok@fok>fok@fok>fok@fok>fok@fok>fol8fol6fol8fol6fol<fol:fom4fom2fom4fom2fomXf
+omVfomXfomVfomXfomVfojLfojJfog8fog6fojLfojJfog8fog6(fog8fog6(fohPfohNfoiHfoiFfojLfojJfojLfojJ(fohPfohNfojDfojBfog8fog6(f
+og8fog6fog8fog6foh8foh6foh8foh6fojLfojJfojLfojJfok8fok6fok8fok6fok@fok>fol8fol6fohXfohVfog8fog6foh8foh6fojLfojJ(fojLfojJ
+(fojLfojJfojLfojJ(fom4fom2fog8fog6fog<fog:fog<fog:fog<fog:fogHfogF(foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh8foh6(foh8
+foh6(foh8foh6foh8foh6foh8foh6(foh@foh>fohPfohNfohXfohVfohXfohVfohXfohVfohXfohVfohXfohVfoiHfoiFfoiHfoiFfoiHfoiFfoiLfoiJfo
+iLfoiJ(foiLfoiJfoiLfoiJfoj(foiZfoj(foiZfoj(foiZfojDfojBfojDfojBfojDfojBfojDfojBfojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojPf
+ojNfojPfojNfok8fok6fok8fok6fok8fok6(fok8fok6fok@fok>fok@fok>fok@fok>(fok@fok>(fok@fok>(fol8fol6fol8fol6fol8fol6fol8fol6f
+ol<fol:fol<fol:fol<fol:fol<fol:fol<fol:folTfolRfolTfolRfom4fom2fomXfomVfomXfomVfomXfomVfog8fog6fog8fog6fog8fog6(fog8fog6
+(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(fog8fog6(foh8foh6foh8foh6foh8foh6foh8foh6(foh8foh6(foh8f
+oh6(foh8foh6(foh8foh6(fojLfojJfojLfojJfojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(fojLfojJ(f
+ojLfojJ(fom4fom2fom4fom2fom4fom2fom4fom2foiHc6fog6wm@)-u4)-u2)-u4)-evdHfog6( uX.0.0.0.0.D:.0.0.0.0.DF)+0(.(,(,(.)+0)/0(,
+(,(,(Bs:s<s:sH(2t6t8t6t8t:t<t:t@(*t6t8t6t8t:t<t:t<sRsTsRt4(0(>r:r<r:rDrBrDrBr<r:r<r:rDrBrDrBd2)/*,)+*,)1*,(*,)/@B)nXuT.*
+0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.8/**0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.80.*0,.0.*0,.0.*0,.0.*0,/*sFs@s>s<s:
+sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:
+sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLsFs@s>s<s:t(sZsDsBsHsFs@s>sHsFs@s>s<s:t(sZsDsBsHsFs@s>sHrB
+r<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:rDsFs@s>s<s:sDsBsHsF
+s@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLr.r(qZqXqVr,r*r0r.r(qZr0r.r(qZqXqVr,r*r0r.
+r(qZr0qZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(qRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqR
+qLqJqTqRqLqJqHqFqPqNqTqRqLqJqTr6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6
+r0r.r8qNqHqFqDqBqLqJqPqNqHqFqPqNqHqFqDqBqLqJqPqNqHqFqPqZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(r2r,r*r(qZrHrFr0r.
+r4r2r,r*r4r2r,r*r(qZrHrFr0r.r4r2r,r*r4qRqLqJqHqFr4r2qPqNqTqRqLqJqTqRqLqJqHqFr4r2qPqNqTqRqLqJqTqZqTqRqPqNr<r:qXqVr(qZqTqR
+r(qZqTqRqPqNr<r:qXqVr(qZqTqRr(r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6
+r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8rB4r0r:4r,r64r4r>4
+r8rB4r0r:4r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8rB4r0r:4r,r64rLrV4r4r>
+4r8rB4r0r:4r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4dB)Gb8b6b4b2b@b>bXbVbPbNbHbFc0c.b8b6b4b2b@b>bPbNbXbVb8b6b4b2b@b>bXbVbPbNb4
+b2c8c6b<b:c4c2b4b2b@b>c(bZbDbBbDbBc8c6b<b:c(bZc4c2bDbBb@b>b<b:c(bZc0c.b@b>b@b>c0c.b4b2c0c.bDbBb4b2c0c.bDbBc8c6b<b:bTbRb4
+b2c0c.bDbBb4b2b@b>c0c.bDbBc0c.bDbBb@b>b@b>bPbNb4b2c(bZbDbBd8d6bDbBbDbBbPDc6c(8c6bDbBbDbBc4c2c4,c6b4b2b8b6bH:b2d,d*d4d2d,
+d*d4d2d,d*d4d2d,d*d4d2dPdNdPdNbDbBc(bZc0c.bPDc6bX<c6c(bZc(8c6c8c6dLdJc(bZdDdBe,e*c0Vb2c(bZdDdBe,e*c0c.dTdRc8Zb6c8b*b2dTd
+Re(dZc0Nb:c(bZc8c6c(bZdDdBbPbNc0c.dXdVb4b2dDdBe,e*dDdBdDb2c6e,e*dTdRb4b2c(bZdDdBc(bZdDdBe,e*dTdRbXJb2bX.bNc8Zb6c8b*b2b4b
+2c(bZc(bZdDdBdDb2c6e,e*c(bZdDdBb4PbZbD@bZdDbBbZc(bZdDdBe,e*dTdRb8b6b4b2bPbNc(bZdDdBc(bZbPbNc(bZb@b>dDdBe,e*dDdBd(cZb@2b2
+b@.b6b@bDcZb@@bVdDc*b>b<.b2b<*b6b<bHcZb<DbVdDc.b:dDdBd(cZbXbVb@2b2b@.b6b@bDcZb@@bVdDc*b>dDdBd(cZb@2b2b@.b6b@bDcZb@@bVdDc
+*b>d8c*b2d8bZb6d86cZd8b:bVd84dBb8b6dDdBd(cZbXbV(bHtD.*0,.0.*0,.0.*0,.0.*0,.uZc(8 c<)2c2)2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)2,*)+c4c2)1,
+*(,*)0c442)*,*42,*(,*)20.).,*),,*)@,*(,*)+,*0+*)0,(*)4,*)b*,*)1,*)Vc2c8*(0)**(,+*)+,*(c2(f(eZ(eLeJ(eTeR(dPdN(eHeF(e4e2(e
+XeV(e8e6(ePeN(e,e*(d@d>(d,d*(d0d.(d8d6(c4c2(dLdJ(dDdB(d4d2(d<d:(cPcN(dXdV(d(cZ(c<c:(cLcJ(e0e.(eDeB(dTdR(dHdF(cTcR(e@e>(c
+8c6(e(dZ(cHcF(e<e:(cDcB(c@2)+,)**).,*).,*)9,*,(*)/c2f,f*,*cXcVcTcRcPcNcLcJcHcFcDcBc@c>(42(0.(f0f.c8c6XV0.cPcNcLcJcHcFcDc
+Bc@c>c<c:c8c6c4c2(f4f2(TR(PN(LJ(HF(DB(@>(<:(86(42(f0f.(f,f*(,*(cXcV(cTcRc4c2c4c2c8c6c4c2)*c8c6TRf,f*cTcRcPcNcLcJcHcFcDcB
+c@c>c<c:(b<b:(b8b6(b4b2(f<f:(b0b.(f8f6(b,b*(b(Z(XV(f4f2(PN(LJ(HF(DB(@>(<:(86(42(0.(f0f.(,*(cXcV)b6,(c0)Rc2(c<c:(cTcR(cPc
+N(cHcF(c8c6(cDcB(c4c2(cLcJ(c@2)Uc2)Sc4)3c2)3c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2
+)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4
+c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4
+c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2
+c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2
+c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2(c4c2(c4c2(c4c2(c4c2(c4c2);c
+4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)j=c4)3c2)6 4)2.)20.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)*0.0
+.)*0.)*0.0.)*0.)*0.)*0.0.0.)*0.)*0.)*0.)oL0)S.)S0)3.)30.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.
+0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)4
+0.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.0.)60.0.0.0.0.0.0.)60.0.0.0.0.0.)40.
+0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.(0.(0.(0.(0.(0.);0.0.0.0.0.0.0.)60.(0.(0.(0.(0.(0.(0.)F,)?*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*(,*(,*,*,
+*,*(,*,*,*(,*,*,*,*,*,*,*,*,*,*,*,*,*,*(,*(,*,*(,*,*,*,*,*,*(,*,*,*,*,*,*(,*(,*,*,*(,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*,*,*,
+*,*,*,*,*(,*(,*(,*(,*,*,*,*,*(,*,*,*,*(,*(,*(,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,*,*,*(,*
+(,*(,*(,*(,*,*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,*,*,*,(*0)3.)3,*( -fr/cle,ckxLcfyZb|a0ce:c<bx~ZlVb*gPch8b}@h~<jw8bby4|Lbx
+nBbxlPbym.mfTqoHbbnZyo@va2nhD0ox0i2bblTbkmVexZkoNotPsfF~nPlw,ik,|mFty(fc4jm0cLrm2bouF~tHft8c4{b4bz{VcbXcaPfu,uj,bbv.qf<l
+t8}}Hb~e*gmDb~,ga0bbh(ut@bvz:ei@lt@bciPbal:bc0~sH}lNqr@hp8hePfgNbvzFj{*gt0elXj{TdnDls>bcu,glHbmyJbguDb0m}JknTyq<vqFfe(kt
+8,}kJscHmk@bam>bd~<fe6fj8bhdJzyZb{qHcag:zNei8cgHbvo,cuDbnyZyjPqu@}l*szVfr<ir<ty<x~.v|Ljz<bpx.b}4ksLd,bdeTf{XbyLfq4c{8{iV
+wm,cby6hrXij@eHbe4neXxt@bzh*suXo@bdyLzz6ku2pbZb|u,bzx6,gk0bh<nv0dwDqa@jy<biq2lfXbp<bb0edLgnXnHgf<gs>kb8,kaZyv4hiFhj@bk<|
+TbwyJ}j4ey@kxTbvaVd8bkz8bjf:fh8js>bDem(fn(po*he484bj,fyHbtrHdsZbxt:ek8duLlt@trT}wBbll@fm0exLcksJcqTccBmsPimVmk<efXklTwtN
+c}8bds0bdn6ju<lx(}b*htTetHuz4bn0crLgbXjwL8ez6nhTdBccg.{hPns:juJbx8ic@}l0qw.fiDjn@cu8fsPc|<bcLiePcn0b}gJcbv8bw~.blsHfBekL
+bzq*gwLqeTws6bew,u0lx<mcPynRylLpv2po:{}Tbyb*udDenFtp6bfy8xd2p<qhX,bdkBuuHgXea.o}TftHbt0y(wmJtDbb~0bho.dw@bgq8bgq:cd0lsLg
+q0cq0hw(}gZbnvLbqjFcj0moDnd@st0bn{RbjBbjHbn{(~t>beg,stRbkTqw:woPfcHbykReo4ijPbhXi~Dcl<z~4sw.e~Hnt4jl6rqHfj*b||Rq0dk6qj8j
+t*b|(fuPcj4xpPthJpy,kr.n}<sdLebTgl:xzNqw0h|4btu2fr8epHekLeePbbc4boaNcP}h<}fNbts@wd.c,sbZhlXn}8vxHbep*rb<bq|>us8bar<box6k
+eTtiLjkTcfPmx*x|HpfJhwHhh4b{iVXc~Jj{(bezTybJwg<fcZjc:bkw@wwRdf@f,koPi{<bcg.|zZbwfTotVbgy6eb@btqLcdj6cg~Pb|gFuyPxz:,cc4bg
+tHbfr.bxkH4nwFon4c|0{sV{v(n{VgeNbg{.4bvoLb}{Nnk<bLbgn@be8ef,ms>cl,bqPbmiRbuy,ieLeeFdf@bpj*bpr4rw2sl(cet>sr,jiPpl*bqfXb{z
+6rgLnfXmnJgpJcu8ej,nu4bcr<uv>urPcew.bza8lt0b~zBudTw~Ddr0bsuBll@klDpd@b{Fnz0beHb|kVb<obDprXtkXbsx>c0uoDjw8zw0bz{*dXnx8gu4
+g}HcwDx|@i(bkmVum(|(j~@b|<skJud,br0ksDdbPjx>de,bnc2x}Pw|4cl2bz{:q4doHq|T}e0bcf6ixD~gLe2biqByp0bgtNyg,js4ubVpm*,fz:ql0egP
+eu,l|DsiXbie.mpLy~LbzrBbgd(|zJdiX~cTo6uhDb~iZku0vg,|kBbez@if>zkBe,bis(om2Hjy<vfP|j.vbTePbsvVyu<|rTfb2e~Lbmh*gv6j{.xq(bbz
+<bejBf<basDea:tbHzVhp.hjHvn*yd,b~rFgu*ve@qfVmjDulBd~0en0qoPhuPl~Xba{Vhc0pxLbga.bhhHbl(fa,bjhVbdc(s}Xsw*ejHkn<bku>bu<kiXb
+gcPcajRgpHgh<bip8fiHbwjNegPfxHLgiLlvL,mr(bklVqm0dl4gu@bv<mo<p{Dbgw>f},cg(flHblHkk8iuHbteZd|<fvPcu,yjPbTorL0bxf.giD,brL8l
+gHhhXcv@bx,nf0b}0b4hTbr}Jia4ne<dDb}4ei<,bk4jeTcz,e@bxTbq0eo8dwPcm<dh8bvb*s0pv8brPe}<cuX,chLgh8kiHhi,bvs2ooDdmDleLim4ol(~
+Xb|y.ca0dnHzm@c4cl4ga0dw@fu<jt4brgFit8qiTkz0ktLb|aVxmTzj(crPep4wyNi~(Dme0g(diHlcR,kg4ll.gk8ijPbLzTnl2,uwBcz<urBnc8kn(faT
+rcFxXco(giHcjThz0rzZzy8cx4hr(kjNfzHek(,|r*oaTbha2vf,beaVbt{Xbie.uoPblTnaXkpR}bPuiNbnyFj{HzHcg@ip0,t{LmzDbxy.hmDttPbanZhr
+8lo<ba~TbgqN{~Hpn0ef,euNpb2ds4lnD-*040dh:ym6blt,btjRp,bmn8bh@x<bjoZvwXrlJbdb4bzzBfdToe<bgs0btLbmmNgl<ou,knBcpDya,dyX,ccc
+6cb}Pbfx.tsPe{DwzJoqPjuTgc0wnFw~TdkD-*0bn<eyZfaLpwNbkmJbeiTgq,b}@btVizHbf{Rwq.rjTbtePbVbvnBbdn@sc0HcePvqFwcDbghNbbeZ@bm~
+4cvPbed2bgi4epHvqFg0tzJleXbb{4zvBef0ywJdlDhz8un2r{8cz0e},ojLssNje4vj8oH,ggHb}e.{aTdT4ug,fd(~vVisDebBbed0uo>sw8dgTbpsRglP
+tpTvzXbrfBbri8blmJtvLvoXi@h>j0bldBwt2ciF@y~Lwv*fZpn,blp8b~sZb|qDek@bqtFcdPucLijPznBc0bjHhmTbfsX~wBdg4kvX{oFov8s(vdTyPdl0
+bs(e4bt2btq.nt.bb,ms0f|Fge8mlVuo<lv4e{@bgzJh,jiXhn4bdt@oz<eiF}p2vc2eg@ipTik(cq6}mNHcd(~eHbk@onHis0fvHx}Zbr(ed0eaLxh*ja(w
+v<b{{2ku<gdPH}uDrd@cgXlk2kj0ca@chkRh4bacDmv0vv@bwbBrvPbwDm~0boo>cpDbkb0nz4b|fBri@itTgkXew,naLiq8Lbch6rfTbbHfnDbqjBwxDt{<
+vy@bwrFciXm}(|pLbXgaXcd4ce|R|s8w,it8fjLv<ch8rw,dXj}ZeeT|Dex(j@om2cu8bqzNjy<ud<cz8us8etLdv<bhxNbfl04bl|J{{<oj2ygLgb6p{.s4
+}{6if,ez0qq,mwHezNbod>bsXbkx@benBbt0bne8ccDbiqRbilDgm:pu@lsJbyDbyd2bqbDbox6mjPlw6boqHr~4xLcjp2ni8miZd~Htz4tp6j|8cg4hm0,c
+~*bhaHby~Feb<4hu0cjT}j@lp4btx6zb(zw8bovBbdm<hz@coPhb(zgJziPza*bazTcdy*mi,cPrrXc4ukLbugNfhV~nXofFeiHbcsT:dl:ihRrdFbdhXb{z
+Jef4ed8bi,dkXdq<rf8t|TnyFn~PbrlZbiq0yaNza0fqFbhjZ0,b~|0bg@cbd:bp(vb,zeZitPbydLbenNbfs,blaBx}(bc~Rjd0itVbdcLbdcNbd|48bel*
+fj(qv,vqFhHvn@bs0bamXb,blbNli0vo2qo6z}Xtt@rwZco4up4bwqBdHd@zbHtxDwv(cgz:bns0bng*kw(o{<d{TpwTsu>qx<elPtl@u}2xwRbgy<gvRbfo
+ReDvjLtj6,ot:gj(paLts(x|V|rHfwBemHk{8pf.s<~{6o,btgHwfZojPgy>tqPch~60bq>dhPla(ceLiw,tw,{pZnxPbbpNcuDbej4bl8go@bcv>b~TldXl
+{8hzHhxVbLig(biz2baxTwvRxe<{{NxVosPmeTseZn{Be~,jo(jk*bb8zyD|k<kk.bvaBmp4eg8wk,bhT|dFqc:epPl~HcTbqrPfu.}@o}BlyF{t@eyL|oN~
+v>oc8yeXPbdlVf~DmxTbbt<bjw>~a(bk}Nzf,mmR{j0fe,fqPNbvxJqlXnu2kxZbvi@bmy.dpP|n,lu@gy2}aVblh<b>|v2~vNut(bca(qwVbaz.d{FcicLy
+hNcrTbtLbm(rw>p|Hbm|2btuTfl:~aBegRgHbda8tNigHrDbp|RbhqHbbxZjjNbm|HbmaRlqXex8j|H|x(bfj*mi,bjx>~jDr|@dd,hb0b|h.ij,dnTob4,n
+r@nl6ijXv@mdFbcx<cz,bch.vjLbro.bg<bqjLiaTbu~2bvHeiPpv,em*r~,<nn4flHpxJie4ht0ea(ceuJtw(udFt}(gkHw}JbtlLbq{B|hH,{i0ceXor>b
+noNjg@f|TjbPvc>g|XbecPe~@iz4epHbf~>jrDbg|*bjm4lcTdq,dy<bf(byt2vx@ys0biq2lu6bc}0rmZb~NbrnDbrmB{cLuo<z0cdlRtn@sx2im,q{4eoL
+ph4pcDbk}6cb<jp,sqTjh(dFbtPgb,d*cw0cjqJ0b|,ble@b}XzbPb~g:jtRlr@bj@sg4nu8noBli<bh|>b{4cc0wa@md(pfPb|l.ep@cay0heFhqXcdvRdb
+,m}LerBhsNlnProZcm@jp8lk@bek0botJsf<bbuJcfcXca|Vj}DnzHcx<lq*mt8tf(k{(ntRbcqVc}.yLjkPbek@g{NwmNzfLeb0byz.{rXkc*hj6,icLbgt
+XmgXbmkNve*q|(eq0kjXehTn{Dnr4q{Zbsh>ycDf~,fpNj4bj{Xb{sNmmVb8bmq8ilDtd<cj|:bzePbyr2beqPbajNbktPkbVm},bb}VpnFrgHhe2cy(g~Vb
+ti0|s6od4ziBsdD|q<bs|:ecXjf(hf:q~Jbbs4fg.m}6bkk,bjwNof,zzZbfb(f|2rh0bt4mn*lePblpNbdl8~yZkwXba}(feXe~Fk~>bex*bfc(b4px<bmn
+V~@bx@~r@ba,dd,bkaBcj0bkl<~d*r}(bje6pcLkp8}s<mzVde8ey6vq(bsr:bsf,ofRsw2d<||Np<|uDsyDes8frBd{Lia:qx>bgyLpv.,bbu:brl8,ch~2
+er8bqpH~hN{~(ciLik(bfy2efFiq8hz:d}TftPfm0bf{Vbrj0vxB|m(bwnVoh@cj<teLzbHboa6,wwTr|NlwPtdDji<bj~*opDeaXel*lzHkv@PcPei<cfc2
+q{8en@qjBmgLel@baxPfh8b|o:hs<b|Xbm@be8n|,ub@bqbBhv@j|0cw@lp4l}Pz~JoaLehLca(fz<pgHbvhVhvTguHdXpbPbk4ceDjnXbmlRLtdPy}8s|Ny
+wPbm@bne:lt80ekNgDbnkLbiv>lz6btbXcer.nn<{Hblo<ir(bvw2vh4bao8}bVg~>zw>ep0ieZekHjb0~mTe|0tsXbfqVcdHdv<blLbebVbp}4bpvFd}Xim
+8pfThiHbepJ}yTre0c|:suXf4beiJbcp4dsXbvb*ey:bzj@bzt>lmXbjs8imJboxVbdx@}gVvbLhkTvhFydPfwTpx6pg0dcDcn6cp<iaD{d:bawBtmD|pDb~
+@ryRnpPblm.gz.h,bit4bmq>dh4cgl(cdb*bggL}p:|}Tfn4bx4db<~b6gHzx4f8in0ig2tm<bzxZjyRpf(bnXhrDzs4kaPbrg>nrFlqXnxPzjJbjc4,xjNj
+x4elD|wVve4jdD}jPccq2bb{8kn<kz(dxXdqDbqcNrpPjc0ohPb}0bm~*rxDja8nb2nk6bigTkeDd{@i,r,chhVkPmdDkz0q<tsDtoJfo<k|HcbHbip2mgLd
+yJbpTdPbdy,ht6ctPkhDgzNwa4b}l2,btw8begRw~Pji.h|,n4trJthNiXbsbLblcVbk{,blxRbb(puTfj@iqR<bakFosLnxBma4ir<gh6zcTv,e~(xzVkwP
+hsDzbFspLdj(biTlu4hlT<qyNn}8bw}*cac4bzpRdxPc}<dcDbbk0ryBbcgP}~2gmPpyXcv,e}>0bxq*,e|Tqs00uh.p,bdrXw~0wv2bbg,v|Z4mk4bchJv{
+6ix0itZbyk4dv2bfcBewLbamDqp4chiBb}yHql*blcRxa(ts(gs<f}@btm6bc~<d{Xcb@fqDegPdm8bbrJq{TbdtBznPuc@bfx.kf.koHyeDbtXfxHgvDbig
+Vbbn8nmLnj2bwv:smLorDnlBuvFu~PbB}a,wqRz|2vq(iuLedXbdvPc,ckfRinL~tXxi2cfDxqTmv@~g6ob0bhbRscLnx8zkFycDiyHhw0bqv*bah@zu0bjl
+6jbLtz,eiLds,gf(b~dBek<bqbHbgd2dm,ev@ub,zg<sg:qaBmuVy0zPglBe8{dPbivNbiy(ky8bmkF0ml0mv4bev6|zL~@bbp>boi(Tb<mb8bzf2uy@b~2s
+o@rcHll:~Dbj~*sq<wnBbxiL~y6zqZbbt8{}DbVek2ow4cfzFbanXetDThwZlz6lzXdpPek@yu6qvTxxVg|Dbrv8b~i.qv(r|8zb@b}o6l{<ly:cPb0m.p4m
+sXlf.ybHblt@cdb*gcJgiLbyg4bobF}pDbjg2lg@ec(vtHu~2bgw(ux>us8oHdtLbnw*bhLbe>{i@bimNb|LksHccXm8jb8haLkgTzzBbcw4bcjBbnp0dPbg
+X}fNvf<b{kZu{Log,fuLtpBrhPqz2do8deFtoDvz8bldVtr@k{0b<bq4hr@bn8cheZbpd@ba{6tlPtc4eiVhaXby:bij:bxvDn~*braN,hTfxLk|(oyTcw@m
+e8bwDqwFnmXbp8of,bvmRrr8fn<rl>ru*cdn4jmBbz|V}oTvb@bw|6bxiDnh.yjPd@qiBur<sjVul6yf2ob@pk,ix<d,naNtgXepLbkoFqy@xu4ufJz{Hgu,
+}uFqk,h~TLbyaRrx<tn0up,bbqBt{(mlD,bokJxy:zg<fuPcrTbcr<bpuNddLxqJfPcg<8ko<bceLx}NynHfm6h~Xfk<ex6euTbuiFdfTDbim<bas>gr0yi@
+bat2lDgzXhaHrnXteZpu<d{Pe0snLbpdJct4d(gk(cqT8je,b{@8iaNecHd~(ghLkk,r~Nsn4ff(f4cfk>rBovTey2ba8dy4D},ld8fm8p}6lp@dLe8yr4bv
+4,batRymHbnkRyc8emNf}Xn}RbgvTbud:yeTrg0md4b.qhRln(r}D8d<bzaRkgLxqV~~0mzHbd}2xwDnq@e~(ck,bsdBjzPbiz0c{LydRfoHcjTnt,opDomZ
+,ioLbiqBgrZbkpLbjHfeJbgjFbgn@fkDbha*lcVljHnw<ePni.e~4jo8eXbf.icRr~RklFbaDbi|0bdnFej4dp4cnHenLii<ib>nh(ffHsv0bctNerPwkLuj
+FbdvJoh0sqXbccNbisLrXcfXbcP4bifZPjz8le@tx4viReePovXki6gkXbcPbt8bt<Jqg.j~XmtHm{@tg2bonRb|f@bgdFngHuu(|e.kpPf~HbdxNju.qmLo
+mZlxLdqNgqFbfhHvsJn~(y{@uwRrr:bgq<cy@jv6bf}:8vdPbjHu<ljPjHwbP,nuVlvNbkwBb,bcPem(i{X}pH8}fFbi~Hbhe:crHbhe<mo*mw0oFm(kzDcf
+oZfLbh|Tcu4hh>bcoJmhDbcmDbofVmf(bllTdpZb@D8bvu:egLfx(ktHdhXnsTdkHmwB~y>q(~j@fnTsk(~vNlpPnfXfcDfzDpe6pg<bc}JtxDkiHeqBfg4c
+nHhhX0bxq6ie2ip:zfTjjH|fZbrn8vdFzpBbds0bhf.b,{l0ovFie8bciHbzf*bjJbzlLbyz*go,em(bh<tyTh{,p|Dir4bwdRbj(pPgq<de@g}8wjXbkwJb
+ms,bsaVfnD|nTiaLbqDfr<b}6caHxy:si6jlRqi4ux,{v,bvl*}iTytHbagJpzP{z*beb,lpVsxHhfNeg<cg~6jfPfaNnf<nf*bat4~PhnT,olPol.mo(btv
+Zd~Doz<i~T~xVbfcPlu8hb0fy0cbnNbt(pf@f|HibPbdPq{HllNdzXbmy.cm4oc@opHbcXk}HgqHqw*hbPwqJbggXbx{:sn4,jk<blt4zg>zj4bt{>tgJmk<
+mpXj4e}(vl0bas>lv4|u*,iq0bnTk~0tz(ck(bm~:im(le4suXe~0cm4niVoeHbuj:ep@b}t8bbTb~vZhxTcaXdLlv,jb4j}(sl<cwXbeeB|hZbfg0mj,ii(
+ciLburBrpHssLiwHum2fqR{rJvmLelXsq,lk.fp,esPk}Dbng.pdZbuoXbd~>beh0qu8bur>jn4enF~dP|}NwnNeiPdt8yyT}d>bijLx}Fym<bgo>f}0q}Py
+g8bopJbt|0ber2io8bef6bddTmk<hcHbqfZpj8is8ch(ca(c|8iw4niHb}s.chs(cf~Nkf8glLef0trHno4ijT:bs{BgqVr(buaDbtvNftLtgHb8sv.bnv@b
+tmB,kpLlz2buy4bxr>eiHgfXbgk@seJbecNbw*of4taDl{4x{Vmb4wo<tkZbj(d{8bggVbbd8hk<fb8{j6{jDuc:m|,myDxf.jrTbfzZi|Lv.ma,lb6e4gu(
+bho<bpe:Hbpc0bwpJ|aLjv,{~*c,lv@fnLth(bq|VdzLtoTcp0gcPbcHfrPgg8ed<bel:rt@v}Nbko8byk2byyTej,bxu.ej(wuPbeHyeLbgw*bgt<bfj:yw
+.gTid,frDbfzXborRcaXbez(tk4bx~6bqr<siZiuZbc}Lx}.xj4dgXbtdFqyTjcLftLlfXbvi6n|HhbDts(x|:qo8muHlqPbfk2bhrLbcXb~|Jd~PbcrPem4
+<qj0boa:dvLqd0bcv2blk,fs,by0k{Hf}Zt~Flb4rzPcfa:dc4bovTfj@ej@b{w.coTgePpDdd(d0}kLybZi{(fk8r}J}p(fc8o4ea<mt6wuXbjPb~~RgxDf
+|8bg(kjLqpRgmHug:l}<fo2b|4bri0,bziVebHqo@hdPct,daDcc<bu<hsTgpHftLbspVmnHep@ic0gtDfgDbo}Jbfg<hd0m{PbxHburFcDke@rx<k~Pb|(h
+}Dbk}RquLiq@h~Hbgt*bj{Xcs<fvZbnkFneLbp*qdJcsLieTozLeiJb<kxLbabTis2bmp6bvc4,~x*vhF,gjXo}Dbgg0ch{Bgl@ucHtdVvhPltBdc<bcl,sv
+Jkx8q,hv@or4cc|B{f4bciZbcj4}t8byiNgg0gaRjj(ox<|iPbte>fz8k|4rr6w~Hha6ycLnk0byd>f@pc,c,epDbet8}tBfn<{i8cczNbtLuyLwlJbpp(bp
+wJgf(fgXfLbelXqw6vtLrq:bb{HbnfJknP{}8es4q4||FbarDcy2bl4bvu*fn2cq<np*ed0bxz,umZnr@~(bewBbkqDxTb(t6ueZiw0l~<dh8ej4ogZsoBeh
+8vkDlt:m{0baq2ysHeaNfgZldLbtfFem@dfHck4cuTux4cuDlaRcfXif0{h6bga,bq|*ccDfl(cn@cm@pb@huTccHbwDheTcs<gpPb{p>sh(caLfp<bDrxJx
+u@m{0br0fs2ehXqbVtkHctTmgTbqu6mo(bedTbedNib>ub:~tLbfe2sTeg8io8snHbz4biXxwHph*flLjj,p8eo(bxxZbynH2goHb|lVb|m0blxZts4mz,i~
+Jbg{Fbts@}uByx>bkv8mw<b}s:bkxDya>vs8h~6xv,xrJhb@f|,ke4jLxdV|hLcd}Z4b~lPcVb~j:c{,clPgyTjlPyjHzm2fdDx{Bcg{<capZb|PcpLXohPm
+bThuHbbu6kwTxyDrv4dd4cw*bmLe@wc>bilVcdDf~,wv0in8e|<bs}Ry6bwBgpHb{Dcs4dh<chDegXek,ruPnaPbx~2n}4|bTbkd>bci8nrZeuTnz(dg@bmf
+ZcdmLcyZb|uZtXbwe@bzfZ<bo}LxvVpx,bjl.cbr<bop6ei,bhj@dd0b{jNbnh(jyDbiz*bdw4eb4bbg.tw<kzThx,byHboi:c|LszXn|XyiN|q8w~N}j0bz
+Jbo{*blx0xfZ}eX<*ccc*beZb}e<by~J}u(xaTdk@bgn*f|HepJ{f8zz6egJhyDh,uaTbw@da>r}V}hXb{x6bdHgr4rz4el>zXfoXjLbz0b|Xbbg(eeTqqNe
+D}Li~8cwTfgFcjHe@gpXqpVoz>bapJfi@syDwcLtaRqe4c|Do|.ga,bgfJmd,wi4beiJen@bck<iqZkr*bf~8cx6ks*yrZbfa(j|BbXg~NbllFbtHgtT}p0m
+h4ji0yjJkw*fdNlwBbdqTff@ye:gy(cvXmc8h}Nxx<st>qmVooXumTbkcFbfx@pwBbcjNk(i@ejTvi<ctLbb}DhwFdbLcbRbul2izZ4<izTzrHvw6bqx8cLz
+x6e{X~x>faL*l~@tr8bbk2l~Hyq8caVjqHhk:bso>ky@d|8~u0bkxF,knLmq(yv:mc,ezHhd0f|,yd(ff>XkiLbbd>ud@w@by~Vgn@gqHmc,dh<fyTbc0vb4
+bz0e|4gqNbq<bfx*bkwX|h.uyT~iJcaXzlLbqpR,dvFfP||<~{:etXejDfsTbs,PftLzn0bn{.cdTbueDbzuZqdPDnp:|vTy~DbtsNgeJbwm@lyLgkFbjs2,
+pzVci0,j|L,jtBbdx<s~2bb~,bd8,oqBbky6bzmPbs|:cf8f|Fb(b}rP<cwXbxdBkhDiHoa>bhb8~gBbjh44bDjmXb{cZej8dsHh|Rcai@b|,cbj>DnT,bz,
+wfHsd(brcRci<btt8bzq:io(cnL,ojXtx,oiRtzTrmRu4xr8~,jc,trZmsRp|ThdXegPi0cy0czZeu<,po*oq4bqg2ok0|xLb|b:b}}Lc~Hceg.hnHff4bxv
+@b}y*bt{(b{y2mgT}mXqg,b{wNbaz,ueHbuxJbPclPb{8cpDidBlm@ur(mxHqaXcdcNct@dtThrDuoDqz0dcHbwPbttJ@el8di4g0ldHtuTg|0cm8bc(4brD
+boyVeq4bDnsHmg4h|Pbue.brf<k{(gu0ce<vjJjt(gnTi(v(b}a*mkLbck0bkTiv(dk,ey2htLbm~Vbjj4|fRmr*bnl8bjHpo.qzDjgJjmPclBpqRdZbnmVg
+l0bbx@rlJrt6gmTbotPcaw2bkuDbkt.blZbm0b~l4btx*ob,tz8yb.v~Lbih6boz@sb0}m.dfPmxTlaHe~*ef0v@bl@l|6bwaZg{@-*bbzLnr<bat*bio4bm
+wBdhXgv0|l@}{NbehXxPrn6jjPcnNbyqBnyH4k|Vca4bsz4d2dxBdz,bw>gzPbfq.brcLcgc:viDin@0t~>bn~Hb}hNsDiu@bvBssHhi(i|@dnPpo0bjnFqy
+0bg{*bg~Pdr6hhXsxLsx*s}>ylXbrb*y~(j}Lx}LbbdNdcHk,beeLstJsu@bxf.bvLsm8~nJcw4d|Xc~Tc|8dsD0v~DbaDfcXikXhz4yoJyr0dp(ce}N-*wq
+,voJrhTkXoeHefHss0nrNpxFpy,ghNqi>eoXct<lwLbc|Jo}TgXgkPcp4mc8diPf}Jjd8ih:mxL{}Zc4idPlq<miHc,kv*tg,cet:mnTqmVb{f,bwP|uBvu:
+qm(lTbir<sx:ig@ux6sq8efHbqbVmnDmk(edDpf0cd0inP,bgzBre2}w<bfhVp|Tbho<bua:siLtz4ybNjc(}hXbccNwa@j|0bg8im0goBbwo*hu@{uDbf{6
+b~dXb6yHchb*bvjHlgZuq>b0mr@caLbdjFsnXuu4elDgz(on(cuLbtqBbfoLbq}6ccuHcboNbxu@bqXb}t*ecL,q}<os<fbP~oRdr4kr(bbvLmf*jjVhyHnl
+8e|@cuNkHo4c(bh:uxVq|6ro0fb4rH}vRwuHbjw6bstLbnt2gqDeeXctDu(t{,euLe|,neVbeqNbkvHbbyNhu(eo@fc4mw8xlRxo(kjHbwuJb|TbcH~fD}kL
+bui6be{@bcu2bke8ug2{l(bqfVgzPniXbga0blvFeiZbnh0gsZcb8b~v*bx<ijX|q4ex<zj*fg8ub6bdcXlz,bru:bia4cg4bkjNuaL~iPd}Dch(tXdx0bll
+BbnxDfHb|rJbyLcrXnyXes:l@ho(ov4~BgdX,{p>hXgzDrv8saHc}2bxuNfbDovHtm0tg(bneBgi4Dxv,qn0|k>|j,qkJcwXek0ejLerD~v.~}Tcjl*no(fd
+>ga0wm,bfsZog8yf4bibFojTs},{h6bfpHei:|i,bi}VbjjDch~Ncku@ckb2ckT8gi8qp<<wxVsq0kfRwfHbi(bcD}j(bwa>,kpNupDhdLcw8trZsy<pqPmy
+Hbgy>h{HslXpfNcp4begNbhcDssXbqPbfrBbhuDh}JgvDf,cq:bqsZrm,tuDok0mtJmv<bsLfj4cg|Vf~Di~<itHbarTbs{Ztd@bh}Xbqr2jeDnmPd|Tgz8v
+Zbpr6breLbtyNga4ye,bbvRzv@cj<d@mj,mp@nx<DcD{l*mo,dcVbuw2haDoy<si0kf0inFbho6em,bdcD8ro>bhr8fx4b~j>ifRb{uTbwnJei0f0wiLl}T}
+p>gq8of,kd4ekLbktBbv<bewT{dZuwTof0ov<bf{Rd{4rm(dsPtuZch,qt,bq}2bmy<bea2yz,xuHbmL~j2~jLPbw~6qtFnd@baPnoBcj<bae<bch2b|HjDh
+t,gkL}jHPbkk>gyPcs0r4cg@dw(lDeq,o{8Lez(<boo*gk<od4duHv(c|0cvXbn4Ddw4foLdn8luTfxHb|{NchTogPemXjq(kjHcqDbozBsfTen<ctTcwHgv
+DPca@TcbLcnXbd(ce0b},bhcRjdDso,bpDeiPjsZdaD~<d}Dea,hi<cpX8fi0d|8bpc6ovPbkHyh4btzJor,vjHq}Tb}Lpq2csP~8kr(bcy>q{Pqd8c{Ds{R
+rrLfLcd}.b4mgPp{Pbc{Znp(p(deLcoHss2b0bmp4nxDkq<cgwJb|d4<bks.bikHbdrNgwXfhHjpPqv>vsPe|:mb(bttZmjX4bo{0czH{~6bal,tPbkjFvl@
+bvg6itTbovL}c:bf~@b{tNcm(ba{Lxh<dv,b{rNdi0y{Pow8cfXtTfwZbsTlpDcagZbbLsXgpPbi}(brbNih@bd@dqHw{DjdDch4ci4x4ci8bbqRtd8cp<wu
+T~y>nqLb(dr8mz2gdPbv0b<ey<ld,byxZbbh(orLks4mrVfs,b8hsPqm.n|<cm@jqJmtPbur>nuFd4bv}8braVbraPbvvBbxcLbsmBug,udRbzf8cfsNbvjP
+fe<ekLbyh6b{8crPbdzPzq:bdwLu{>dxHd}Dlg4bnHmPDbjhZer(vqLblcFl{8hz2,b|xHbklFbhmLycRqa2irLts<lzTdkXbpfJgb@j8x|4tn6el.jj,m8s
+f6bapXlj<bhiJbz@kl(l~0bgd>sn@jz8j}4bpoVvn0q}4fb:ym@r{Zbjy2cw<ip40|o,lh2bklLb{s2,bzf@cgf>bd}<c{0m|4ej,bfa2cs<qrHbe6vtNmcD
+{tXbbcJesVuwH|z(nLb*bym>gpHfr0jc@gdHbjlFbm8xz@ob8lh4oaLbwnJjoHj~@jg>basDb(*ztJ{fJciaHch{Fk4bhr@c{Pbbu.jt,i~(c|XcjXgpTqn8
+bzmZbje8bepBj~PbkrDbgc.ig(woNbddLbc4rj,r4bskRmTouPfu*nsVvw@8jq4py.gmZ,rrXiiL8xr8bbzRbbzXvmFrjFej*mc(jf,vc*kPptH}0yr0bkx:
+bjjHfsXbbH{RcajBmoPza<iy2tfBxmPve*cn8,ouP,wq(srZggHx~RyeLbnhNTbg6bsx@fc@bplByyT@wqXusBbx>pgLhcXbmwFqgZgwTxqDobB{x,naZc|P
+}g>zjDze2bio(gsLsb@cfe6o{@d~*ne<krNhu<bnvTPbtfRbdxPpr8ifVbzl>d}>c~0nt,}hHpqHbq<bnnBco<bot8buv6}}Db~@cdHbt@lo@bzz6ca@tg4y
+cXbdbFetXvhLq|4,~zR}{TcuDjTcw(niNdq,kwTbnbZbjkTg{Bgv,cmXcaeVbjr,bix>gj>ex8bn}4brh6bes4xiPui.ub8sb*cNtaZbddHbtw.bj}Tbo}J,
+bpp,|rBbHpdFkp@toPgy.qw<dk4xyZgyXlo8nk<oq@|j:c0beHlnTlmBz~<lfJbwd2ci0en,fp4xp8cc4c{(x|Fs|,{eDbeNbc@bqfRm}Fmq<hqJbd(lrFb|
+X{Jpy8b|0uh.bjm<df(bcsVbqp<bqoNeiDbdnDg~<oxHcgrZej(ff,cs4bfpXeh<{aVzy6bco8~|HovBs{D@b{nVbaBmq,icR,emHj|Xyi8g|TcaoFbvk4lc
+VlcLhsBbaeRmgRc~Zy{0bda4ik*iw>q}DbbiZbbs(rlRjj@lo:l0xnDg<r|*bdrJtaHov4ybRkf(ljD0ek.ek,fx0e|Dbqh>n|8ba{Xbt8bqjVbzDbgl0bnf
+FgeX,bne0blwRed,eaPbdz4e}XfdXbjd>gpXvvPbcv>bcv0c}DbxrFei<cPeh8bm(pc8bHty0yaBbel4burRbg}Pz}L~v6hu4d0clTbw:em(ep@,q8bn@x8t
+w.b,}u6}z4pqVbnhPbl(u0cahBed>mmDir0{oHbk4jz:nbNbfo0capVbg~(fHokLca,b|e.d{,u|Hrm@ey<0bhl6epXbf}<m|LdwHbppZb|8bdx<lhD,cduB
+qt4loLbeq@bbgZd{LbmNhr0to2ge@kdHlw(io(bgk>gfTy<oq<bm|NmiPqr:caxDbzuJek(c,jz8im<if2ot,zfL}n.dyTwh4b|xRb|u@huDdVdh>bblF~pN
+bkrDv{Rbqu8boaJfd,beqPjpFbvfZbid0ny0eaDezHeg,cwBcdb*b~HbkZd(hz4ha2di4boy@bewVlw>mg,yoDbqBbr<ig0bpPbweRr~<q,bgBeg4f<rj,ba
+f:ejBkqHf4mvFbsu<bki:ih6bspDbty>vcDym,iu2xc,|k6f8riHkeXge<gdJgbLqfBqo4vwJsrPbcuJbu@fe8fDreHljVoyLfa4di0bm}Rzd:bya(|}ZklN
+e,cjLip4|k<bij>vo(u{*cm0jg,~l<bdxNliDhuHt~4gyBe{4bbuFbq(cn,c}(bgLbcq<{~Fsu,ha0bjDcg}R{m8|yB|},4,xwZcm4b|(quLttPx{VhgHctH
+mb,blz*bycPdc4kq0b{dZ8rgPq{6rq8ni<bnr.bzw@mfBz}NfpPj~*hcBb~4cbiDti*gfDxdZlp8pp,bsb:srDmaHbntZbfx0ce8mkDwHbleBmoLjw(zf4br
+eVij0bmu4fy0b{u.m|(,{g(rc2c|HjeLwpXdnPb|t.lyDbl{4{:bdc2bd}Tbmk:nl.kjHbeu8bmh:mtZdaXbsj@jp4byg:b|Pfv,ed@o|TvrHkw<bwzJxh(b
+c~.qoPgp4v}PcqHt4brw6bfcPj|HbacRqe>0q}Dbp8bcl4bccRcTqTis4hr<pfDgyVh|TbvaVq.0jhDgaPeq@q,ls,bx(chTpoVkdXq|<q{LeuZeu(c(cib*
+buk(bet6zxLi~Df{T}v>tr4tpJnuHga8kz.tx(laPkBhHboxVmvPd0cu:up(bscNj<cq,btyTbvyZcgDeiXbbaDpk,|Lbvh*zq8|oZh}Dn{@vb<ku(bpr:bf
+jPbmr2D<0<b(ge4bazDbaw*cvDlp,puTebTc}Jed4qp0bns*fz.la4ep(ph4slTbmhR}f4|lNq|0bc4h}XbmTfr,dm@fc8d|Red.m4nq4cfkRbyaHkk:bj|2
+d}2dHba(bup@bp}Jbw|Xck@ixJba{Jro0osBu~VbtzTe,b|{Ziz0b{i<bymNol0th.b}m@yPbTnNb}eVgb.ccx,b}dNbnkTjfXfqHbxgFbndDbhbVbsv,bkp
+2bps8mzVbwpBbwrLbylVcbXbipDbkr:bpsLbneRbuHcoLqtToa6id,bx@elXcvLct8uy:biTbu|Tbak.f{Xki,veZbbn,hmLdpVcdq*eo4bid4qb6un2blm4
+bknFbqsDnbXblb:nw.fhTipLbfsTbld6icVehFhvLcj<iu0et@pdDzx>i{8rdTmcDctX{xZtHbdcNbrdPoxPbj<bqkBi|0voD}nJjd4~oTc0bm|FcnDyaXgq
+4oi<c,bsLmlJjgPbdxFtxPutXcgnB|wTvmZbgt<lg<bgyZbnLnuJbdl8cmFgl0dwXo{Djw:pbFcbHwv4dfLbld6ue4bhTbkjBbla<cHwwBnj8kjDxr.ctBqi
+Vzc@wo4brk:y|PwiTbrdZyzPvg8bujRepPbxTtwHlnDkeLdkXbof>bsn(bw{Jpo@c<re,bb~>jz<g@k|4qwTwtVgg0yzVbcr0xlDbajBp|(fgD|zRb(hjHgk
+H0nr>nrPnkXnkBzyHdz@bflBbfkPdr4bizZxjPbrbBmgThe,sn>bp~<bpv*bnw(mu.bcr:bfy0bju2cyHbmT0egLqoTbbt<bpn:i~,s@jl,drHfm0pTuzLdi
+Tb~h*oaHco@mtP8lp0bkk>uzHl4ht,c{Di{<dXcj8voHbyt2ynXlyPly4blaNcp<cy(yd4bsPfc@cvPfm0bhi:bjgHt4f{.ykNdsXgr,rk0bag6y|,br,heH
+tc:rtLbemR{n4ju@cjt*gt0bqo@du>lz0bvd.sf,yvXbrzZxkHgvPgp*vbPdvTor4bbfBfcDbem*zq4syLwyF@biyL@gg*,grLgr>haX*cdhVvmPkp.qfH~l
+Dccc.nrTqmDvfLbg{*o}.fd(kaDlaXuy:bij(beoVfv<Xgv,hePcx0ma<yt<bpbZgH{pPsgTb<uiBmu4bwxNbl:ca*f,b4x}4|e(buv6bqm4wq*{y,bhyFi{
+0cl4gvDrl8frZinPbtoJbxeXdo:b{aJnt0e~Nbbl4bfuBgcDov0f~0jc0ur4buiRo}PfvPob8biaVb|(qs0mi,cc4fp@ct,wj.oh<cgDnDhgBeuHmvLpcPbl
+qRlp,bs8gu@,l{<cq8uc:bxDkqLzu*bbi<d|Ddx0hk2bpc2bdm4ox8hg4heNf{8bj0cegFoyDog.bps4b:jrPbmp.jg@Dbbk0cc(fd(fd.ix@cjc2beq4wa@
+bvxBhn(r{Xpq(m|:bkTea@~Pcw(xd0xc:raLexHcu0ccs6z~8{d.bww<bxdJdgPg~<lp0bay4bzmZgqXbps8nlTdDcR|<ch|Bd4dz4booTbnm6cnHhn,fg@y
+He|Ttx8ban:ny<|aDbwc.btPka8lc0vwXho4bts6eyTqm0beu8bsy>dm0hu<ua4ioHbp}Rkb@c}>qv@b{Dla,bfcV,lc@jo@xjBcwTbl4ikDit4edTjv@f|D
+yb*gy8csTzyRbk}PvqPbps2p{0bbDjf(x@qsPzbRhxHisXfsHmfNin8ew<dy<bkaJbhz4bdTbiXb,ciyVzs(bo~TbolRy{2eh4bk{8omRqo,u|Rbcg(hqTch
+i.fPnz0cx4-*oe:4bms<bcgNebLioDc4nyJdd0b{,dgHbiXglJv{Tbu,bm<baeNhcPpw4j|2qu*bfa@qt4eu(bwcN,ihDi~(tz8ycVgp4bijL}tFunXbxdZc
+cp8qb2ouTevJi(eo8bj,xz.,bkeRbao@}aNce4mtTnqP~tJbdu8mhXfp6m{,lwVbn{Vfk4bz~Pta*mb8,xXbbz>dz4mzBnDrq<le@b}8j|<gk.ho(fiLdj8c
+fgNzZfyTmo<cXltDtf,bkbBjxDmd:xk<wy:wz0sgLtXbsvVpf0e}0ndFmzXeuXyrXdLraD|vFc|8ijLbiiJm*mf4dr2|uDelLbiuRbek8beg6l{Lem*tbTff
+,blaJcdVdiTcPbjx<ybRgp4giFbnsPl(ktBbu}FjwPoyLg|2}xTn(me,bej2zy(bpm6odDex@o|Xx|>ypXLbfm.~xHvjTve>brTlc4ff4bfHbw|*diXvTq|H
+n}Ptp8~d.ve<gk0yXinD}|>buLomHeiPz,e{(bdy>i~PvaFuzDwiJft2et6besDbeqRca0fmZmhDipTeTcs4ns2gv8hd0|uPbvbB,goHdn(ciXiw8gy0biXf
+n:csTvmPzzZgdPkqRbn}HbsiFje0t~0tcPi4HbyoBbaq8clTeeT~a:m}Bh}@sgTbcu*bjPb~b8isXceu*cbTb~@ckXciLbe8li4tv4kj4ms4bqz2gt,cvXxx
+NtnTdo8}w0bag:cqDgw@Hf|(efXph>cpHbj4o{(neFkeTkfTey8cyLmy>iv8c|2fb8b{(l0biPbybJd,nz(sa.ji8,lj:bny0bjmNbiw@wnFmc@ld4}z.vq:
+bbzLsk*lm<el>chRns4zyTzxNfrZ4lrZbfbDbrbNkb<cgLd4in<yi,~}:ixTymDbnwVf0igPytTnm(fwLblnFcf4gw0hs4pd(bixBvxDpr@boh*mi,loDmtL
+nhXno,by|Zbrm<bdv2t{LtlLcfd>emHb0geZndD0bg8kxXty<k}X|u*tqXih@xk6piD,fLr~4sn.bdfFjqP,HbfZggDxfLbte2hsX,nwPyyJbvgH{a:ur*u|
+Loy,ekDr@gp,bhgFc,nzTy|@bjvJgc(pqXbp,bbqRjw4lkTn},tTbgXsu(b|pNkkT,gsXgn@yv4b{Djx<cbxVek0|r@nn,fa8bpfBea@e}Te8elLcqHerHtv
+Xbk}:dz8ehDi{XbhXdh8c0dg<bb4pj(,e~(laDbj}Zgi4cnLg|Diu0qu0b|~:}u@cnLebPhxDzvVr~X}HkdLbuxRb}gPbb4bu|ZbucDcd@jq:kwTbrn2dp0c
+@zw8bgdVfyLk|Tbe{0bjc>cn,waXlv:bbHba2{gTbqoJlj<ft8jtVbmq@b{xBtaDfeLbenPb{ZwyBopHnw,rz*bvcVi4ftDkx<iyHcs,b~2ljJbfoDbf0br}
+6bmRbjxPqwPb{l>dh8bxbPgk2bei.bqn<ceuJzgXli0Liu*}e6b{v<bl0c>ba|:s|RqzXi|>bhe@bswJdz.qm(rd8lm,o|(bnf2tbLq{(bih:el8cv<elXj~
+<j|(bh}.ti4ddDbbb<biqR}|Prk*cn@wzDbx}>vsPouDcaXc}4bwXbm~Rn~8jiDop,koZbl,zj(bz@h|DckyBbv{,bsuVb0bt0b~w8cej*c}8ehLn{<kl<l}
+8b|Xjv:bcl(bquZqfVei4gf:chLeaLca<z{(bj<zsXb{pFb|Ngo4,hd(br(jpHig0cy<ms4bunZcm(|d<ekDrlPbXm~LcgbRw~Tob4ub0bws6mfTerHfHjzX
+eo8dtTkcLctLbr0ooHcbx>pePeqDei8ew0tHnbTiy0cm@bnf:rs(c}0cl(u8lx0dqPbd{Ftg(miDgzHjg2kjLfj8pq2hmLej4baw*vm8hs4fx,bhX|uFfyLm
+o,jtRjw(jjP|uF{uDsbFbuy*,ed4d{FecDhd,cu(lTkw8o|(bgiVrcTm~,bd~2t(b{pHbxg:jLe{(fsXp{XdkLehPb~Pbcq*ke8pkLr}8bty6co,jt,pp4ye
+Dbgs6fr(nHb~Pcg4f,bfa<bycZcc@fxTgy@yh(hqXbvPbdgBua<bh8ox4bqkBpbXk4fvTfhPijTg4ho(nz@bpkJePzt4gxXij>da,en0epDov:fn*qv0ebXc
+d@giXd(nl.gu(0b~n>kdXndBjfDvu@eyVwt(bba6{j<z~:bsz0bxfVdh@eh6b{zLcu2br}*gLszXlzXq|Lbwk:b{iT,s}VcLbve*bj{PbdeFby4fsLcj0}kL
+qj(b}r*hqTfn*cgXep@h}<gbHeToh0fi,c<e@fv0feXbxpJbhh<sXkd<mXbueFjoP0dq0}Xen0cfPer8kfXelLbdi:hq4~e8cb4oDbovJbbfXhkXga8dm@lp
+(eq,bp|Fg}4<jpPqDTor@cxPhk(eu4bqmRrcHowDow0ceuF|Hri(rc0j}(sqDb~qRrc(eoDnvPoPfm,dn(|mJborHbvDb{i.cv(roLdy,kh(rw4bk@biuRnp
+TgfPtn8tlBoj8fb@Lh(cb6cclJdn>ix,id2idTil0qk2qkXiqTtzDlc,bfgRdr,bc8fqDyaBdiTpkDhf0lk>qp8em0hg0bsoZ~m0prXid@yiVnt8ot,bwr:b
+wvXbi,ubRnl0e0gnPjhTccfZhr,cfXbkm4lq.ls(bwc.jx4ba},~lBbmn0bmmRbceXbqHng0ov6gb@jp0ff6ejDb8etXd0bfn>vf.ty<mb0ya*bejPe|8b|m
+Jil@ev,fd@c|8bbl0ewLbfyVfLkv4kaFxiBcex@bny.lkNdg(jt,u{Zbfu(|oLbsq:ht2chXcf<geNrk,bgp<b}n*n~0o{Hl}8btLbfxN,g{Jbca4{u6hxDp
+mPhs@hs(e,hdP{q.dk,hLk~4fdLonHbmyVejLDgxXcu8daL~Pfs8fh<gqXs~*elDpr>gk4ltHgdPcHtrP|-*bjf.jp4cj8dqHr{<btDj0el0bk~Fbeu(er4b
+mx>lx@ov0rhPbkbRbcbPbgo2w4boaTfvVep0cawNblmDms8ci(b{h:kk@ecXufVum,ye(boj6qf4d0uyPbfwJo4szLd,ewT|~(bq}BkaL4eo(ek0idTbcXon
+Tbl(hsPbpj*gjDlrTgv8bXccDmaDbiwZcq04toLbef2bkx(x~Ve|Tyd,da(0b{Hcq(t|*beHc}DcnXk}0nm,bd8b{@bkwRviLkv@b|cVcfzX~qNno4cf.shX
+bh(ckc2but,bhf:bupLcbj*wy8enLpm8icHbwu6j@btLsqTesPfj4nfLblt.lj(meDxtLckDfv@brmBizTcy(cnPb}8rd,pLca0if8|6e{4}@b|z*u}8ewDt
+t0bn{Z,e}Ltr@ldHbc8mk0bsDp@oDc<bvwN0bok,e{8g{Xm(euT~hRbdLTna@klTbk|.jj4nr,nl>wy4jb@ph.ic4dg0ehTdL,d8PbhjJbzHqdJb{,beq@tt
+:g~@uj(bmf.bflXnmJou2yiDbkxBztDvtHbk|Jbds<fu@yaBbe<yv@r~,behNdjXdjJiv4vf@epPp{Jbm{Vnb4uhRbpe0bhzF<bij<ybZiaHlz8biDinLlc,
+caaN0ewXfm4brtPbfuVo}4{xJbgg8joBrc8byi*xxTo}ZgbTek2qlXjrLr|Dr|:r}8bef6}}HhvR8bo~Vb|e@bsaFcHcqHod@tsT,trXvr>vj:gyPtqTgd4b
+w~>ei4bmgDsr8b{tZchDb,dr,lu4qoDdc8rsBos<h}*bj0~e8blXc0v,~sJkfHgs8eg8fhLdi8HylZz{<cjuJd0oeXckPnl4kc@xrXbq|VcsDiwDjoXeh:bk
+Lii@pk,blb*iz8ny0bhoVqeDhq8clHox<jx@bwaNqs<ca0beoTd|4fpDcclZbj8lh<ec@c(bnh(bpsZdeX0kjXme4vi>lu4dfTbiZpk8hu:lbDbmo:bbq@w{
+Njn4bjdHcdh2i,hfTfn<bedXtzVgj8sb(8bgv*Tsu@kv6}t<btx.cHnl0h{@bam4bvp:gf8pd@vfJdyTehDqu8qtDgvLbtDbyPfbJsx>x|DgwF|n.bhqH}j.
+{TqjBd,ppTd{0i}(prHb{d6dXeXbyDca<f<ia0ej(er,ra8gc<ur>ie0zh@bn~JbajXpdJsy@pz,cetB,gp8t4bd~@gmDbssN,oDig,ij@bf0sd>o4ruPmb(
+q{8caDbmvNh|0ir@o~<pyPbzlFuo,bDLytLfbLbt~ZidHco<fqLePbcn4bsuFiiPbay<TwyHbvfZkiPPer<hvDdyPkd4g<c{,gw0hz(bt{FgfDni8cfTiwDt
+z<bjh.ozLjwTcvDhy4btoNsFgf<rrLxl4g~<bye.lgDz{0Ve4bkvJpv8pbZblp<8m~@bkt>x|Fp0ek@hb8bxPddX}u<bd{R8uc8bpX,j(ck4oo0cf0bu~Zn~
+,bdk0bedFgr.ouPjlXqzXra,bfk*vuTbp:p|HgvFbq~.mtFtkXbuz@cigFbz}X,bci2jp(g<kd(ekLbf<bnvJyb@dyXe}Ty}NhqZyb<guLtx(bpz.b{tLjPs
+tVbusFlcDkmNdeLiz,|q(bcuZbipDbooNco(bstXgy4btqFdqTnwTha(gu,f}0ru,blr>ja<badJb|p0gv*l{<cehZc},b8fr(brpLPbfk:rvBwr0tw4ztJ0
+gb4cy0y|Pbsp.{l0faXua(|nFsm.hh,i{@jxTevLve,byrFx}HbaeNx8vt,k<hr@s}4bowZvqXno8mrLbrp*by,b~HrwDtu<r{BcnDsz4daLqb8cdcR8fsDm
+t6zt8o{,e{0bpl.bg~Xiq,8toRtw4bgj6fx8ejD,le8jv,fpXzyRrc@gq<csXlt2faT~Hbit>bhv4de<tsVbnw<bdXbh6blD4cHuHt<eh:dt(cjh>j:cbvTb
+}qVegTdq<ouL,sb8bkmVbez<zsDbng.sj:cboDbufVc}<p~0p{Nei@lv0b,bbiHn|Zdl(bobFgkZllHk4bmiHbzrNisHqkTrs,bmkRblPllXkHs~@e{4so<b
+rb:mg@f<en(lxDfo@toLbn{FocPey4yj,ca{.ca{<byoFxaTvc0cvThu(,bl}>bjuPchTbehZbb|8v|.0iqV|lFLez@jo(jeFbc~Tyo@e,rf:8bprNen0sx@
+db0|{Pbzt>|{4|{(baoFcyPltXlk.isXzr<ws6bje:|u0f<bzNb~Pu{,bu|Nd},bgs8ti.jhThrDcm4|t@|t.obLg{0oyZbku:mgTd(,bt{,btpJezTbna,e
+(cgoFbV,c@zlHqkVqo(ehVhq4cw<niHsq8wyFrk(dePcjXb~o6qc8yxPbjvF}jPlw2bHukRqk8ehPsbNo(pc4h~Jcm(8ba~(bmy.lz,bdBdmPiv@t~(yl(cf
+fRcdiLcf(bph.bqd,bf:cgh:ofHngVht@fyHioPfbXowLtu0brtRpzL4bj(ba@gqPtoTbweVe8ck8fwXeh<ek0eb>joLmdDkn(l4et<i|ZlrPreNeb0dm4ct
+TehHfy@bsLblTfg2b<fs8b|gFom@yxJ~vTfvRtkFd~Tq{0ct8rb0lj0bfdVcu0b|@dqDzn0byb6bid@o}<gh<gtNbc<bceJfDbltHdd8nb>neTbzwVbfkTur
+XbDbg<8efRca{Vi~Xlw0zyJbfv,ko,}r>e}DqlHqa*8yc<xk<{}RboHko@bgiFfe0bqdLbqcJ{|4bidBim6eoJm|0bi{(bmpBcp8dd<ck@iy4to8lwXbyyZm
+nPPck,cy4eo(ek8in@vhPb|l6e4b,bg(s<zz<k{,dcHfu@bq@bmpFbLhy8ce<bee<c~Hyk6yk(dzPfmXpv.fc4gi0bsv:eyTwgXfcLv},cbxNjThzPbnqPlv
+4b}m>h~@cp4jf<kcTs~(cl,br}2bwqTkmJod>p|,cv,bls6bod(bar*ux.f@id@iuXcyDdqLlf@gq0scLceyZb{pTbZiiPhxZkv2bpy6w8ih@fo>kd8}qLno
+0phNpb(buvNfiRjn<lsBch4sh8jcDke4vaPbfrJik4wvPwtNf}0boTty(|dRf},xlHbsg6bbeDrg8bdf.km@v8bf~*mf,cDheNbn{DbzjFknX,h}Fj<wi,{r
+@bhwJc~,ip0tz4tpJfuL0ocJog8buTcj<fhXhr4cu0bt{*qk4gsXyjLbgn*fu4bwXclPcu4{nHh4jDcwHjDcdHbzfVcs(za<loTc@kiLdjLea4bzeZkP}pLu
+{4maDbwnJdtHltXbu8qDbc0cqPnu4Tuq,,bvy.hi(,gu(oj@qcTk|R,bid*soPw}8cmX,nfTcev.c{L}sLp{Hjf0b4bb}VbpPvmDbhiJcl4crHmgPbhs4boz
+>ll(be{Xqv:b{,fkTb}lJccDcr(si4qdJbky8fqPc{<mr*cpX{r*mk,l{HmiXwnRbuN,qy@hx,c0idDcf@jp6hg(ck0DcesZdtZb{kLei4bycVemLfqTirDb
+im4y@bpdJi{<ct<jp>kzHfg(fvPct8bouBbg|DDkc(bh|:fiDbse0bew.br.bhe(dc4,4btl:c@bvl@cfq20wPboh8bbdNoyRdi>gwLbgePguLinDbo{VfbZ
+jgHbllHbrPoZb|vBgXenLhu<bqa4cc*b{iVm@c}Djs(ba}Tbiw>elLdoHgyXbdhDbfn:bjn(fBj8bk,cw4btkBn}P4epNew8zlVme@eTbod<b|dFsy,scRcg
+x0ccoNelPem<bxu<chyNeu0gl2beyLkmHbos*gh4hw8izLqh6qhXbj.bdbDbchRbj}@zl.r}8vuRpkDbh~.dzNbxiD{eJbc0zcHz~NutZuzHeg({g.doBcj8
+ds<lp,em*opHco(poHeu8hj4bux6bnLse6j(dk0bxlLbuiFkd0ntLbam<bcj6~y@c.cp8btu6byv8cgmBtr(xu(zqBis<eg*hi4babT}qF}pDh|DeiBehPd@
+bhb*{cZblq@x|6it@blLfsHgmPmi0wq*ck@s~LedHbqp.j~XyfLjl0hvDb|rNmfTmj,ha(q<ur<bfuByv<qcDbkoRl{Tbf(mz(i|8ftHchD~lN}b2jp0gy4r
+{8bigVcz@em0rcHcfNojVhc,hnDoeNkm*x(oTPhi,ejDfu:bv4blk0bowJrp4bkfXx~BzvBllTbcqTxq*fdXdu<hkLpyR}{XccjFbkiDcTXbgaRhuPjt6br}
+LbpdZbviPbni6bxzDbwk6bcoTf4brcVb}d0b{{2cq<byLioPsi0fl.foLxo@xlBroVbduTg~8sTnHwkZbacFehPdl,k~8js(c|4qv4d|(jaHb|~Rjh>nwLcx
+0bpc@bp{>}h8kt.bbl6k{Hek,qv<bawB}V~<mm4cl4quFijXb0brlLuiVtPlhJtz,LmeBeg4~p8bv~JnzJbcrLvv,bf|>qdVqqHobVemPfe*brwHqw.|z4ba
+Lbge.ov<bb~Vmn:bjyP|i2xtHrnLzrNvfLbomBbe{@ju8qv>yg,boe.bg|Xbn}Zb~8s0bfqPhf8bvgVegTcm@bvp,bls*{j,lg8la<bssJ~rP}b6ga*ka*eh
+XdThpHnyFb{m@bwf6zuDm|@bfx:bay@}f0ce}Fgh(btn@bvf.hi4ro@nf(yrZul0|r(b{{Nd<bXbdnPvo(fh>fiLblwZb(HnyHDbekBj:bss8ff8bxn>bj(j
+|0k}@jz0cyXe8nhXdzTbleBcf@nvX4vs@dn(PdrFqh@b~uRgsFokLmo.bxfDbub6bdgPbhwNrj4ie6n|Dj|8po6bdw<bccFm|0bcX~Nfz0d<nc0ca4c}PoTb
+r*bti2cbe0bxd*ei4jh@fm,bfXbh0efPswTcau*c{@iy4dp4tdTds@ff(fcJki@pm<cm*bstFbflLbjkBlkLbguLu4fzDbp<b~aVmcH}w0sz8bszNdwDcf,0
+bnzHbblJoeXol8bjx*x~@ma@b0fsPb{{>bjrDbfl>bfmLrs>y}(bx~:|w4zr@ipLid6boaNhn2um<snVeh(fw8bDlfHq}0cxLr|X~rB}w>d}Df{@ls4lj0ee
+8Deg<ybZ~jDl~Dzh>dz0du6uy@ek@eb:bxn>muPmgNb0b}@ckT,ieLkv<ph(ee@veNcvDbef0psFde<gcXglDcqDbk~Vvj4bt8pp<bgm:coXzxTbqDhw4b{F
+bx<blHeHbxnRcjHbntPbwuRnr,owL{RbnDm}XblyZ}}<do4ugPbHbyj6tj@isPxt*ft<k4c(bTer<qv,h|D,cg@ms8brtBbty<csPbrgBji(bddLbrHhTbqx
+Rbqc0r<di@ef0cde6jy4ei0vgLdpL|~2bi|Lbhh2pz<rv*si0~q2baNbmf0boyVx|Xq}Pz|Zeq@ld@piXd,hj8,hf:ewVzmRk}<oq4vvPbdx>}kTgl<rlVk~
+8bzfZb|k4blxFujBiXd0kxHcmHl{8twDllPbrwFcl<bq(zDhtXenDel,plXko0bep2jqTgy,uv,upRux(fx0bwXbmD{Pcd~:bsp8tdFcDtfHe6z|R{bHjp4b
+D~uRben<bkb.8leTin,ya6kb@q|,lhBbhjNjj@fq@elDl{RfwDdfFbem<ou,olBgb0bswJxs@wyXbstBrp8ttLwy2nn4bDr|<da@jvHx<}|VsoPcb@bjrNfv
+0jm8b,lcLcl8gf@}r>eoHmrLoj0bodBvx(ld4pr:~cTciDeqFj}Pcg<ma6y}>icFxl8sw.ey@oxXps<btrZiaDbey@bch:io2gaXga.bkxXbkwJisLjnDvwJ
+riDf}Dbd{<vzVng2br2coDxgJvs4bx,cLcn,cm*bax0ur6bet:cd*bxxXbTbddNgsPu}Rdw@f{HclPjz4pe0yfBjlTdx0boDwb,uuRgf8d~Pin@ibJgj0ds0
+zXfh,bolZ*ieXu~Zbi|Pxy6}~D}zRck2nlJemPof4tzTpfHbk}2{pHol<bzy*mh0wj<vk2pdV4{z(hs4bctVdLgt0og(ws:~}<zyPb|pReo<gh(dtT}e(kmJ
+co@db@keTio<cl(dm(cfTen0|t*bmd.ejPeg@fvXpxXo}Dyb>j~@ee@xg0khFkfDh|DksF~~BctXw}.bg},o|(bruRgb8ls<|xTbcd2tp<msHbzlRcbgPcbs
+Fet4kdLcf@ioLtz@nw6fu:mu(ct2nb2bks@bke.qbD}mPcJchoJcelTZca{6b}uPbwdVbbt<fkHn~.ol.e{8sa@ff6yf8bgxZiqDkf,ga2fn,f4f~@mmTehF
+byeBgi4bwiPbx8oiJtq0bntJr}T||@cfv6bis@jf<bouZp<bc{4deHbmh*buk<}z*nbDldTlb2lgTbpo:gjHzq<n},yaZlp<bg0icBviXbr:e}@hv<iiDzyJ
+rqReXnz<nm>dPob<rl,ba8erHb(eb*bkq*bo},cNvy>gg(ld2bazZf{8efNol8jXnmLbn,sqHim6bpaJbi:gn0h~Ttf4udHbtyNcjJsg<q}2bc2|x,gh4ixH
+tn<buaVgwH,b0ij8blHomLbklRqk4ii,biaDcfgFycHhsHdx@c|0di(ccDb|<biwJp<mq(ja4ci8d{,phXnq*hiDdl0ir<hx0cp0baj:clHuTrdTj~2dj8fi
+,bvmNblh(jgTfbDezTbrpFemLioX|{(g{4bkHbf@cc|Rvx4ttHbrXb,bjjZdjLknJb|lDw|*b{@ck4xvTcc0bjDbcq*prJbhe,b|e2kz8coVcq<og@basHza
+6ssTi~,tm:klXc}Xf~Dhx(cex2zt@jcX~}Trk:inPjuHkuBktHbntBuwFvL4hn0{tTbdtJqnPviBdgPoTbiXco,skPtx8bopNk|(fa@er(ek(hsPmeXqr<ca
+~*c(uo,Tlv,cj(ka8e8ir8bqTboTbwc:efTfy<gjL8esPes0w<edL8bo,iv08bkoZei4fu8xcLbkXTd~HewTbLbrd.bdDbp<sa8liPph8db4da0hmPb|~Vdx
+,h{<ckLi|Dtt<8l|(jf@cdt.qh<ea<hs8i|,h~(h(bpr:q}Td|@ou(wyDgcDbzlFla0eq<fv,co,zr@eeXceb>srPdeDgcDsHgoTmsXkj,bxj>bwHkr8e{<e
+nLebXeeXllHvkLbpkZgb(co(bxHhXcc4dt8jr8brt*bbzHcr@vdDlcXpHccq>mjDbck8ea8{@bchF~cDdf8bhg:nm4~~Pfj(0fi6cbo*d0hpXbrz(bnqNbzT
+lmPtwDkw(betZva@hi<bug*f|DhqHck(lcLmHtq0bng:faTogDgnDvr<bryRqLcq4dzDf|(udHg}04hp,qkLbjbBb4nsHbdDnPel,bu8zlVf}Pnl,bfTim(c
+o@etPuXvdJkeTqq8fu*g~,|zF@um.moPmc,gq8bca>ny0pbDbg|FjePy}Pnh0gyNiiBfpT,hnBlxVnyZleDbqJwzRgb<cbTq~,ttLm{0bgwJgv0cv<em.nvD
+nkZbbrTbeyFbe~Ho(bbx2bi{XbuxZzr(c~@bob:bt(tiTenPebZbdwHqeF4bbx6bczDryJbc{,p|*bko*<csDdaLg,mgD{e(gq<jjNh|<rmH<cgiRfbPkbTb
+hfHdpPbugBoq,gsXbbh<ci*~2cr:dt8drXbag*kwVbgvPbcHxh6j{(blhZjfHbm<dt0lp<qsHbh{.d|8y4boT,g|,ii@do@kt8pfTbgo>czLgk,cp0mc@knB
+eh@ba|,b|q>ciXzs8clThx<dv4{Dbd,zj*bao(fq0sdBqj0eyPceoZbxxLb>tBkoFba{6ep4bkg<ba}2swZ,rp4jeRil2cp8exDts,czBzi@bfs.t|Jml8oo
+Fp,xF{(fz0cr,fo@ipDtw@lb(bvmBcjP,oe0elTcy(cXlkJni@b8myPe},br,u|.fpLig@ljHblt*bvg,cb}6cex8blLd(btm:mkPvFy{<kz,XbpDbuuFm{:
+bw~4bf~BvoRcx(c}XgqHolXgdFlr<ia(gjBcm8c{<bdDrt8ei4btl6phDdm8zyTbhk>|(jfDcoXyb(gbH|c:be(if4cxBba<{oTnaFbrz*t~Lbb}DhkLcc*c
+b(bt8xbRbqh.cu4,p{Xez6,cqHDlr0ejNd,khP0~l6koLeTbiu0ywFyv,bv~:bpl,xz>jkLlr4q{<}bBoy<hlXc4b(bDyTodHcj|*ck@zvXvvNlDbh<rPcs<
+cqTlm<e~0ouPzl6z,q0kd8bcD~|Zbbo0brHbp@ba@ur4c|@gnTb}rJf}0cg4ekLem4fhTgvTcb0t4bhLfLn8bw,bn4cm0bj,ncZo|@c}PbbPiyFdnLieTco0
+beXh|H~bJgaDpfPcxTbheBtrLl|@c{Pek8q8z,be(bjk*bcp(0hxHmnNjnDb{uRbhtPwaHbqdJbee(em(bim>f}(bjiP~4ix.btyVbim<nk<ZbuxFmk>ed0l
+<ya(m>bi.cn0zuDbwk>wtLhm0g|2b*ha0nhZl}@bmLcxXonLbklFcl(hmT|b0c<ry0{,bmuBjfLbcbDcayZ}y<btLcnPx|Le~<dw,bpnRi|4z0|g@{nVpr<p
+xTb}sRjy0lz0tt,mb<bPjhPjc2d|,dvBfdPbl2diXbk(dd.boeFb,hLjwPjt6tj(sf(sj:ln.mu@q~LbfyNnbVbb|XbkaFbas8juPberVfsLbni4~d2ioHbc
+sTgq.chPcp>b~@chTcp8ccc2cdt<b}|Jgs>uzHtwTznZboPka4maHi{RbaXcp4iXeq8sv4bezRk,owVkoDetTty0nr*eh0bc,bbcPcds6gaT,ptLtu(mh,cg
+,blw*g@da<gaXcn<c}@bg0,ojLtlHbat.ds<gq00do(cf8fk(bw0dg4dm4hr6byhF,j{(v~4bhb>b~zLbxqF,krPtf(bcdPcfdNqx4hlJbjuLtf.cHbce:bg
+vTbih.ic0dw>ve@tvPbo~6u}0qp:hq,ck8lm4tvHjyXbdy*gm8nkTghDggZb~PenLdl@cy(kj<c|>c}Hbxu:fx<j~2ek4f}TojPgjXhXwi8buf.qb,gh,{h4
+{cN,{m<bxzNmiHbebDbswRjnTbby4bh|Bn}Tep(c|<hdJwaXmhHlc*xlLbgyVno<st<e~Vij8f:bce6|xRbw(fl<fgPjj<c~0bc,psT|i*dg<gb4cnTmc(jd
+Nei,ckPeXc{4ewPgq(enXddPcc0bz8bj,s<cfx:boiPban>bvkXbdhFbavLsjVbkhFtjPtuHx{VetPbiwLbrz:ewDmy0yg8bx|>mjPjj<elVbi0t|,pe4pdF
+pp8gDbxvJzyH}v,caw>gnLg{@,cjVijBbulHcbHfx@bwh:q~,b4cXjg(kk<ktLmmLbq|Bjr0e}@Xbfd:bnXkTbazTp@bbPbmDqmHbaPbb,brz.ft,euDjbHl
+m@bd8heHbanJgq<gl@otHhd4deXp(bgPbu,bagFj~(jvXmbPd@0|k2hcLkcDj{VpwD}@jdTdwP~tVc4uv<g|<bjLTy@iw>b|@ddDz}*iqXuxPbn|:bj}Xd|B
+bimZbinHdz<bj|Vtg<umBx~Lvb<deJcbfZdPdy2b{o0b{lBqm0gPb2cf<ciXhc@htXq<vwDbrsB~mXrTbaaBbcv<gmPir@brv.bcw(gp4bssZbftLd|PdzR{
+v.dvRg~Pbd|Tq|Zj{D~a:na,vjXti.nvTdPzdRw~Hfi@bktBbibPnn>el:gcLbayDbvm>bh(bj@fo8ek@bqs0yrNqn>bbv8jiDcbhJbzLbs0f(cd0gjTbtPd
+k(en<nzLcePbhp:vqTttHmsP{y:0bfd@cfe:ec:b}iTb}g:rw8phT0cyHxp@v|.banVbwh(<bkjFb}.v4rn6h0gm4st<ox@bjp.by}0byoFcan(bywBcvHcl
+L,djPld<ttTyaJvwDcyZh|(gb<bb,tv2xcThv(b~p*}lTblLfpHiwXyr>zhLbqy.b|~Tb{xNbfm@,lgVm{<cp@ko0ben.vt<g~<itDuwJ{vLfj*k|.hbVizL
+i~4b}b6btcXok,bqp:mhHq{,i|4bdaZblsTdkL~k*ve8d~8cby>bw*bpsPdq4fdHvwRpzLfeFxx2nj8ihRn~.oc@o}4e}4tnXbjk6fvTehTcu<ceLfx<}dBj
+e8c}@bbs(ddPbt0bm(Lbkb2nyL}mDcfu:eeDbr8pZl,b~dPbf|2nt@qvJs}T,va8bjzBxHeeLm{Pqo4bhy.~yPyzNed4ne,kvLhl<bl8bruZpq4yi4ej0cdt
+Z~o<d}4}xRqtLodLfk0wzH}sJ~v4cgg*ep(bm,h4d~(csBbkfLox(ccqZbpzXh~0broNbld,vs@cfsFbxd@bz{Fh{4cca(cgq.bju8biiJbil@zt@tn*joLb
+zxNbul0dc0fjX,bwiRbxvLbytVgd(bdp@braNoi,bsv8bloZl{DbT|u(j~NlzLc}(dxZcmH,biXru>binVpqLhzPhqFe8v}<bl<bhRkv8yxJos.bcc8ev8bt
+oFfdPcwLcnTjcDds,ks8fkTb0x~Vgp4bu2bckPsu>srHmd.rzJ{zPbwt.ke8kuLtz@bd}Fjz<b4eaXjl4bal6lbHxf4hi,bknFeg<eeHmqTevHnJfq,wlHw,
+zqFpk(knPga(tg>bPkgNjxHbhf*taHv}Te(ss:wrL}v*kpLogBjc@ph(,zy.wp8bj}Nyp8}}<caTbt}2bvz,gm8bk~>fmXstHq}<glVkh.tf8cgh.bs0er0i
+tNqx@e}.n}(ft>bix(uiRip,ltHb{iBbbuXlg,bmzVbnc8bnc*s~PneLth8k~VhkTz<blfNdi<bdl,hiHdx,blzRev0cf<cn0g}8dc,sq8eb<ip>bcxJjvVg
+x:cju8blhRvrV|l4~jFcnLsl(b0eiBkg0oaXx}2nb0zfBbeiPchLya.jxDmbTnu4btsFb}XcmTor88egDdwLl{4yc*b4gv@cs,e~,hcPbf}>o{4be|TcbPix
+LjqJddHyt*xcZbpj@yqZqi*~c<uqHbbTbo{*,wh:bjx<y|Biv8qm:cn<or0qyBbt}DbttVtp0zyTehTjy4caqZh~Dip8f{RjHqv4nl4pn6yyRbcTwq0vi(lu
+0bhbNfu(}d0dj8|m>kdX{x2bsd8bxsVos,{|0cr0Dbnj.}qDoa.|mXlkNbnr2b{kPbb}*nvVfdPji<nn>bLqbN{Drs,od<pp8bp}*bnnDkTtgRhk@mk4obBb
+auJvlHlwPmePbz@inH@bpaJtXdc4lw,hnBi@cxHbl@kgXbfHbao0ce(ycZc}XmsB|dH,cj({Vf|(uJcfrV|mXbuX|bLoy.ebTbcrJo|(}iXbnd6bdi0rmHb{
+rZlo@nm:,bxx<boqVmz2~w0k@bcrJlo@wx8t{<gm2tiJvv@fx:fdDuTfjTbn{2ev0vhXbqP|s0,bcgVzrHbegNc|,bia<ilRbom:cr(nl4pw,seF}d0,k~,k
+}BsmFfm<bok6yy8bozTb{o2l|@guJpo,fd<d|@q}JtyDr0ly4ba{2rs>sbD{bVbhx4oz:d<ox:o}@zlDbjfVyzHz{2{kH{j>psLyq4,bh|.bjsPboy6fh(bh
+|(bo{2qr<erPd(cb(rtLbwXu{@chiRutPj|2oyDtuHe|(}|.ps(c~8bbv*beoPyb>nr0zcFbbsHbblJmk8s|Tf0djTepLbiv>nk8cHlpD0<bfvNzt@xbZxiH
+wa2f}Xh~F~4bcHxc4u{:j}<leXorDfcTftFdh4ztT}o*nlFbjb,ej:}bR}bPws:~kH,c0*cdsZbjrHbfs*ie,rd4bdq@b}l6bbbT|k@|RbqqRnn@cr<ks*gX
+ot8clVci<go@ji@bsc>enXr{<g{@yrZd4n{.esXp,h,fkTsaLj<we0bc{6jaLt|HnPuo0byw>ddTwz(pmBz|4f,kxXhcXctHcbkFcs@c|He8fcP,zpHnzZda
+0baPgt8baf>frHofL<jt(joJbs<y~@rnFe@sfLis4ihBzoFbbwBjTb}dTbn}.iu(bovHcg~ZpvHbl|Pbpy:d}0tg@c,w|:li(bed4bpjZdv<ba(bkvDb~f6o
+b0h(lp8luX}h,rzRrwXcag2cy6pmPbr~Hbl}JirDlaPbnc6sl(nzXykLbrJbroZrd,d}Tpy0{mJcl,bgd<i~0bcy*ogXbz0bun2iqPgs:ng0bl}8bw~2rq8~
+rPbeeZbfbHc:bek6fbNcgFblr0bms2byq<bqgRex,vb0zgDbvbZbsg4bnh>m}DdxP~vFbmlL,bqe>mi,}~8qy4b}aJDbljPr}4q(cde:cbo8brw2uZer0rpZ
+duLb~Pd{4lq@,0bbPt},qbXbsr6ha8bk0qb.}y(q,b8}Hbr(iuXcLlh6fc0w4nw*v|8exLbrmZb~(c|,qp<dt0pz0grXbdbJbil@dzPbwpZtn(efLbhTbHy}
+Hgo0daDHblk>zk8ec>ktLbahJbftH}~Vfl<bb,}c.byqLcekVzdX~n*csTlq@k|<iz8rz@d|.g}Fng@d|<giNrjVgn4sd0inHbeLbr~Fdq(dDqz*qsLyv:ba
+dHw~BbzDh~Dfi*so@cs@Xks(kqV,cu4csNztDdx.bd~VusFut4nq(bbwFww@feXb}2br,pdPuo6vcDcp<khTbzgRb}sTbybFfc@8cv4gt,mkTxxLbmxBer(y
+mPrk0ysJea0vi8hqHbxk>eTb8lj*bycPbFcad.fgLb{~HfaJbwpJc(ej8bbnHc}4bd~>bkt(inLsf.jzLbcpNux@pbTcfXcf:ezLlqBp{Pd{@wuNom>lcRhx
+2kzBjd,bggTt~*ibDydBewDbmy,bzjRb{}0br{.jt*h~XmwXvl,,do0tq6bnaPtfBbjBkhXbww.{b@pzNefDuhNc~4rpDmb*xr8naDp~Hb{jBbkxTkmXbgp6
+cfT~}LjrPh{.bgkRjaLco(otLfeHbcv.gwFc}6g{RgvLbqlHbqh:bnbTqn4bmZbkw*bkw(bqcRb~@bs6jnL{m.ch{(b~nFfw>j~LcqLfnFxzTxhL}aJrwLc~
+Xpw2rnBf~Ndu8bdjXblaVbok4ho8brt.fiVhu<f,}mLbj~BbkcTbgbVhyPfqZv~PmaTh|2ezRb4~wHbes>berDfi<vzVlhRsoXbew:rxLqzTbqy>et<bzc4u
+uBcXuq,cp0e(cexZd4wx(bejTbop>ez:DbdpLbht2db,ch,kwJgv4hsPkzHoaXbioNkdLzy4ug<bm@bve6b}<qzLem8ru4{i>bco<kw>{.fzTcjXch(cmHgj
+Le|@dFcf,|8ztNbn~NdHqp8d:nt0ow0ybBbt6q,ju*br}Hgj4ccz>Db~{Tbnc*}{@x~Vtp4bbwNnwPbbj4bgp>xoHndPbwxZbay<{~6hv0fiZfv8lkThwTje
+TxrFu~4kyLh~Jbd|>gv8bac8bdzJxxDbcaBbcdL~qHbZpPbaXbiLcm2bk|Viq:iz@cv0zoPbk8bhnVc,rpXtz,qvFp{PbghJbgkTd8bzxZog@{<fnBdyZcf,
+bhiPbfo>|@dDbrnDg8Xmk<y}2eqTrwDb|z2bkj4de6x}Fm|6bkk4bki.}(bcp8{iBlL|q4bcqJfy>oi,bkiTbfnNheDjuLbpHbja.j{LbauTpt8b{aJnpTht
+Hu|Vgk8bmqTbsq.mb8euDbb{H0fd84brpN{q<fn0o|Hej4irRbss2bgsXqy,bj,buv2,nj0pt(ioDbljJcdm<b|lR|n@8jr8k{,bxzRbqlXciHfkLdcHdbVb
+yb.io(b}T{nDbdbBfvRmi(npXov8x~:vsPbcf*Hv}4v|R<b4i}Vu0dyPdy<ipXml8qo(x}Ztp(rmTfs,cy@bptBl{8betZgDyz0ylN{pHhHtcNvh0,ey2kv:
+ce(nxDjz8ly.~{(sfZft8mmTej(cah.bs*eh4u|DruHgmNtd8bynRbyo,bt~6vqLtq8x}NgiHheLhl4gtVncXhhPbec6r{(}aVdo0eHqn0bgd<|nZbhd*rnX
+ub8lv.hoRbgfToPhl:bofNbu8byrP{tB{r0ceq*czXkr<vv@h|8}xBnhVqs,ji:bto0srZsr(bcyNym(beyBfx8~b@bk~Vry0gj.i|H,bfh8bbk*pb,mjBch
+Rbfy,mg:bjyVeq@ukNp<viL}~XbqvRmf<bi}Hble*co@bln<bllReq@ovTpbHcrDpcRxu.,xwDcl:cmTbaiTcewVv8bhBbqp,|q2s8hy0bfo,~hZbauRtm4d
+e*oDey8dcDlpDxwLboe*ybLe|(hk@ivHbk(cftNeLdgFbmq8bhzZbgxHel@p,bdcBkxDjqBbyp(cbpBzdPuq8j{:bjg.blbLznBi|(mh>oc@gxXlaNovZb8b
+zDbfk,bdb*p~Vni4djTneHiv:ia@zzPqs>0i{>qw*iw6u|4sLg(t|(ne@ziBfhDgq0suJiw*lg,ej2ir4ukLboxFdg0bdtD}sRev4lq4bxPfhDfd*syT{}Rv
+j,fvHev0c~Lcam2k4ws8ikNirTc}<yk*zy4el4bqVkbThe4brLyrFbgh8eeNjdLrn>j|0cbaNzu<sdPsqXbe~Zrb@sgPb}kZkf4y6bnfLbg}Jze,bey>enTb
+ex8shDcx,b{oZhy2bg~XifTwnJou@eL{r2e@{uLcqHbnn:b}HcnDgdPrgXb{6bi(ubTbqmZbwd4g~(mfJst<<ooZbqaBq~Xdc8ep4}4bnLbdu<bczNb@bbw*
+j~(}rDv{.wb4gk0iaHdqXg<byaJrj<~c0fsTjh:,dq(lcHceb*sNzdDyy6mi(du:klTPgo8fo4{bHkx:jg8iyLbwo>btxPf}Zbup.r@r}TifPbxXhoVtv,bl
+x2bia8bg~Rcd2lfHceTb|VurXnwBhc<gxDt~Dfh@bdp>vhFbaaLiz(yj.dk:u{,bhdRbovDbigJgjXmmLmh*h}TeHoiV||4boHjr@vqXbpoVe,gl(noVlv0}
+gHq{*cPfc(pe8dyPcz@qrJ,qsHyg2gd(ph8feLc}Bw(foZbndFiy<huTba|Jot(eqTnt4tbXbznNxTe(qj8xr,qw@bt}:jx@XlsPb~4e}0um:wa,<de@usZw
+{LiHksLe|0ePcXh(bzt:bc}8}zLba0b~rBbw}8Phg0b0bunFugL,z~X}h6|hPbPbtz*jo@dv,fxTmvXsq>,imTpf4i|8bn0c{Hb{f:cc<eo<bgp@,e{Tyj*c
+u@ma(bXwz8yoVb{@ey0rs,b}j*ba~,keLefDoz@{cFvq6btb<uaVbp~Fjq(txTbcy:gv0bihLboJkkJzo@gt2ptDbtf2mi*|m,|h>et8pePiqZbkn8bsm2c@
+y{XvmP}v6j{,bfrB{b@vmF{g0lXt{,il8ht,TPccgVfo2inTurTir(dvPqzPjbPdm:vr6bdwJbd~Hvl:cTbbh(baDco>np@kw>ka<f4oj*bs8bd8bhVwjRbf
+jDbe,bfZ0ccg6lb(buHzxTwm,bok2w~<gt4szBbdqT,ckPb{lZwmXpgDntLbgy.krHecPclPqlLxyF~s,|bNbfb*bz,cr@ikDm|DtuDv}NgtNc(ca0otDbfm
+ZbptHo}TbufV~*ibXtgDbhX|e@xXbehJwi,boi:boh(v{*vx6bxrDVbxgNbhkDblb.}tXolXof<2b}zRrsPhr4e|>rxHbniRbdc4bbzNik(qyXjoPhm8b}Xg
+wRzg(buf6biqDbtdZcbXcmXep0n}Htx8l|Tbqb2bt@ij@esPfq8mb0cr(np:vf:bu(bdgXci4bkv>fk(p~,do4jnTe}(buPdc,ec<k{Pcea.ni0w|Lrc0bj|
+>buqTbnb:ptLiv,khPbvaZeo,n~4dLbhuDbgoBbayTz<f8erTbfx>bcv4bux.dm2bk~HknHxmFsnP}{*tk:gt<bruDuhF{pXbxjBbozLbhlZy8f|Hfs0crBg
+x(0wp0slFg~@ts,in6bgc>syFgkHhpX<qTf@bcsXlq.ut<byr:j,em8uyPbafBs|Pbvk4bxvJlzLbdaLbzi.miDjd0ja6bsgHb~}.dk6bmgDccNcm(bVn,h4
+,bpb2b{cLbtuJw~@bc<ed*hbTcoTwy,gjNmh>smDbjlBoaRtfDc{Diw6niFue4gu2bcq,rV~b>bw4bnVbg|4hr.cm8fcXbdRosR,oqXba~NhrFhzV,b|u(ck
+{Zb{{Lba~VqlFmjHufFblLs~Lg(bfr<brz*fyXbg8bcHeh(epTtzT|eVbwDbkXb~@,qhLih0bw4bsu*ej8j|DgzTepTntLzb>bgiXh4jvPhcZlh@ggNij8ci
+nJbgr,bdzDcdlVepD4dc8baq8bpe6chDgl8kx,e}4mgH,gwTbml6bcg@e}4bfdRqmPg,xdX{@ex84@o{Xbzw*ekTbbTesTiuHeo<ce,nh@bDikDbaXcr4hd,
+,bxdBj{<,juT8e~4js0ck0bc~Fuf8bDon<jf8dw,daHbqsNufLbb@,0h|D,vcTbh{:eyPko,hq(fsZkeXhv,buz:lw,ttDyaNb0ptTfa8u|4,ce<tpJtd,bm
+8Hx4~uVckLdcDeuDqp4tJb{Tbge*bia<cjo6b|hHb{vBle<Hbds0bkqFqo(kj<c}(~aBbr~<bb(bsyF,ed,jt,v}0u{Rb}<sz,lnLizDbgh*{m<bg|ZkpTf<
+bbe8bmsJlrPkcDjuLbkm*u|@c}<fz8~qFdy4rd0jvDn~Fdr4{k4bqdBsx4pr.nq(eu4,tz0ksBroNb|Hmh(dnH~xFjuXhaPqt2jw,ucDbD0fyPhp0ugD|xJ}
+>bv.vv*bcpTdu6~lNfj:bm{0db4fb(bzvZeoVkmXcc8k{DblVlg0ucVbugHccb*drFcbeXbyl:,by@h}0ip4ty<lj<bzxFldTjg8el0heDmy,vfZobDgkDnx
+LblcNncLjn4bhpFnbLbdl@eq,frHbteZ}@tx<|}<bkr>bfaLfsHdt0cai6n|,xdDt|@g{<db0bwrBcg8hDum0no<etLgkBcb4k}<bj|*ew28ey<puH}}@btn
+:bqo<wL@{rRxlLccv6li(dcPceLi(od*bzoHbebRxyDko@0b}wRbkHqn<gHbhv(bp}.bssHei@eaFbupFouTqb(ud8bbj2,oyTeyDxzNbgbDkcH@efJbhdRb
+hdHbg}:bi~<ceuBxgTrmTq{>rh<bhy>gl<borDbea*vg<ezHebTleJHle8hs@bgr.viFck>bow0bog*bor8bojRn~0hp2ge>ktDj|@gPgp2siLmtDbiw2qh8
+qv@gfDbpfBvb@p}Lq~Xq{>bay.cb0bbhPzx<hqJmHuuJbezZbhtPzyF0db0bu<kf<k}8loVy{.qi@ey@d}@mzPbiaJbnaXku4brfFefTgiXhgHb}DklHrlXu
+v6ui(gwRcpDfjLfhBeuXh8ki@b{nF@f|6ca(bhc0x}Zeg(tt(biy:caTdn@bdz<x|ZgoTozDdc8bbcVznDyg>yh@bekBbdsHi~8i{:sn8bbq6xjFbti(zeFn
+aT|kRusPvsLbpd2bmq0cuH8bykBqf,fm@bae4e}@bvvJbzj0cl,b|r.e~XkcXgk4mfXfpBxlX,sb2mz(x(fg0cavVbb0boz<b4x}2oaHklPbkn6d~Zvf8baa
+Dbqu*d{Lf|XbbgXpnXbjoRbLhe(dkPbk(bg,lpPgt<fy8csHz(bvb.bpnHbmt*bul@cfa.bvh8jl8btv:be0yzLndVr{DjoTnz<cec6qvDcDbod<iLy~Bet4
+ue,j~>cnPkcFcbNbns6df8biTe~LfxHbmkTbxo2becPwt6ccHisTkn.k{TmbTwwRbdbH|}>scTcfDsxXuzRqa@rk.kcXl~@hjHgu:wh:boDbjoJx0b|rHin2
+pgXbzq.coPl~<qt,li4bjtJbit<mp8bs,buHbz{ZckLbbz,b4bhx2ydLfrTfxXdfHcj,ba{R}sPokJ<ff8vkDb<dq4b}n6cn8d~,rf(bfqPbqvBjs:mm({0b
+siHbvt>hjHel4fzHpnTbda:bdl8qv0ccPcbk.myPsn(qk:bcj8bnmNbso0bsmZPbshHjy:boz:,mk@ipDue*bk{L}eFbTqDjtHtt8os4h}(bpjJbauTbyqFc
+vXbxk<bumZtPdhPojHbk4XyzNbrj(g}Plh4gq6bwc6yh(~vVm4l|,jfDej2ca0c|TvkX{fJbsBelDelFe{Hbqa<yi2r}8k|6biyZbtw,bttRnw4y}(}r6kl2
+kwJpbThc0lg0c{(cfTvq@bqqZuj<beh6{bHn~Pkt8}{Jl}4bbyRbxdXbqnN|eX4hv0xxNqx0bLhpDigXbivNnr(4cvPm|Pd|D4tm6ePflLt}HebLxy:c}Dbg
+a6oc0hkDixDpq@plJfwDjw<pnBbcxVLb|pLbt|NhwTwd,,ln0biw:bgsHxxZylPvu0~uJchHh|<lpRq{,mzPrzJnl<,ozRth<,bjDsz6uq@cf{Fcl<j~,ny,
+wPgaRr~Hsb2xdHww.ww@brmFbuiDfL,ghDbwm>uxToh@frPkx04bp<bgiJctHl,gxLwg(el8bqe.tHn{4g,hkDeDwo<|pNlp(h}8bq8bhp>bioLcrPvwJq~@
+j~Dbf*iv@dj,da:rDbtlJv|8bggRq|<ufVb4deXhzXbki8jsHdp4b|y.ed8kLXfkPep0elTkw0gz<gt(bqk2bgtXid4g{Lq}JbjXgp(ciLddHcr@bl}FdsPb
+s}<bprBbczLisPee0elLdjJqDmd:oz<sg6em@nyDh,smBokLb}<d8cg~Bcw,qg8bh(wu,cs0dyLsh8blu2g,nzLcbHd|8jh,ilNpe:ee(nb8su,bfx6rh@oh
+Jbes@vy6bdpZn|0lxJhl(bc(or(ez4koVpyXe8foLfsBk~8ij<cey:bd{4}u2bmh@noZk|0vaPJcf}>,bkZb}To0bhrDsmDkdJdj4gtDigHid6kbNsqPnf*b
+rzVdcPcf(bcLf,ij*8pi4bm}0ex>b}d*sv<uhNbvk4bmx2qk<hHtx0}mNncDzrXbul*cb0caHfy4r}Pcl0xj4bce:doHif8cdDf|D}lNemPjk,tiXtHc{Hbb
+Tg{Zj|@bfu6bbxDnpJqp,diXgcXbgRvVby~2ci(byq4bngRbqcXuiBoc(0gr0bj|Fff.hq@ec6mjXg.hg8bozZlF|l<{wVb~q8b~oBswDgjTnkTeuTorX|q:
+~y2Ldo<enHdjPqrTbad8{e2b4zmXbxl*ke@qeLbw(bcr4bwxZhcXou2hx0ug<,sj8ytZbbnTyyRy{HhdHbb|.}aZbsZfa<boz(bp}>chPbhj(h{J,h|0udTc
+fvBbisLgu(XbqRbt,br6tlZbgz4b~x6b~yDbgl:mb0bjkF<gw,bgh0x}Nkd<ld0bcxNbgz,xgFoi<bfsJbpDyxLc{4qx(laBepVfiPru(kyXb|~Jbs2bv<ks
+4k~(maLjpPbfc2bgr0e0bnz>bgm<su<bmsJlqNbhe4ya2|mDn}<br{6bpaPbm}Rv{HqfTpgJ{f6nl,tH~n2ckj@ckiVih4ge(gl<gkRwoLidXnfLid@hsRjk
+@bxt>bbdDyc>4ygLir>pb*pf4dpDosLbwwF,bsu,bvfVb0bvh8bvfFleXHfi,xoLbbl*mcTjg@kg(c{0mkHhm8bf8bzbF|nDds8jxXjv*ldXef(bduV}i,jr
+6dhLct8qdD8lXbe0md:mh8brrNqpZb{fTty.zdXqlJzqJbpgLb}dZbvlHeXgpHbsn*{y<vy2jgTkb(ex<c4d0be}*bd,na0ed,tc>cj0f{0ws,bvHbcnNcjP
+fxHewPeiPtvPycVbTgu0cq0fq0d|@huTbm@jp@kzN,p{@}4bzw:ci<ri4bab<brhFps<hs.}~XbrhFifTdpNfr>byhTbaw.mq,bdkJbcy<pt2sl(baaJie8i
+xHtyTrf2csHmcHeb>jd<gaT}(dt8df<bap:bdbLbz0bjTbp}RbkoPtz>bcs.bqn(bsg6ic6mf@bct4x|R}q(iz@bcl6lzTieXmfPlqFbw,brdZcgb4cbp.dy
+LhXroHts4up@brr:jgTu~4be.of<fxVfxHd{Tbmn2r~PbnlFb{nDbd,bitBqr2ooXegLe}Dt~Nea(rgHom(fjPu~8rhBjcZ}{2ez(juBkwDkfRbxdLbktVbe
+}0m{ZbloZbykLbp}6wg4ed4fePoz(xv.ee4{|*mi@k}0ii8gj,bZ,x|*sk8gf<,wr2tzHya:|h,k|4|kJq~<n~Fyd0e@by{B0bay4zy<bevRbeuTc4bdkJej
+6u}T{u6nk2blcTbob:mt4bnn0brv:q}<co@gt:keNbeo@h|2fLjg*bhm,dTbiTbwDckfZreH,bd8hiTzw@ld0be~>x({~,bvs*vzPbcs,ftTuiJcu,maXbkc
+2bnq4dd,ba2qi.xzVyl,xi:jg6cg,j}.rb(tbDbhzNiHca{TduRdsTcbiRbsdDbwg.bwfLosFbj{Zoi4js2uvH,u}2va,fn(bfwHcf~VgHbdLbilPDywLytN
+b,,bsTsn(f,ekDcduZmbXggTblu0bwpVpb(bvJ*bgLraRmgDsb@omTnf(dyNdx8cebZgc4mbLb~:ciLi}PbilDxw:hs4htZcw8w~@cb:f(by@lTbu{VzDhv*
+cj6{b4isJkg0bavDe|Nqb.xmVeu,uw.vaXbcp8dcHbhvFhkDz{J{d0hqJbep0bbg2lnJcn@jh4HfxXdz8jr>eh0eb:jnPedDebVsoHecHho.lhTbl|2eXu<|
+t(bs{BcemLbphRep8o}<bkoNda,c,bcpXbagJtmXgc8i}(r<fr(ybJdcDbedLzrBcm<gr.r{(df,|qVmPbnk(oLg|2gz(,cbn:dz*i,tNedPbHhs,bdgHbmd
+Vbr,eThvXksXsm,dz.d{(sn4beHus6dbNq,d-*sx0qhRvw.bldLbkpZjgZcuDbm|TbuaRefNPsd,yfLbgc.Pbgi4erDij4buxRj}@eaDjhTx@nfPllZkn,l|
+(rh2wp<gfFbvqJo~@mbJhc8qhLbv>c<eh2sc8cvHwrDymZ8slLu,bcxJbcyHv2bktJjb4fr(fl6vs<mX{gFh{XbadRnt8bex8cy0d}0b{u>ed,qvHbgk4gy@
+cdx:bzz,btmV,tq(od<bbq*ci@gf,uTd|8ba<t~8h~>qiPbqLmn:hyTb@dm(bePgi,ehPy,cfDbjfJbje<,chfJyc(tcBbpyPbtrVgn,h{,ll8d<tsTwn*e}
+Ttw,ca8blXnrTb}~*jjHdm(bd|4c2i,gp,cbe6@lqH,d|,{dDbJvw8mn2bgm:dpDlmPraTx~:hg4iePrs>s~(ge,d}@he0ip.rv*bei,cdLy0cdiZblp<gXx
+}NkcTbbwHbwe*hw*s4bxfTqqBbfo.efPbkwXjs.fw.gg<ni2s|6wdLxa,u{Z8wzDb~V8bah>u~LboaNbrx4gLd,ec.|b:nq*brsHpc.ib,bkpZg~(pd8f,fX
+zb(ct@bkfVbyDcl00ja(lh>cmT}u4wwBziTnoTcf<bsz2cqPjm8bkzHbpi6}m@tr.vjVfj,qiRby}Lbyw>ec8ehPbat,{XbqTj{@bmx2me,dvXgl(gj@b{Pb
+aj>cp4u{Lby(bcHkh4bigBlpDhi(n~XbihJuaHyj,dwDblHex2faHtdNoiTrm>r{,rrHcbTbqs6bql4bl@bgRlDchk.bgpPn}RbouTkj2bng>b{r,bpb:ov6
+yv,bam6bamDyt2blsXDbmwVq|0y~(bkr*blkTldLdcDbp~JosTyyFrzPw~Lb{DjuFbmoRtaTmyDkuXriZin@iaNkfDg~He4}cZb<gs<ldPit4grH,vo.bb{(
+zn2~|B}}4}tDb{x:dx(lcDl8bk4eo8e},oy8x|Bc~8fx4bg@gu0xn(bkzJbk}<xiJlq:cjHdsLzy0pmRqq<keDbm.|j>eTzd*zrTle8smVcLbdh.zl4twBbg
+pTxk>rbZbbhPbbh*l@bug<blnJtt(lf0be{Vou,yn8xz6basXbmyJct*ehTie>bnt,dtTff4kuLb{r*ijLgjPex<rvZ|p(rwDbbmBc(tuTtp2b,d|,pu,e@f
+b4guD,{qZzyXka0sw.sxPcHrk6qqDbjeJbbuLhl<i8bj8ry.brc.cgt<be~Zu|Tb{pRt}@sjHnv,ble.,je,busXcbg2cq(fn<lq4hzXlw@pw0b{sBmq8z|@
+bfcRp}4baa(bs|FemHow4tt<l{PbrtFlzT{hHr}4jFdfDq~6q~LcoRcc~VbbaDbfqBbxnXbws.il8bz~Pcc{Jiq,rH|eDpz2bf}0go@b{t:qu4bplXck{:4s
+<mt,xvPbcvNj~Hw,or*eiHmkLqt2w8ctPbk4qvHpeTpl@miHcbzRii<eg04ci(cxH,bjXf(naTjbHkfXcz0be}:hg0fv4b@ka8lhHy4cc<v~Vvk8bsjVckTb
+v(qLdoDbeyH~DemTbys*cm<h|Dpp(foXdyPmrDsTd}<cuHb@fv(tsJhn<eyTb{Xbua.bui,fk0,b}a:dz,rt(yr(0eq<htRdjLni>lnXhiDjeTcgtJdbPbfj
+,oLbfg6oz,cm*gc2dhRb|mTt|Jbdz*gvZ{mP}m.db(mj(it8ozDhuVktLbftR4zh<hi<jz*cD}{Xkk<ckt2yzXnrFfxLxq0bge6qyDd0bkjLbwkJiaZ,tr4d
+xLpxHwsFejLelDcs4rgHjmTbx0yiJ,lp4{mNgwD,pzHpi4ya:wx<PbbvNx~<i|Dbcq2bnh<ceuRqyLjmLbkc@bbg6|t*~Pbnn8bp}Nvp8cx,v{0ptHb}nNi{
+XbTbteP|hZgqPvb<bmdJt{@bX|b2ni,oa8c|,ku.kv4bjlZbij(r~4b8bh8bscJ,emBeq8ep4bba8bztFebLj|8gu(qt(hpLbav6cpLd~*<{~DgcTdi<lyLb
+ut>bjfXba}:s|0fwXotLbus.tn(b<ieJil@zpD~~>euXbbp@uPil(ugNbpmJcn@bhn@jj,cd:bbuJooXt}BdHbgm8bpoJb{~@bntVbntTbjjJew@ruXbjw*b
+}b0h2bvu2bzjPbziZbzd4blpZmqXbciXhPyd>uv8dlTbjaBwbBh{LlrHelRsk<sx,bbz.pnDilH|b2bpiPb|o6ng,0kq4qXHm~LplVbfqHjpRb{lJb}wHst:
+ssPp|Vya2lw@c,ba~0n|VbraJbq}H0bniBt|Xh~Nbh}HberFls(lJrhN}u(x|:ihXe|Xc{0u~DbaaVbay,b{p.cgiHckzZexHcgc@bdn6bceNg{,nz0yqNnx
+(kuFk{,bxf,b}k>jxHvdTu0hk4{gJol4vy,fk@cblJbpLsu,oc@fk(gtPkb(|,bxrRcPhjTe{(jg@im4fc,gePlx<~o>tpTi0c4on<bm(fc6iqXbaDbahBpf
+ZbqaTcknFgw4ghFkp,oi4ywZbtDg|Pqr0k|<bfxNjuTkrDer,bitLx<bztVmb4ixXegRf4raPu|DzvNen,plLub2my,bpbRbhiPkhLfb,<fv@|j.}d(rr*bp
+nF{eLnqBgoL0d,l}Vmd8ue>bk<jo4boHimXenHtv(bdz*xs<m~8bctJlw@ek:bge<gk@bteBci*p4|wXewFbgrFodDgy,kg*drP|gTwb4nqJbla:blr8el@g
+x,lz.lxTlfJh{0er8ccaNo~(bj|LbvpZhtHb,em<jcHd|Hpu0dTrwDbqkBbpz(bpw6blq8o}JejTivHcaDet(qV0bm,cbdR8cz6er8}~<qi:}z@}w.}~0ya>
+pvXbdoZ|v<lp@moRy}Luk*q4k>~j8s~:Tyc2reJfwJbajLwwZbnj<{fBrr0rk:j(flLiwTfs(kwLbp{Flc,ctTphPzqLcdzVbijXlz@baTbqy>ca<,cbXfx8
+lkPLqdDnt@lu,cgw.n|LhaXvk8c}<egPde(cp0bkyBha@Dep<ioXw~@fi<bgxFn{0sdJiyLhbLiq4ezDcr(kl@caHbiPbidBct4ylXbyb>bc{LbtPk4ibPh|
+BbajNbgt8dhPbrfNd~@u}Ptv,,lf*ho:hu<f~Llj6brJbeyPw.vdFuyDHe}Zfc(~oRecBqb8vq,bLcf{Flo4ybLbdHpw(bozFet<borPbcl2,e{Lfq8bcHz|
+8bvs:ru4jsXouDbuTbakFgfXcoXeuPuDTd}0jePggTbhhNv}HdXldHhlHeDctPbwu>ui@o~Dbfg2bxt0bqcFm}(py0rlHblk>yqHeXbab2uy0xs0xlNuo2ev
+Hqd8nHus0iwLcdp6edXbgq4bojNuhXf,mwH}zFbXbgo4emX}r*xlTmvLpi*dXcj,ypDy0bugZqvZfkHbfbPisB,qiVbn{(bxjZomXgsPd,e{Tsr4so6|x,<L
+cPcTdlZhwJvq0cki2klTbwVvkTglLsaTee@bu{Jo{(el8xn4boc:by{Lgc6tp:|{BfHxcTbgi(bgg>bgePbuj.gXnm(bak@btcRol(ifZbiw(en8bio>ceHl
+|Tsh:jhPyjHcu8bbm:bf|@bbnV|f@hu0d}0fnVbsHb{lBbyyXijZcm4bysVec0bwa8buaJdsXbc~<bjcRpmLbhk4bt}2jxH}k8ybBho0,rmHioDmcH|~:fxH
+tl,bd8cdc6cev0b{k2inX}{Pya*pz8ba|Zgd.gdTgb<kv(ktR}uXpbHbcw.ta,na0uTbbl.lgFn}Dj~HbctVbqr<biy.sp(li(ja,bfm6ja4go8oz:eXjn@f
+p0{zFmxLswNbvhTe|XbrxBfyPbfq(}iVk{<{dPgv:bow><h|8lr8ys8frLbtsBmi8jdL~y0faDbk}Fmy8|hPvoZfwDbjoRboq8u8enDfc2kz.|qBhl2bm|8i
+t<mpJviFbdw8bws6kcTe(eg4bhm<zt:sq(bqlRyk4veFkdXqeZzi4zdZelDbaa<iqHukZ~tP}sJbdw8bcfNuvJbgw8bjt:bjgPgt<bqBmv4fbVe~,f8crXg{
+8cctBb}.cm0gdJecHqqHbfiLbtq*kh(i{(tz0o}Lbi~Bes8b~8csXe{,hg(nmDbel>na<dxTehDuz6pv8}@jh0fyPpb2jj4e{PdvXgqXesJeu,dhJdj<ebTc
+ij.mp@lw2f4gh,sxTyy*bx}Deq4c:b|{>okHeh(jiLfkXzo0bb{Rkr2bgd,yw.vd.fj(mj(ovHxhJll<lw<k~0bly*deXcu4ckHjaPejNjf8bbd,bd<wx>b(
+nmRyrPdn8gy(g<brTcbc>bw|8bvr6u|Hbav<be|Rbj~Xb{gBqr4el<ow@fc<jnFnr8jl.h}(nxLez>e{Hdl2dDfsHbln.bk|TuHep<sj6b6bmv6fyH,pw0xj
+<fu0bnl:bnjTjw:t|ZovTzq<bgq>c0ks4cTh|HyqBh*~xLpoFhy(pyXmpJbuq>bpx8rt(z|:|z<c0|{>ir4rpXdiNb~l>s~@vy0pq,ekNbgcVbt{,,bHxo>b
+lh2blrLew.bjrZei8gpPdn0cj,tn8ebDyHosHlr4ccpR{bHi|TewNolPbga:ndTnuDgc(bx<j~4es(jg2sDcxLfhFcpDepXht0zHeq.dh8bn,c}*by@bl00b
+br6bb{Dcij6qyTbic0kj(ba@lgJkkHbti6fkFik*w{TrrLbmhNn~HlaPbao4bpj.dy@g@ck,uw4siLblkVcq(cy8bz@|y@c({f>k,blm<so:blb2b~r4b~q>
+zy8hf,pb(bp~.gj.hiXq|Hbbh(exPg}0g|>~vJvq*oiDkq.r{(@br(i~Djm6bj.,no(tnBsyZPkg@bkl8cwTzgBe}0ezJbyXbabHbfxF~a<hnHHbyeRj{Lxk
+:eh0j}HlcHggFlr<mc4hgPrqRbj8jy8tu4nh6cz8fr(hDczXbozBoj,c|8jv(y{>tc:mw@bp,ck,tmLgjPcaTyaRjlNb<boyPtzVov*qo,hzPs0cDhm<pv4b
+q|6zw4khLds<dh0~8c2g~.kd4cr6b{wVjjTw@wyTfw6oc,bcmBso(|v.ym0fcT{Pkk<dxDot>je(bgl:bzHbi~DhnZdhFku8faTkeNbqy:b|cTjfHhtBd<fd
+<ca{>b~p0i,cap6jj<l{Dtz4bkoZbii8biw.yv4g~*hdXl{Tv|HtrRP~o*~o4~nVbnj0bniNntNnlLbcmHboq2ij<coPooDmaHh|8ch4{iVi<bii@bdTtd6f
+|TdmLcyNuh4cc|*z{,,bb}FinPic<iw8eiVhcDcv8mbHpiHofRstPllNlmLb{u2v|P||@xjN|kRbk~<xzNw{>egXdzFnq4cn*bv(im:gy<s|@o{Pzq*bsLem
+0cwDgy<mx(nx.cq4vxDuxBbs8beZni,ciPdr(yTb{y2bw0bzhDb0foXcpPbje:dmHkrVk0cpTbsDeu4x0nxXjc.co4~dPz~ZbbjJh~XelDqv<ce@d@zwRskD
+qoLbd~RcToqV,ihPdHbtiDt4b~uJiqHiiPbszHyp2wh@byo*bbhTvaBbo}XfgPvmJis8py2bid>h|4{lX8wh*xa4bcrNu}<iqJj{VtdPgr8ncTbee6tx0|d,
+jc4brDcdbRTej2jjXbrLzDyLcj@iu4tuHkyXbpiBkpPd}Jtl8balF~0ek@vk@faTfl<cvXlx(bvr.,gvHoaL|f8c}Dha<feRfqHdbTj<g<dLcb}R0cp*bxy0
+Bb{cVbyi@byhZbny(bij2bio0wiLbndFbo,ef@buZyi8bqw6,ke(nxBdy(ja4cn0jaPelFqfHppZbgmTt~.}u4dTbfzNs~6mw<xtTbcx:~i,z4bd~2btv(bv
+Rbus6bwiX,4czD}u.kg@hjTbyk>bnf<bmkNbxm(kuLce|JbzuPbrfVt}LtmDc(bwLosXcav2dXpfXgk4uwFpm(ihPwxNog4btbHb}dFekNhr8baoPtc,k{R0
+cjDiq(cm8c*ehBr|JTbmdVbay8bdj:o@bvi8booVjw0Hip,bi|8bnf2uiBecTmi@,in@ieFe(}k@ei(bjXzeBrn,@ulHck(yZw>cejJca|4,byj6eo4n{H,f
+c@z|Diq8bnx.oiL,onHsc4|t>bcuZbq{HdbHvuB}z4bl~Fbmb@cT,blv.bni8blDbz<en:ekDeeBee@bzq.fh>er(dw>mr,eHmkRnh8bo{Tce.bdTbp{>doD
+toBbk{Xil(~uJn{@jbXijJba{Xb~aV{jHbelNn|<isPqp*xp<e|<}b6d{Jbmw8baoRi{<m0kpXbbwHbuuNjwVxfXbbzFb{q4bwj2bavHoq8hcZbhc2bid4bH
+gvTmfDe8bat>|p*tlDsw2bcsH{eBds*PbzgTbtyJk|Bgr,dn(fg.tc0wc,vj.zrXbjf:fuNudX}yFdd0wn@pa4eyDben2|HfjTop0g|Db|DwvJbpz<belBcw
+Tv{Tjv8ut6bca*jqRed(mg@q{,{w2b~0fyPex8Tbx(tgTcq0ckHgH{cVc(b~Ljr4ciDbbZby0be,e~XDo|P}6efHb~s2eiX4kx4gm<do:{e,gu.g{,ma8}aN
+bbh,x~Nmm,ma0ke2ev<fzXfyBqk4,b~jN,of,of2ld.cLcc@cihXckeZn|,bbv(cq8waL}l>|zN4g{Du~8|yVbd0baxTz}*b|,{pXhjPpaNh~LdhLdvH|wVb
+ig(b|pNfv0blzXbgs*osHnsZXq{Vfj<trL|pNbzmLe~4,bz~BeaDfyDci8dLiuXt{0Tbce>h~HeTeoHch4ws0c~:hsZhx,b~TbioZbe}8rv:bhq(bytFbyq@
+,canZcdw0cdp*eJgb@ms4ba~Heo<btf*Dn~@bhh8blkReq4uzVhuDcl<zvLbfn2bgDcxLcrDxPnuHeDezLzc,~j*nn(gaHkqH~}*cXio4vtP~w:bbqXbr(fq
+4bc|6rj@utRbb|4bin.t~:drJTky<~dXewTd8bgeFtr8cvHfq*qpNca,gfTioTtx(grPbvc2e(krDj~0lk@m|(ppHd}Lbxq*blLyLbf<pk8ps<d(tcP,bpm6
+ccDgz0cu,bsDko8y0siLcbkFqz4rqXbau@bz~*bal(gaHfaDctDie0kTpx2bps:{d@bbq@hcDb}n>t},beyD|(zNcda2tk<pq:egRvf@ujVeg8bku0qtZee(
+kq,bjdJbviHboq6yv<kj8go8bq}2ef8q{Tdk(|LbtVvfF|}XlaTb{,bda:nsH{0ky(hz4z0bduRp}0kd,htTcrXl}LceLriRbj<n{DbzPsqBij0d~DcgLfgH
+toFqsLlsRcj4ciBciT{gVjf6mb*svHebFb~4co8e},yc0bdi:kyHnwTgaDctLb0d|8erLcvLen2em(dHcdxZpyTfiN{i8ew8qpZcw,~uXuxBie0,qx*~qH|X
+}pJjo0vz<Tbr@bkDb4stBlzX<lx2lz4is@io:b}r*bxXka@chPme2bit4dcFsm:vz0ggJdTd<xfPbwa*qnPurDbkpBvc8ipFf8bpo@bbk6|t.bhzLbgrFvg0
+blt8tqZkuHix@cffRfi<{.ekTber4{mZosDidDyeNnpDo~4owRjlD|{,bwtBqcNy~XtwDbksZu~HkDehXpoDip.bHk{(baeVbao,fxHbin.g}*iaXri>zcPr
+|4bjlBrg4xkPbne6qi<iuHqrBdkPeyXiwLcn(gw(nl:vp(ymZpn@qeVjhLehLmc8rtDidL:ckm:hhHgzTlmD,DbbyDbwn>icPig(jtVosT{hPgiH~sRzwVbe
+x@ts(bvq:bqb<|uZ|zLnfJkj0s|8ig*hmLbrsFfb8ugJ,PTbkpTmdLbwaZeePcp,odLc(tv(b@x{.juLfc8ht2baf<jcHbbp.l}8bmNpg2rl8rl(bl8pm:ra
+0ba.cje:iPdy4dpFbTis0elXbh8c<blx(bgs>eq(g~<baoRc,j4qg8maFebLuyXbmXnqFrx(bcqPbjbFcqDmt@bepRdq(co(lo(zsVvk4jl,bft<m~.bxh2b
+o@iRnf,bo|Lcbb:le0fi8jt*em<jn(yh,bas*psDfhDbboNpeLbdbDbsv:lvT,b0yo4q}Hbgp:izTtk2coPvhP}k,{(cxPb|oZz@doXoxTbfcP8bvh6soPwu
+Xqq8jq6vcVyhXht4hr2hr@waNrn8dhPjcNk~8cb~Fgh>byy<bwoVj~Xch(in@bph8,b|sNecHnbBp~DbhXqsHfrL,bmm*nj(rDd0bmj,hd@b~eFdp<cs(duT
+eDj}4|Peh8o0pc8bknNjx,hDew8buXcjDcfHfXclPb<DcuXebDklTibHebDb{w*nyDe{84i{(b(bgLemHcpPcpDcxH,cf@mu(bxnBihTcf4mt8haPmsTm{,b
+|zRvcXgmPf(8b8lqPhzTeo,k~4b}cNbDd{84ckXpc0gb<cp4iaPblqFrzHcu8dDgjP-*ilPdn,ba8gw00ki,~v2v(eu8bg(nbLdxL,g,e4nnJbtTql@d}0e{
+8bkPq}:bo<ff4cg(buXbthFia,jhTrH|dLghJspXud6tfXrs:jlXca~*b|m4bog6~r(hrD|,bpiVee(mq4yk@b4bemRpaPxsTdkLbbm*yoLolPbikN~gXhgT
+cl<fg@dpNbm(bTotZqt8bxBbomVeq<fsTrd.botTbxjNbkxHdHly,hP,bri*p~Dts8ba{Z,hk4{4mt8pq(bofBbdi<lbHddFfv,w{RbfjHca}2}tLucXbvtR
+bHmt@fgB}|DyaXb~o*j{,g8utTfcPbjtZea,ka4tqTwy<bdf*qxHnRrxHc}Lbi{Fwi(,jw8hnLbp~Vll4ju<ea4nl,hs(bxwFvkT~Lhb(jy>g8tq8du@benR
+bw}@bw}.tv0l~Xqi,bu<yo.bfeJbyv(bcLbu~Zbin8bpcRbnr4pe6pf4exPbvuJb~nLbbvBbeu4}zRobTsf0cdqRc|B~z,~sZdj<hp<jqThjPcaPbaz@btu>
+q~8b|,y@fdL}>gx<cg@q}<z{Bva8bhpB~Plt4gv0ga8irNubXt}Nfd8gf@ga>mx@ml,koNdrDcs,cm>jv(efVdj<hv6cbn>@hXetHcqL{e,yu*npHm|8}n*j
+y(zxHr|Tbvp*bvv0b~~R,lh0jjBgv<bblXbjt2obXkmLd~Zpp0nLik0ydNsmXieBomP}k:bllLefJc}Lbz(b||Vf(ehPbwx,h~Dbql6bmu<bw}:f~@bbkXl~
+,r|*ja@mpPdsTlr*js<bynJdk0fh,w}T{wLryReq<nn*zyPchjBcaoLbv}*e{Dbjw0bsuBhHmd@iz,rjLbec.c8e4bazXeh@dy4bk,bomBvm4gqXpg<mi(,h
+n<b}mFbj}@rhV{h4bsvZ,f~4clDjhLjw8ovPbu@bmZdq@bzLybV@bjXms8liZbctDd<pcBowL,Dcgm>}e0kt>blrXbtuVm~,d}Lb}Trv(nf4hlRpwN|lR,g~
+@sw<r|@bek>bimXt}Bw}PbtjFssX@qqDl|@~yFbdyPbum.fu,e~4yd@e}(vuBbbw,z<bfjByj>uHgu<bduLnzRjeLd~Tq~<bwjJbp4xy4|c0b{nJci<b{Pc8
+co<ohTty,pvXblpNlpXbcyX~w2f|4vDba8ln:i|<cqPbs<ewLbra2PbjePle<bdsBwuLsa<bnbFhf@seLr|LfbHb{f2bo~Pqc,blcVqeTnf>i{XwhThp@jfZ
+brm>bbz(kt:bajPhn.bxh>bj4bwa,,bnzVnh,oqHfeLk}HbezFoxXkd8isBci<de0gkDbgf*bvg0dq0bpiNin,}lDg{Pg|*e|Pbdg:bbyBbvlLbis:idPpe4
+ea8b{@jj@c{Lbyv6<e|Dbnl4p~8boi>boc0bssJbniHfp0cq4bqiZ}~Drg4hXdx*bnPb<da0cdiZev@dsPbuoTbbvBvwXbppZbeh,ek<dp,nl@cbqVby0i|<
+bqn(bfoF|k<bod2bmz<k{<hh@bjb.,xx6qnHujZedXqhDbn{@bymF@cv8mu@owHhj4imLlo<b}r6mm0hbLbyTpoHm|:<clD@ccHev@dy0mzPbljVw{(bevJs
+eLdi0ljPqa@bssVj{,paT|}8de,bseRbagHdd4s~Xbt<bal6btXilHbuDb(sw<cbrFvuXlcHkf<qk,bl}2ri*Db~gHcz@ta6pz<bky*xl8wiRbbnTbpiNojD
+zf<{y2ny4nuTsi8bum:eXsm<b,erNnrBsqTnpTso>xtVbcy4bj{Vbr(d{>ec4oaHcmDerHmf8bcy>d~JrvXbcs8bpxRdDbp|4bp{Jsc<fk(kg:,el*paBr|L
+na,inRbvXyy,rTbqj2pPp|Lbhk8bxh>bjpXbgb:bl<ddHdcLci<cXdL{fP04gl0bsu*sePbdb<j}Rbgv:j{<cmHnwDi|8bcvNvj0ov4bkr:pc(d@wpLpDhj@
+ntTuHk~:wtJk}:bobTmc:bbz6w|HlgPrePch{>b<ioXbgz0brj2}d(c~Ve,k{(d~4bn8bib.v{XczD,yxZfm,ca(0j}Rb<m}DhsLg}Pc0h~Tdn8bkk6jtTbr
+Ppj@n}(c0ma(bvaRgj(owHc8|u@bocJfaDjb,ux4}tZbe@cq<lsDdj@iyHhr<0jm@gf8bdlBuzPca4boeFtuTbetDbeqVbs8l|@hx0bDulX@b8e*oq*bk|.b
+mrHbse:fvHbapPlcHbglBbg4c~(erTfy<bdlFoj@bgdDdTgu4~DbjvZet<kqZbpnDbwu>dyHbhk4rhPed>edLbnuF~qPjt,caa:cbb,ca}Bgk4duTjo>bys@
+lzRgcXbv4wmNbfxLbg:tcVno<mmLbur2mp:b|z(btuZplHbv2cu4mc4ex(cpPmkVXnr@odXbqc>baw@n|4bbc6bdb@cem.brc8hgHhc<bub*brl4cay.b{p,
+bt|NspPt|0mvDde0bwg>{lLxg<t6bbeBbbsTc(jHyh>w~0bjd:qp6sv0l{>efDbpTbayPboo:bovXbgiZfvXk~(owLdq<begVbec0bjlBbpf@brp:{Lbo:4b
+oHblo<gq4bg~:kv4ul.j~Tk|8ruP,h}@lLcc4h}DbcpFi6wu(wu:wrXbnhBk{0s~NsDbTd|@io4plH,nq8bkXb2yq<xv.i}<le0blpZbfxLhd(qu2qw@gi.h
+aXbl8icFeq,c{(dm.svBynFgkXgDnj@yJc~:zl>bHtzLjkLjf@slZ|s8bxn6vh0faTskP,irPjz:hrVcXsnHdDjtDcfpZmbDdjLnl,bi8kkBtmXtx@bnh:bb
+l@l|(pd.4ek4bmx2dhTez(gi8crXvo0b~@nbHbkyFpo0zl,b|fNca0bybPef<cag.ea@odHra(gc,bu<dlHm(k}Vyr(zFe}Ffr@cfi>nlXbcm@e{XbqzZeiH
+bna(btu2tgHj}Tbaf.buf8bbhFbbq@olRuc(rr2r}0xoNosRtiBm{0maHtxPbomVdgTk{0kq4vcFkv0e}Pf|8dHsqBquHl0ej@cx@}dNpv8T|@iz<me,4qr0
+bv~JcvXbi(lb4gf4nx@ck<isXbfzZnoTlr<f}0g~8ba|2erTbDgz@rDgd,ca<pwL|vBgm(dtLzjPsxRmpRms<f{.zy@uvBbmr>bvfLbfw:jf2dhTblt<bdvB
+bau0bqzJcd@b|XfyHHci(}q<,{d>i}(cu0o}Dl|*bdbBbfaHb~0cm8bl0gl<kd0bm}*bbhTe}Dc,hhXfn<~|JhnHfeDbDbu,dj@ok<bga2f8bz4sb:emXma0
+rd(biwBrmLg~Flt<ir2ix<p|BlmRbvt4bgqFiyH}c<gt4~uBb8tdFkzDfw>ixPmb0ge2pp<isH|c2c~Ppg8xfFn}TsdF,bgaPwo.k~DnfXcp,bf,wkFcLsmL
+hb:bd@bvg>baiPnl(qaXpcZiwL<gt(zfJsk*tq*ks,bdTc<bdx8tx.yl<sb4nhRbsnRbz(cjHb}Tpk8b{HvrTkw4g{DgzRblhRck8vv@lh4lm8b2ruVbphBc
+t@xmPi|Zbaz0by<bw*yk6vgRdsJec0voHzp2en@vpDrs<bnp>,bob4rpLb}s*bx,w|0qnP|b2jgXoqHjdNmu4bjr*vpXl~8qf0boj.cvViwPbgsDbfmJl|,t
+eXbki6dePk~@c<ogXfm8d(yf:gPdd4gv,baeNjt<dk4do@bd~8naThkBjjXcaq>vk<ir>ef8glLb8co4rl4sbLLbjd*yv6bruD0bvbZyz@bbdTioPcedZmb8
+bnPqn(z{8Tbcd2{|PL@bmvFec8l|8mqXtqXblcRbic@brrFvl(ttHqp8dg2j|LckzBhjPc}RjkLdt8ee8nxVcas(bqgRbql4caqVc~HbsmXbguVbpt@ip6it
+0b~wBcadTib6bag6~wBdsPhoPbduTblf2|j4k(gsXkdXbkxNejT,oiTerDbc4c{Lpc(wq>bmtTcga*jk,ijRg@gL||0}rP}mBny<boc*du4bssHbzqBbuzXv
+XbvrJbapTz{Hb{m6bzq0bqj6ib,sh0benRybDpp2ibLbdyXbds.hh,fy8mc8bgd.bamLsLbch,j,cf|>knTma2zz(cu,ma@bmfFktPojLdHcpLHrf,o~T@be
+kBra8orVgt(vs4brnJrn0pb6ko@be|HdiHbuyNgaHwzHw|*}e@zg({@b{wVbre@cbhZjpPbgaTgfT,bjw6ihTfu4dc(}s<bsa>ePvlLewXkk@bgoVy|8}y.{
+f0ebXpy<jjLjLbta>,{oHcfLh}Hbk{2kjPeg0~nHp{Zla(qtXb~pNbodPmz<bhrFbkcH<b|a:buTejT{x4pr.bpx(cbhRcb@ci80ljLmpXbcrPdXcau.ih,i
+qPzp.ci4goHhtBbf,bsDka(bgc8ukLci|VcyDns<q~,lqXle(i@bppNdoLbb<bg8ei8epHDfd,y~<e}XbjjJtwTifPw~Rxd<bd|>bcnXrj8caa2btf(n}Rrz
+Jbp{4cfm2}q<bepDbk@baDn8f4cidNchq0fyFgc4b|fB0h~4bpwPdnTh8o*cftJe|HbmaHuw.zhBeh@e|T,vm<bal:fr,jjLi{LqaXf}LoiPcd|Bql,ll(xp
+4je(bz~Bcb<loHj{0,bvPe~LktHpnDcaiVux<er(fXbks<cdtRd|TmjXjbT}kPbrt2bmy@lk(dr<bihZb8wy0bsXmf0bpvBbrr0kq2hu@4b}v2dx(betPjd(
+bn(be|2ji(}dPhmHdi(bki*zv@cxZbvPe~(gu0{Ldi@x{>qp6~r8hr8bhe2ysLe@,yx*t}:dx*ei(h|0iv8bgFtb<i}Zcs4ba}DjoJdpHqXfjTbvhNbxw(jd
+6b(blsVbh,hqLcw,bcqDcdgRcv@vvLicHzd0bu}Ng}<ft<f{0qq,np*cvTde0|a,btr>4fx,bawH~l2bc0cdTgz4hq8dhVs|,dq(dtPio@ef.dtNg|@ez6gr
+Tciv>i4gt,em<jj:tb8hm4dsJigXhdHbi|Vu~XbdfDbj}6jl,xu@poLv,bsu:cpLpb<cqDvvJgPgtPuvXjk4}y.es(ek*fa4ohH~e*ev.ee>eoDmhHdiHmdX
+o|LbpzNcg(biw8ye.vq<x{Lk|6{|Rs|6HbcfLbgb2bz<ctHbn~LbyuV|w,cw0gi<bgjJggPkg4bev@dc0bt|6eb(eq0bj8ckHdHja8dx<zzLXbio:b~4clDj
+h8b<{yHfe<iXbvz20xvDbxH,{nHwyBlb(,hgXhqHdmJp~>i~LgwDds0chc6kjP{TfnDed0jqDow@bknJqq(nd(dhT4gvTbnfJij4rk,tz4yd>bpiLgy>ee(e
+w<bi>bba>h},ff,hqPilJmfZzvZ{l8ib@feTwi6vrLltPbbr2bhtHvf>wjLbtj6jh0pcDc{HmqBho@z>{yLps2ht0b~nZqlPevPccFoaFvl4wcTtvRm|@znV
+o4bla<}|J}h8{Ls(bk~Rs~Neu0b~.fb,bur@bv~>vi<tf:it2exLqj@btyDbty6bgnDbssVio0q{VvfXeo0bhoLbpwJcrHbg8hs,xnFuz@{hH}a.tj<cs4k~
+Hbti6ol@bmbHccwNstL,dw0flHcp<nm:plTbb0wm,fa8bubN,pkPysPl}@b|~2mj8bxHosTypXbk}>ldLgo@xoPev(dz0h|BccXdaPdkXci|JqJg@oc8bmqL
+oe@ckeVbtrDbqeFv8d|0hsNbfz0bbt*u{,ktNlk<ek(cd0ym@btDbusBjnPbax4lxR{yVrmHj~HvnXbsvVdx:cbLxt0bgx0|h2r|NbcHbdg@lr@qsBpzLz8c
+j}6q0dmXdjHbs4bry(bx~NigHow@{o(bve*j}Ted<kwLfbTtkDgq<hxHb~l>eiDcr8dg8cgPed,keXbb,vhLcy(bpz.cc4bdPcw4e{<dXm|(i~LgpLbk@ceP
+uhNd{@fs@dmHx|Fub@giLdb@,b~<de(bq}ZkmHcdP~pHcy@ipThXu8bbd*bbh>|u4jkPsb<bomNbr8,bfdToh8,bwp2bs({t0yl@bto>,bit@hl4usFlz0bv
+Tp|(cjg2na0mq:b||,b|sJsr@qiPj}T,bb|NbbhDdv(jwHb{~.pp8vuTsiP~Xb{hBkvDhr(cq@bgdHj,jdXrlRbauNbfi(~DbgrB~{4zt6my,iq8esTodHho
+:n|0ckm6Jn@nu,lbBlwHbapHblmFbjsPihLbvmZiDldTcj0bbiPboqNc,cwTbiXcm@heTctXedHv}4cj,gs0ffHb{k6dTd|HXg|XdaLe4faHbhPc|LbpDdb(
+imLdq@ln0nbLceeNhx@eh(,z<hp(et(fp,bx8jj,hoHfxXburNcgThw4ch@ef,b@co<b}4b,ig(pyTciLjgLb}eNedH0hsDco0ha@ii(cxXgrTf80dw8fi0,
+bw@0dmXboHdv(bszJgeT~Hb}@ckPchPck(tq,dbDc}(bd<csDhkPcfx6ck@niLln<d~8cnPblPdk0djH{Dy(hbTDbqTbsk2goPdsXjc0e}(f~(koPc{Pb|Xn
+wTchDcdbJqs@eq@bv,ex48cHeb8sr0hyXiv(<w@cgiNdv,bi8b~Xb,chXdu4bHehHee0di,bxTeb4bk,cq@dxHdo,ct,bw@bl(bjtRimLbeXc~@x0fn(b4m|
+@8bt,jfHp@mvTbc|Nn|T8giPf{@s8swZ4lrTi}<euLbm(,PbkdVttLe~(,fbH8gt(b|~*bxyXifDLbwj6benHow@dh@uvJuy@pyZraTcdm>LbysLb0cav2gr
+,b}8qq0ty4fXrm,b~8bnq.dc,mHbgpPb~b>bes@na,ix<cuXDb{bNcbPb{LgaDw{Tcf,qnNc{8jw,jzDn<bbk*ryDziLrt6vo0khJjx8c{@b}u.bywXbc0}D
+caz>ct6ewD{bLou4zuZjiXvp.smXs{JfaHs{<xXoh,ft<@blz:bfHbg8b4olDjiPpxDhpXu6ltLbmz6iwTvq<bs}6bir,luHliTcdxRsj<hoXudTbpuZrd<z
+zTmz,htXbe>bt@b{x>n~Rod(jiFb~u(pxJfz0ho,bfh>bbz<fzHcl>z@bpLbnn6bfePtuNsgLba|6khP}d0btiJpo0,vj(bk:yc>kaDteXbtf6blr@tv6rv,
+bgcBkDta@eb0rg>yk0tz0bl{*rzDrv:,bus,c,bunBhm0qb0{kVbg,bayHbod2un0j{@ol,bkoNeeLd4f|8lb@om,ui2im0cv@om<bgmR{d,xx8bxu>mi8og
+@iq0p(lHhb,ewDbat>i|Pj}8ipTi}Hcw(fx4y0b}q:f|P}c@s|8bapFbgjDq2d@cb}Ndw8fLilDxdTf},e{X}~Jin8ee(qpDpt8ibRstNhyPtd<njJnm,c0b
+<beyJwf0k}FlfVlmThTbkgVbkqT-*ci<vu*c0tn<bowFgf@ovLes<tuTtl:b}0tpHq}Nre(bi{Fto<lu(hzXvh2,bXtrDdmLbp(bq4z~*bbwPbla.jjL<bPv
+i4ztNelXzy(zv>leLld*lf,eh6v{@bbgJecJblp(cL,bpg:eeZnjDgi4dy@z|8buz>bbXbqtP{mNoaJlHppDz}6bej@bhz>b{m8e|@ccsNj0l,fdRqpDqf4x
+wHbnpVl|>ehPbvs@ep4bx}6b~Pf|@llHejVhcDxuJbz(kn0jg(~p4c{Dp|JkoB}fXb{Jhm,bxz.ou<bgiPcy4bj@bezR}kFmi4bpy(b.dw8bmg2hsD|~*kaP
+kz<ywJco4,scLobFhu(gi(ex(lb*nrFn{HfDlgPi~Lp}8bn{NemHb{@br@bc~Tbc~.bjcXr~Jbad@l}Bl{HbeeBmq<qpRgzPwiDb|qRogPeo<ol*kd(kxPmj
+Jbnk,blmJbx}<blyJlk:n}VbzrDbvbVvsPem6seLbaDbbxNvu4hm*fe4{r4bbr*rx<}q.eyTnqTvjJof<lcXiwTc,ll@bl<b|kFbre,daHffTbaaBehHzz8j
+x(bob:in0|r,if<kyNjb0rsBbx,ro(kp2krXbmuVtuRqp8vdZei<blk0mlXpj.}zBidTuvHdr@yb2vdXv,phTbccZj}Tl~@kd,bf{:hdD,bjm8bxg*mdJe,i
+|DmvZfDjwHue4jqDbffBbzPcl,bo0bd(jr,i{8gl@pqPekXbvl2bnk8bsmBbxkTet(jZfu>rx(xg6jw0bjt2xoPqf(,ssBxwHvjNie4bm~BvbLh|(xJfgPbj
+g2n<b|bPb{vJh8il4hzPee0dd8hhX0lv>otDkiHfm(ur,cks.bbTbi(bewPbi@gi4ba@bggJb@0mj8jb,vt(fi8gx,bh{Ft{8piPlPek<b}vFLekDc(b(dl<
+ch@evXec8f4gf0cyHig0cl@kl@i}Lbud.ec4cyLcTbs0f|,byTmz<dnLcz,xw>hqXdbPgsDf|8{c.saDez<bw@dl8jrXclDbyd.rq4xh0d~,bav:h}Hrc(gw
+4ds(g~Fne8bb0breBtwTz{4bvDtc:tg8j(bo4cjmZmE*kg<{<bba@ts(cbfZcHqk0tu0pf<bpj*~y<bfl:cmDdeXgtHft@big<bh{Zlo8pm4box.jhTlqPjn
+8bv8k~@hpLod2veXei@gu8cdv2gf8dv,bhgXbebFbtw,vi*wf8m@bjh:bdrPvtVb{<,bgdFftPbtrHuzVnyXbhg2kwPgl,in(bon>kwHcj<l}8joXxcXeu(b
+|v:b{Td0hoTgTix8ci4b(xuPcm<ef<en<bzqVcLb<d}0bf(cuDy<hx4,b0g}TcsHds4oHon(gpDhl0uLdp0bwxBlt0cb<idPey<cs0b}<e(fc(gr,exPbxj*
+cl4efLigHgh@cpTho4hyPb,g~0c}8bwq:juLls4j|TjoHgl@dr4cf(ix,bkaZbyDc0rv<fa,ha(buDg{L04cgb2bel0q4~nLcrLbfd>cr(b(bh@bp(cp4qi4
+kj,bom*bkwHls*dg(ehHb|(bilVblr<wD{w*}a(bk4dPbpa2bqh@ovJkv<,bhwBldXju6cgBu~2cbc(ce|.pBmuLto8bdpHb|jJpuX9*TlfJld8udXymVyrD
+cbHbr0seP~v>~aHs|6qbPdaDb|tVb}c8bkb>blmH@chuNg@bvhPdp4bwn:cePce@qn(ejRnvRwu0xr0btoJba8bx@bbn<kd8brHbp|FbxrHbuxBlb<i|0ec0
+ko,ed8m{Llj,ccxF,baXb}0b4rc00ea(0pv,x}Zb,bdk4o|Fc8hxDb<rm8bnc>taDfc@bu(dn0dnTnrTjvVbgf*bdgLin(ddXcDceoVbwiTwa.wiLd<co@bu
+z2bex0behZbgiXbap*bqx8byeZbmnHbslNii<ibPodPe|(vc.ber4e4c8bof*b|j0bna:,tqHb.biNdo*vjN,gsXeiJntRgdXcrLfk,tv@y|:tv8qk.d0cDb
+dfX,hf8ddDcm(bnpVbhaP4oy.op8d~Hsn.sw<co0,bux2m~(px4{o.b|uDbax2le:tu8vr8bju.hbDsl(pw2~n,~lV~n(bs~N{p<{j*ezHef0rl(vq*ql*bk
+lXe}8jl8bk,kw*byd*dr8<dfNgm(cdHqo,o~Lez(zl2nb,bsLcrDug@bbcFod(cpHdTop(eu0bqm:ll0lpTc0icLrk>buFtqTly,bfx.pv@cm4bjk>b~j4bw
+xFih4nuXbbaXpxFviFszVbwuTdm0bhf.z}Pol(}w*ryTij<hxDb,b~uZbp~Xbfh:bgaXbmeRbmk@iHb{g2ob,dDzvHpn<bla*}f<tdDd(bdxBdLlv8<gdLf}
+>gb0kmLb8gqLqtFph,TpfFpj4bqj2yy@}xDb|uZje6vx4ba~(bvsRmm4xdXd4seDh}8wd*b,xpVerLkdLbegBeg@b|qHbfVzu:olHlk0bzk6<bzl,b|i.xx,
+,ehT|zBqt8hg8rh,tkZk0h{(tcDbni.blLjx:esXjw8jb@bacPbyj6byiDb|<bzz6bjqTbjkNbhz@s:8va,Pbzn>o~@bxXk|Jhd(lsJmgPqoFq{,bTqzRq|T
+bfq@8bej>f8bdnXh(flTb|J~n2|aDcn,zi6vx<gc8|yJzhP~f:ys@uu.es(n{@chXlsXcbbB{kXmi(lo@Vjj:ctXgv@iPlw<lv>k{4bBb{iBfc,~zDbfvVbi
+t,mpPlnD{e*c(bmzFbzj0q{.pfDcwTbzhBb}bTblb*bn8i@{~L{kFfvHelXpmXf{.gcLtjBfn<,}xBb,bvm8bexFqbFkc0nm0po8bim2bcz8jo.ij(o{0bs(
+xHrg>bfiNod0iqHik*io8d@||@c{Lbxr6cm4dHhqLzlPgj4i{L{qBiiP~hRd}Ddd(zu4ijHyb>bjH|zTby@bfm>jeXgi,}Hee(cyBol(b~8bk@enRum@cTbe
+.camJim>neXl{PfkRbDcmBfl:ltRbxl0bhi2bhhHnbHd(rk*rs,nPbw|Rbif(b2<bqf*bl(btnTbtmNh}(zvLsl>ggLcqDdi<zTf}Xr6bb0kcToy,ik2cV{p
+>vnPJbhm:mgZmpHii2ir,edHbPqj6dwRek@mgXiuPeg6edBp{Hlc.}eHrbNsrPrdD4btc.l}(}f@mnNknH~vBzHbaz0b|y*bft(ed0qx0gy2bsz*na(}kTkx
+6~,rnNbsrLe4lxZlrXeLchc*}z(xh@bq|Fqo8d(hi4sa:wq4pgXvo2yu@bdq6erPnk4{cTehFbtoNbbh8wg*b}(8be:ep<breTb~l.m~LogPuxHb|kRbekTb
+d~>jj8wyDmpNek4v:fg>b~@seDixTpr<bsxVbgk(ct,cm*jbPh~.bqt2blfPjn4fhDbhgB0kfDbdy0btiVbdh(lwDda4ccNy@bh(bjHpzBbdrZbolDbwrZw~
+8whFhp8mfDnuJqj,v~V,kkDbdm<hx0bxwVbrv@bepJbcwPnr8cfx.djRp}@e~8h4qmTbgxJbjx@e}Tx}Bet0khFynL}qJbnoLbjjZbbuL,cyTfbHdgRez:ro
+@bvv*cLbtgHcbq>bzzTbro6eeDbv<lr8drPiz8hd8j{<bgn>cv,i}XbckHpbFqd(b~Xbw8cjcJckl(jv>berJir6jyDohZxe8bgy.tTqpXdzBid<wlPkhTn}
+:{uBni8rpDkjJ}j8bxwRejLy,bkx4ug2HbjPze0b~u.b|t8btf:dxLej(c{(oj8x{4bwwNbxf<gmH{}Vvu@znNehNbkq<bxv*ivXgoD|uNcgVbtvHbatRn{6
+vm(b~LxqDp|Re{PxpJcpH~pPwn.m|(bb(,lf,bd{.jhXbg~0bnbFlp@hbTh2gw4bmwBeb(bqz8bw|2m{PhqDlaLc0ee(iu,bng*ck,bchLkm(bou2juHfa,,
+bfwXbuiVbnc@dbPbb0mc<bqoNbhp8tv:tw@de0c{*gyJbmyNbqf,b0odTkvBdd>b(kjNbmyVftHbbh(ww8fk2drVje0i|.fs,bfcRetPbat,bahRuu0x|Vep
+4blg8to6bXtkLbec:szTerTb|lBmf,m~8fqD,l~HkcTbkrJiqHfXmzH,ba<bd4vn<b{w2ulLbf{8bqzBbfw,kh(bq{:ih0bk<db(io@br<eh(jzLd4lw4d~(
+bjx.bz@hmLeb<yTjh6lhPpsFes<qtDddXly<dlFdu,uhZ}hHp|NbezBefHhh2ga8bfzTboo6vs<jPbj8ppHjs2cp4diDea8bl@ebHog*ea*|p,xq*yu8doHc
+ct*bymTvaJhqZbb~BqlPbojXgl@bur6dlXwXsw4fs6tfTdy(btw:j}4w|Hvn:bcx@bv@fl<y@cf0fuPh}:,b|iRcuBq,iq(ffTp8ph0wmVehHfp(ll<caXbz
+JfuDye0bquB<ftPnfHdyXiiXqaXbthZibXuw@ye>pbDfkXue<dtDbog*yk,utPukN{~H}LbdcRiw:ij.xj<w~Vp<cpTeo.cx@y4fa8|nHgPffHbid.of8ugR
+bis4bnw:bokLfhTkmXpe.bxcZtjHpdFvhXt}8bkrNih4mpHse6oaDenHjwHff<cw(vz.pf<n44gl,Xgp@bs|>bceLdnHnTgn<sj4bka:fkNfx,wg<{n:sx(p
+@doLsbZ{c(qb8c}Xi<{nBglDvt<bw}RqbJij<zmPzh:ia:bPblvTpfLbur24sxDqsTuwBci@fy4gn8d|Dn~8bsvV{o0{dLbup*kj0bqr(bywNfxXlmL|s8bb
+vZva<cuRbrXgj(fvXk4f:bq|Fp|,t~Zbu2t4qn4blu(byl:,fyHd}HioTdXo}Pey0bak:ccXtt,bbu2ka0cjDeaPeq0jv<oo@fxD~j*gx4hb4lh(dc,be@n|
+Xl|:bnjJbdkLc~TkrPq{2rTbaqFc0cfPbgs8buq2beTdf@fu@4mt(dd0y~HczDuHb{fJkxHbt80dy(eePcXem0kw,y}8bwg6e}8c~Dcx(bsPjcPglHhkHfrL
+dv,cbLbz|VbnLm}Ddm8ehPo@il,ccPm(dz4<t@cr(cdThqLbcTcmHfk@jhLcgwVktLb~0ge(guTgoTpi4hc,jtDbyq*cv8e{Diu8kgHbi4dqTmrPbb8dwTcl
+,bx}2ti(gXfrLri0t8baDgxDbptFcy,cl0lfPh~(guPhc0ct@bbHeeTbkj:{@inPncLusDdgDc|,cf~Jbh0nc(cp<e}TnyXlv8bc~>bhw4bak*ir,ta4od,b
+t8barRqy(mg@b(keRnn<ieVhkVbja.osNu(y~8wnVgbTfj<l@k~Xda@l~,th:m}8pv@inDnvJfi@jp2r{Lbph2bd}Hmw4w:jy:swHsu*km<kc(or6fd0uwJd
+x,gj2bet6dhHfp8diN0qp,exXox@kmBd{@rs(bywVcTipTvu,gaLja,elLid<jtNbreFbdm({|6b}<}yPli@cs(bjvJbb}@hf,bvbZd}PveLc{LxlXxjZcv,
+yk(bnPbrw*ewHdl8it,jb@vjDlp@ccs6bef<of(bzLc~0e|Jcb0gj4c|,baw*sfDps0c|Nmh:boaBbqxHb*tvBhh8bakJuh(nb(z~JouDd{X}hL{xZbjw:e8
+ed(d,fz(egXzu<big>cr(pc,ug(dh(ciPlq6xo0bhp>tt,gwLff<td2tj0bub2bckXbawXb}sRbfbTygX{g*c(<{d<bowFrqBcs2bvi4feTbbkBtwLx~>j~(
+uy,vo.ey@bpDm~<ixPsl>ib(diXcyPbbzJewPvmPjwPbftV~iP{Plw@bt0blTbj{:enNb(bnk0cpPt~BlnRmtVmu(jr6jrThj@qw6i~,sy,shJgkDlfNfp4j
+i.tz0fv8mf0b|c:sc4hy6dk<f}8tz0k~XcbdN@k}Pgl<zd8tq8bfe*cs<c4wp@bpq.vqPblm0beaZbb{.dnDm{0pw4be|.cTHcx8bhcDezHbib.n{8er(|~T
+cy<irXb{u.naP@dh<ebTh|8dmRbkHbaTbc@bnThuDflF4b|(d}@ch0bgm>{m0ndPca,ba4bbTdp@urZt|Xgj(b{v6baw(dwDtoRbgbLfx8z{Jxe8g|L~|Bvj
+PbnuZguPuw<e{:{sPliJbhqNrt>et(bjgDbclNypHyp*bqn<btoFcb8waLr<dq0ia0toL|nVqh4c}Voe<dzPlyBbpfFbpePrm>r{T|qZxc:cgTbi{Lou>maT
+bmh>bwl(bfoFukLzwDzp2lp<dkHbfNlxXb|~JbczXbau.enPelFemXbcj4bgiVml@ycXx~.e~Hm}Dkm,c<|gVq}Hbbt*,we@PweNurXknVccFbpnXfk:iwPb
+nc*bhk0fRfzLdf,bm~6sjRorHqs<}z2bbu4zsRrb<iy4il.da4ic<bf~Nbc{8ncDmtFkzHfrPbrPe~T}c*rv@cdXekXbt}>bpxLncZfpZos,e2ck.brkRfb@
+e~Vym0n},ks0ofVui*lsX|p:qhDegLk8ej,ee*uTowPwyDwv6mbPbmxZhfHlb,fiXb}>yvVmPevLbgmXz{BglX{hZ{kPc|8xmPfi4bwhF,ecTmoTcm6s@cc@
+jqLoq<koJcb8ei0xsBX}Xrj,bdu>btbDb4g{0bbh2lf8ujNsDg(ioTei:}}8hyHc>h|(bj~Zvi4kz(u|Z~i,~f6bv6bic*krDbe~TbneVcsLef@eHbgjTx~V
+juHja0nq<8blx.oi@k{,d}Dlm,bv8bskJesHbw0ka(es4b0m{HguLjp<bn(bq{V{iDolTcnDd,r<fi,wdNdpTrnPbl(kh0oeJnyDbl{JyrPca4br<dl<grHb
+f(hm.eH|sNbbhTbLdlHbn<bpTcs6ul2bgr.kh*eh4et(,l|(ooTbr0gmPbiv:bcmTcp@ddPfq0j}*qp:bgiXbwsFbez@nhZyp8,}|Vn@mwBbeb@s8n(ePboo
+.bxHl~@piHdwJicD,izTdXqeFqxFjo*bj}HyfDb|r>emL@dl(gqPiy,m~4cv(yf6vpXbbs:zdLdo(d(lo>lv4bmPgmTf{40svFxlTgh>by4kbXy@v>w<f@x,
+dHgtRbpu:nnNqfLcf.gXcgPdHqlBbphD}q.ww(gTlp:lyPsq4tw*un*nh<bccJ~w,fb@ea0b8gg6hw4r}Hr{2bnFmrJ~sXh|Lmv2e~0eiPpr*xzN,bfh8sv2
+ciHlhPfj(jr(cBckDd}Reu0b4p}**mv(b}h*jeLev<or4jbDhTiLbm|VbuwLbuvBbi4gzLbTht(sbBbhg(qe4d8ffTf6ii6jt@u{ZbjsV~dLbmDff,bbjJbf
+f4lhHk|XcuJbi2djFflPtbFg8c.Xci*ck0w}Bblt8b{rBqvHox*rgX{g(hp*~r>geFgjPgcJzz,kuVs|<reTbziNry<qr@s<ey4ocPbdlBbe|<koBkpPbejZ
+bfy@b@bfzBod<{rVc|6iPeaTboo8bdtNsn(kP{m0idZhj4bBbjDchfVeq0mi(bejLbfkFblk0bwsVnw8rg@iuP}h:et4jpLfr<bj0t{0bpxJmfFble0bld2g
+p(bylDbtzZ,de(n{.bfxLgyXbihVih0bgs4bsvBbpcX,li0kzNrkXycFbfiNfh>@,<4,<,ck{<cky>b8ckx4ckwN,48-*<,0-+P--4-*D-*<-,<-*08,<8bD
+L,84X04dX-/eX-0eL--0f<,0-3f(-3g8-1f,--d8-0cT-/d(-6c4-/b8-,b,,D,8-*0-*<,80cin0cim.cim4cil25*85*<,4-*b(0-*@HcigTcifB@,0-*8
+,M*04P,H,@-,8,X-*8@,1*Hch|,chzJb(chyPchy6X-*b0,b@,bL--b4-,bP-,T--@-,P,@-3X@-*0-*0,b(,D-*X,b(-*b(D-*L<b4P-,c,40804b(,D80-
+*8@<@HL,D<cgu8cgt2cgt8cgsV,T@cgrHcgq*-*<-*<,D@-*T8<,41*@P4,8H,<0A*40,c@-+c(-+f<-,0-/f,-0f0-6fH-7g0->f@-Cd4b0-8dX-6e4-1c<
+-1bX-+b<-,0b(-*P,X-*L8,@,D,Hc0,4DbD8@De@-1d8-,dD-0cX-0e<--e,-2d@-.d8--c<-0bD-/X-,4-*L,8<0b<@L@,X@=*,0b0L-*D,X--L,T-*D8I*
+b@--cL-/d@-9dP0-0dD-40-0f0-0e@-20-2cX-7c<-5c8--bH-,bH,@,8-+H-*9+,T@,P9*,@484D0<,@,P-+b4P-+bH-+X-.b,,L-,X-+@-*<@,4D0E*4DL
+08-+<@0,4-.4,8,H0,DH-*@-,P@,<,4-*<,<81*,L-+b(-/bX-/d4-1cT-*c<-7d<-6d@-2c,-0bX-3bT,0-0b<,0-+L-,8-*<-+H8,H<A*P,1*404DP,8-*
+L--b(-+X--T,X--b(-/D-,X-+X,<-*8,@-+b|j,b|hV-+L-*b4,T-/H-.P-,b,-,L-+H,b,-+b(-*D-+<8@<b80,D,4<D-+<,T-+@--<,D-*@-*<-*8<,<b{
+oXb{oF<H@8-+H0,80,5*D-+P,T-/H,b,--P-,@8-*H,4,404b{c,b{bR4<b@-,d8-2e@-30eT-<dX-6f(--0-<e<-9d<-7e4-4d<-7cD-*bL-.b(,<-,8-*H
+,@b(,<-*1*-*<8E*<,8P<,8,L0L-*bP-*e@-.fD-40eT-8eP-.gT-7fL-6f4-<eH-=e<-6cP-/b@--bP-3X,P-*8-+P@-*8,40-*04H,8,D-+H-*b8-,b8-3
+@-,8-+L-*<-+@,8,48H@,0,5*0<4,L-+<80D8<,H-*L-*4D,PbuyXbuxN,P--cH-*d(-1bT-1bL0-+c0-3bL-00,b40,b4--bP-+0-,X-*<--D,D0,9*<b<,
+btyPbty.-*H,D,<,0,1*-*4,c<d,-,f4-.0-*hP-+0,fLb4-8gT-6i<-;h<-@gL-Bg8-;fL->dH-4cD-.c<,0-/b0-3b4,P,<-+XD,<-+8--H--H-+H--P--
+@-*D,H,8-+8,0-*040,D-*<,@<1*D-+D-*<,L,H--4-,@-+@,@-*9*-*1+8,<4-*@4<-,b88<-,4P<-.L-+H-,0--P-,<,05+Tb0L-*0,<b0-+c4-*f<-.0-
+*g<-2gL,1*-0gH-7iL-Bj,-.0-7h0->hH-5g8-.0-3e8-9cT-5c4-.c0-/bD--b0-.L,<-*@,D@L,b,-*c8-,cX-.d,<--d4-0d8-3e8-:cP-3c4-1d4-2c(
+-.b(,b(,T-*<@4,=*4,<4D0,1*9*0D,4-*T8,1*,bkm0bklF@,L-,P-,@-+D-/X-*D-+D-+<-,<-*0-,D408c0-,bP-1bH--b<-/c@-/bX-*0,b4-.X--b8-
+-P-*H-*<8,4-+E*H-+T-+bP-/cD-/cL-1c@-/d4-3cT-1c(-+bP0-/bL-/b<--bT-+HL8,4,0-*0-,080,4,D,0,8-,8--8-,@-.80--8-*@-+<-.8,0,0-*
+8<0,L0,bH-*bX-*b(,P,P,D-+<4-*840,404bho4bhnNL,P-+b8--c(-4b,-0bL-6c0-/bH-3b<-3bL-.b0,b8--<-*<@-*85*,4b4@D@L-*@8L804-*4,0,
+40-*<,0,040<D,P-*L,9*,=*,840-*bgeLbge>,D-,bX-1cD-/bD-/b<-:c0-0c,-3b0-3b8-0bH-0X-.b,-+<-*0,<41+8--P,4,40,@8X,c4-,cX-2c0-,
+0c4-.cX-50,c<--0,cH-.bD-/bT-0b<-.Y*-*L-+0,80beaTbeaJ4b@-,bH-*b(-*b(-+b,-/bD-,T,8-,@<-*40,@b,,H--b,-/c(-+b4-8b4-1bT-2b8-3
+b8-2b,-.b,-*@-.b(-.4,4=*L-+X-*H-.L-,T-+D,H-*P--D-.4,0,080<,L,H-+0D,<-+D80,bcjHbci>b<-.d4-0cD-5cT-3d<-4d(-Cc@-5d(-7c0-;b8
+-1b4@-/X-+H-*0H,0b@b4,b0-+b4--P--X--b,-.T-+X-.@-.@-*8,080,0,4,DX-+b(c<-5b@cX-4b@d<-1b4,cX-/Pe@-3c(e(-9bT,cH-.b(cP-1cL--b
+X-.@P-,b,,4-+@0-+<,4<84--84,0b(4-*<,8-*L-*08,P-+@L,@0<,8-+b,-*H-+8-*L0-,@4-*8,HT,b(-*0-*L-+8-+H-,b,,b(,<,1*L-*D-*8X8,8-,
+4,@-*5*<b0,X,L<,T--L-*4-*@-+@,@4|lD|l:D|kX|k.,b<,cH-4dH-*0-+d,-0cT-*0-0cL-/0-0d(-6bD-6b@-1bD-0bP-+H-+<-*@,0-,4D<X@{bH{aV
+0<04H,0DH-*4<-*b,,T-+<-,T,<-/H-*@-*<-.8-*PL040-+04,0L-*bL-,e<-3f@-1gL-:g4-;iD--0-30,4hX-5gL-:gL-Fe@->e8-6d0-4cH-.cD-5c0-
+,D-,X,<,<-*0-,41+8-+H,8,4-,<840-*8bT-*d,-*cT-1cX-0d(-0dX-4e0-1d<-+0-*d4-20-+cT-,c(-.T--b(-*L-,H-*H<840<-*DQ*-*40,H-*c0-*
+d0--c,-.c4-+c<-7c,-2bP--bD-1b4-.b,,D-+D<8,8,@,0,0,04,H@,H-*D-+@,D,@,H-+D-*@,H-,@8-*Hb0-*=*-,4-+4,5*-*8,D4H-*bT,cX-8eP-7e
+P-1bTcP-3eD-7bHd0-,e(-,P,c4-/@c8-/c8-.b0--L-*X,b<08,40805*8,4-,8--0-*40@D-*P<-*<,H0,0-+D-*H,T4,<9*,0-+8bP,cD-.c(-*XT-+bX
+-1X,P-,4,L,XLHX4<D0,<D8-*H-,b(-/P-.D-/T--8-+0-1@0-+4-+0-*qaXqaF,<,X-/c0-6c8--bD-0cH-7bP-1b0-.bP-,bT-,P,D,HD,<A*D-,4-+T40
+,D1*8<-*P8b0-0@c(-,Xb8-,b<-+c,-+bX-,b4--T-/P-+L@-*8,4,0,U*<,1*,0bH,bT-,bD,bT-.c8-*bH-,c4b0-+b,-+X-+T4,8<nqXnqFTb4-*b4,bX
+0--bL-.b<--b@-*b,-,b4-+b,-+@4b4,8,H,b(-,H--b(--b0,b,-+X-0b,-+L@-,T-+@,@P<b@c@eH-+bX-*fL-+c@0,eH-.d4f<-0c@g8--h4--fT-3b8,
+e0-3eX-0b(,c,-1c,-/bD--H-*Hb<4jxHjx>,04-*08b(,b@-+b<-*b(-.PT-+<b,-0bX-.@b@A*-*4jh0jgZ4,@b@-,bD-*b(-,bD-.b@-.bL-*T-.L-+<-
++D-*H-*40-*P4,L-*H-+80,4,0,T8-+040ip0ioNL,X8-/P-*b,-+P-.@--L-,H,b(-*0,H0@,1+X0,1+4-*0-*4-+0-*0P-*L--b,--b(H-/L-.b4-.H--<
+-*<--<,4,8-*0-*5+-+@8D-*D,@0,<040-,8-*5*0,5*,84T,b0-*b8-0bH-+c,-/bD-0b,-1b4-1P-+@--@-*H,8<,48-+@--@,4-,4--<-.L-*D,H8,8-*
+gp(goJ,<,D-*b(-,bD-1bT-.bD-.bL-,b<-/b8-,b,-*b(-,4D-+8--8-*4fz4fyR,0,@D-*L04L,bL-/c8-.c<-/Pb8-,Db<-0c4-.bL-.<b4-0b<-,L-*8
+-*0<@,<1*e{Xe{N0L,D-,@--4--8,<-+H80<1*8,041*4,T--T,L,H-+@-.H-+<-+D,<@-+0-*0D,L-*0L,eiPei.<,0,L--0D-+8-*0,<@-*bX-/@,cD-2b
+,,c8-,dH-1b,,cP-9e,-1b40bH-1P,c(-3P,bD-.bD--T-*H4,040XL--c,-4cX-9d8-1d(-/Pd<-0d0-2d<--c0-.c@-0bD-,b,,<8P-*bp8bp*0@,4<4-*
+<-*LHD04,@0-*<,<-+5*-*4-,8-*0--@8,5*@--8-*0--0-*4,4,A*,8-+4,H-*@-*@,0-*0H@804P-*<-*0<D8L-*0=+,D,4-+H,tLt>0,t8sN=*,X-*X,@
+,H,D-*D-,4-*0mHm>8@lPl.,0,85*ev|6-rxAckx@-+ uL-+uRuX-,v.-f. -*c4-LeVf(,eZ-1e<e6-*e4e.e4e.-4 -5`,
+  ],
+  [
+    `
+zh-hant zh-hant-hk zh-hant-mo zh-hant-tw zh-hk zh-mo zh-tw zh@stroke`,
+    "",
+    `
+,)mF,)j:,)? oP,D,4,<,@,08,D,4,<,@,08,b8,D,b0,bT,4,8,c4,hD-7b4,T,sn@-+d(,b8-+d(,f0-+bX-+T-+kgT,40-*0-+@1*<,0<,04-*0H,8--@
+,40-+08-*@-*1*,481+-*b(-e-dP,c(-0b0-*{@-5jX-Oe<-Xb4-3e(gT-@T-,h@-FrfDdD,h<ceDgt<,bfL{XiTbtTb|8n4du4lHcP<cwHbo<r,dw(cnLbc
+@nP,e8j0jLdy8bl,vP,f(bgT~8bp(dkTsLDi,e,xPl<l(gTb40k,u<bkHbc4k<c8e@g8dHc(eqwT,czm4-*0-O<-0H,k{|Z)-8)-8)-8)-,)-,)-@)/X)-8)
+-8)-8)-,)-,)-@)/gD)-b<)-b,)-b<)-H)-,)-b@)-,)-bH)-,)-bL)-,)-d<).,).d@)-,)-b,).,).e@)-,)-eL)-,)-si4)-,)-bP)-,)-,)-,)-b8)-,
+)-bH)-,)-4)-,)-,)-,)-,)-,)-d().,).,).,).,).,).d0)-,)-bP)-,)-b8)-,)-,)-,)-bH)-,)-,).,).T).,).e{iT)LfqmR)-b4)-b4)-b4)- b~,
+,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He
+(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4
+He(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ
+,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,4
+He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,ydL-H0,4
+Lym..0*,0.PNePeNeTe:FHBD69*6e8e6e<eR.0*,0.PNePeNeTe:FHBD69*6e8e6e< ,)b),(*(,)+*(,)-*)+,)/*)fL0)K.)b(,)0,)**)2,)6*)+0.)0,
+)=.)bY0)0.)c1,)fM,)3*)5,)5.)b0 wiL(dP(eD(gH(j,)*xZ(dP(eD(gH(j,)*xZ(dP)+eD(f4)+b<(j,(xZ(i8(gH(j,)1j*wxFwxHwxFww4(jNwm>wm@
+wm>wm@wm>wm@wm>wvD(c,wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJwm@)+l0wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJfoh@j0k.H-*0j0
+iB,iHi:i@gV,bpt2bp{0gN0b@f4f.H0e@,g:g@i6i<(e2e8e2e.c,g<jNjT,jj6jf8e,gqVgr(,dJdP--(n>ckw*dPb0Lc0fPLbDc@b~<d8Xc4c0c(fLbLXq
+8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@c0b~iXb~e2fTDbi0Pb8b4n4M*mTXb4Th0b@c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<iXcHh
+8d(LHh(@cTdl(bnHb8L@Pc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXboXb<c
+0}Hb<hPf<bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8bHHb<c
+TbPPg<b8Hb8-*XbLbFVb(bHbP,cgu*eh>ehLeiNo4nBhg@hg:d@d:bdi(bdb*fJbZjb@bqZg{6ddg2dcs(dcrV*ddc4ddc.*dcsLdcsF*djz0djz**ddcPdd
+cJ*dfk(dfjV*dcs4dcs.*dfjTdfjN*dc{,dczZ*dg{Ddg{>*dxz(dxyV*ebs@ebs:*d}h@d}h:*dx}Hdx}B*fbg0fbg**dkb,dkaZ*dwyXdwyR*dyu8dyu2*
+dxz,dxyZ*ejtDejt>*dhpXdhpR*edl(edkV*e{u4e{u.*ejw<ejw6*dgn,dgmZ*ddj<ddj6*dhzTdhzN*dnr4dnr.*ehnPehnJ*ddm8ddm2*e{zXe{zR*dg}
+0dg}**ejxPejxJ*ddnDddn>*err8err2*ers(errVdip,h{(ge(tk@bjhFo4nBhg@gw:ch4cvNcvHcnNea@q}@hx@dkZeiRbhhDbvf*mxTbz<z2py@bcdFzz
+,xj4q|Rbdj6bdx,eiVya>bscLby{>b|LvvXbhs,cc|.cb,v}@yy6d@d:nfTil*rJg{@f.x{Dbeb>bxnHbt|Neu(cvnZdduTdduNdduPdduJdduLdduFdduHd
+duBdduDddu>ddu@ddu:ddu<ddu6ddu8ddu2ddu4dduR*dduXdduR(dduTdduR,dduPupBerHcrwZdlv0dlv*dlv,dluZdlv(dluVdluXdluRdluTdluNdluP
+dluJdluLdluFdluHdluBdluDdlu>dlu@dlv**dlv0dlv*(dlv,dlv*,dlv(dlv*0dluXdlv*4dluTdlv*8dluPdlv*<dluLdlv*@dluHdlv*DdluDdlv*Hdl
+u@dluZ.dlv0dluZ*dlv,dluZ(dlv(dluZ,dluXdluZ0dluTpoRdg@do@pe2dw8pxLeo:fuDd}Vhx6nmNbgf8dtp:dcuPdcuJdcuLdcuFdcuHdcuBdcuDdcu>
+dcu@dcu:dcu<dcu6dcu8dcu2dcu4dcu.dcu0dcuN*dcuTdcuN(dcuPdcuN,dcuLdcuN0dcuHdcuN4dcuDdcuN8dcu@dcuN<dcu<dcuN@dcu8dcuNDdcu4dcu
+NHdcu0dcuJ.dcuTdcuJ*dcuPdcuJ(dcuLdcuJ,dcuHdcuJ0dcuDdcuJ4dcu@dcuJ8dcu<dcuJ<dcu8dcuJ@dcu4dcuJDdcu0dcuF2dcuTdcuF.dcuPbuuDdN
+0@8Tb@b:0-*b0,bL,cVd(bFb6bH,c,dJd,b:cTcN,cPb>L,bVd2d8,b,b@b:d*,eDcBbLbFbZeTeN,e<bBb(b4FVb(bFe0,bx}Ngh.gfZehFipPbmvLbmu.i
+p>t{4jeLjrVqpFlj<l|RrgLqwBbhu,hw*uzTbpgJdyJwyDkoZs(r~.Lb|i(bobZnc>ev<m{4bg~HbhpRuc@~Pbdk6wnLge.*mbX~v6ct,bv|8fanRdxuPdxu
+J*dckDdck>*dcy,dcxZ*dnmLdnmF*ebr,ebqZ*dtp@dtp:*ehe8ehe2*dgiTdgiN*dwa<dwa6dre4j~.cp~6)-dP)-eD)-eD)-L)-b<)-j,)/xZ)-dP)-eD)
+-eD)-L)-b<)-j,)/u2)-u4)-u2)-u4)-xZwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm
+>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wq
+Zwr(wqZww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwx
+FwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wiLwiJwiLwiJwiLwi
+JwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm
+>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wq
+Zwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBww4ww2ww4ww2ww4ww
+2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww
+2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwiLwiJwiLwiJwiLwiJwiLwiJwiLwi
+JwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wq
+Zwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwx
+FwxHwxFwxHwxFwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(xcLxcJxcLxcJxcLxc
+JxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLx
+cJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(fog8Hb(bHbTXH8L4-*0-@ewdR)-u4)-u2)-u4)- uX.0.0.0.0.D:.0.0.0.0.DF)+0(.(,(,(.
+)+0)/0(,(,(,(Bs:s<s:sH(2t6t8t6t8t:t<t:t@(*t6t8t6t8t:t<t:t<sRsTsRt4(0(>r:r<r:rDrBrDrBr<r:r<r:rDrBrDrBd6,*),,*)+,*).,*)*D>
+*,*,@B,*)*DB(,*),,*,)-@B)nXuT.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.8/**0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.80.*0
+,.0.*0,.0.*0,.0.*0,/*sFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs
+@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLsFs@s>s<s:t(sZsDsBsHsFs@s>s
+HsFs@s>s<s:t(sZsDsBsHsFs@s>sHrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:rDrBr<r:r8r6rXrVr
+@r>rDrBr<r:rDsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLr.r(qZqXqVr
+,r*r0r.r(qZr0r.r(qZqXqVr,r*r0r.r(qZr0qZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(qRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFq
+PqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTr6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r
+4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8qNqHqFqDqBqLqJqPqNqHqFqPqNqHqFqDqBqLqJqPqNqHqFqPqZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNq
+XqVr(qZqTqRr(r2r,r*r(qZrHrFr0r.r4r2r,r*r4r2r,r*r(qZrHrFr0r.r4r2r,r*r4qRqLqJqHqFr4r2qPqNqTqRqLqJqTqRqLqJqHqFr4r2qPqNqTqRq
+LqJqTqZqTqRqPqNr<r:qXqVr(qZqTqRr(qZqTqRqPqNr<r:qXqVr(qZqTqRr(r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r
+4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r
+4r2r8r6r0r.r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8r6r0r.r,r*rLrJr4r2r
+8r6r0r.r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4dB)Lv0.*0,.0.*0,.0.*0,.0.*0,. c<)2c2)2c4c2c
+4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2)*c4c
+2)*c4c2)*c4c2)4,*)+c4c.*)<,*)*,*,*)0c442)*,*42,*(,*)20.).,*),,*)@,*(,*)+,*0+*)0,(*)4,*)b*,*)1,*)Vc2)2c8*(0)**(,+*)+,*(c2
+(f(eZ(eLeJ(eTeR(dPdN(eHeF(e4e2(eXeV(e8e6(ePeN(e,e*(d@d>(d,d*(d0d.(d8d6(c4c2(dLdJ(dDdB(d4d2(d<d:(cPcN(dXdV(d(cZ(c<c:(cLcJ
+(e0e.(eDeB(dTdR(dHdF(cTcR(e@e>(c8c6(e(dZ(cHcF(e<e:(cDcB(c@2)+,)**).,*).,*)9,*,(*)/c2f,f*,*cXcVcTcRcPcNcLcJcHcFcDcBc@c>(4
+2(0.(f0f.c8c6XV0.cPcNcLcJcHcFcDcBc@c>c<c:c8c6c4c2(f4f2(TR(PN(LJ(HF(DB(@>(<:(86(42(f0f.(f,f*(,*(cXcV(cTcRc4c2c4c2c8c6c4c2
+)*c8c6TRf,f*cTcRcPcNcLcJcHcFcDcBc@c>c<c:(b<b:(b8b6(b4b2(f<f:(b0b.(f8f6(b,b*(b(Z(XV(f4f2(PN(LJ(HF(DB(@>(<:(86(42(0.(f0f.(
+,*(cXcV)b,,(c0)Rc2(c<c:(cTcR(cPcN(cHcF(c8c6(cDcB(c4c2(cLcJ(c@2)Uc2)Sc4)3c2)3c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4
+c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2
+c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2
+c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4
+c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4
+c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4
+c4c2(c4c2(c4c2(c4c2(c4c2(c4c2);c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)b/c4)3c2)3 4)2.)20.0.0.0
+.0.0.0.0.0.0.0.0.0.0.0.0.0.)*0.0.)*0.)*0.0.)*0.)*0.)*0.0.0.)*0.)*0.)*0.)p)0)S.)S0)3.)30.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.
+0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.
+0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.0.)6
+0.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.(0.(0.(0.(0.(0.);0.0.0.0.0.0.0.)60.(0.(0.(0.(0
+.(0.(0.)b/0)3.)3 -ffT4-l4cle,ckxLckxFdPb0L-*c(ckpX-*ckk6ckk<-+exn6exn<cky.--d<b0T-*c(,fDHbDc@ckg,cigJd8XcicDcia6c0c(fLch
+uDchsRX,chrX,chbNiTc<Hd(Tcgq0cgnNb,c4fDcgf(cgd2io8b|t(,i~:i~@-+ckyJ-/cT,0X,b(-,bP-*f8H-*b<cD-+b~,d8n(-*cH,q,iTgT,d<-*j<c
+PcmDg0bmTbXHb,bT,h8bsD-+e<m@b~kX,b~iRb~iXb~e2fTDbi00Hb8,b|rHb|q>n4H,LmTXb4Th0b{iX,b{hBc0b{f@,bxuJbxuP-+zkV,zkX--expRexpX
+-*ckzJ-.cH-+P,b4-*c(-+eTP--b(,cL-;b|H-*d0T-+c(--bP,0hLb@b4-+pT,iP-/bP,dD,X-,bX,b8bX-+f8-*bL-,cv0,bmPbXdH-,bzPt(,b~k4b~i:
+cPfX@,bk8b,-*nPo@,b0T-*tP4b}@eP-*bT8ckTPbvk,bu~Rb@bPc0e(buuD,buu2}0btw0btu2dH,df8iX,cDh8d(,I*h(@cTdl(bl{Tbkn2bkn8bkn2b4L
+bkl<bkkVPc,,bki,bkhR,k0bj|L-.tb:-,tb0-*ocVeoXjs,-,ck{Z-2c,T,b8-+c0fTf4-Ibz4,d,b,c<-,bL,bL-+fL-*b8-,b0-,pH-+j,-,bD@-+e0-*
+bT-+b,-*c(-*f<-*bX-*c,-BckD-,g,-.bm4bXbH-*c0-.g@-*bsLe<-+m0c8-+e<,g<-,biD-*cD--mHPH-+nLb0b,,gTdDj80,0,b}0-*ePc0-.8cy8gD,
+},fH-.dnTbqdLbpuNi4bpmHbpm.bpm4bpj2-+1*-+0-*0-*djDb~@-*w0<0-*bd8bTi(Y*,D--iDbhl<bhkNzTDeTcLf,|Hb4bTbd4bd|XbdoJDw<k@cc@ba
+iX|hFbxTznTtaF-3ec8xLu0,nnH,jsNp(,cwX,vTfsX-*ck|*--e0-+c4-0dPb0-*T-+0g<-b408,e8bpD-,cT,X-+c@,bL,bT-,fD-+b<bL-5oP--iTc4-+
+e,-,0cT,c,-,f4,c(e<-AciL-.g(-:bkTbXbT-*c@-/g,-94br,-+eD-,lP-*c<-*b8-*cTfPb0-3bgH,T,cT--m4-*b@-*m<b1*-*b(-+gHdD,j@9+-+4-*
+b|(-,h<-<8ci0T,u(-/|D-*bLe4-;dd8,j(cDk<DhP<-*d4LH-30-.0-.dh0--bo<e<-*k8-,0,w8-.boHXbfD,bgoXbd}:bg,p8blLp,bak8bai:-2bw8d,
+g8}g(}a6h@0b(LdPi(T0-+bgPM*TbHb@Dj8<b(<-/de,dXboXb<c0}HtsP,tr.tX-6b}0-*t<bkLx8--d8qH0-/bc(,cwH-,o<-,jdTgkN,vX-*fsL,ck|.-
++b8cTd4,d4b<b0-*lL-F0->0-+@,bp0-.c@b0c@bPc8-.0f(e4-:nT-24hHc@-*0c4,d@,b8-+c8-+eXc,g@-b8<,1*cd(-9g(-M41*,0bh4-,bH<eT--h4-
+I1*bo8-,eH-0l0-*dX-,cH--hT-?eL~LTb0c,-20n8-5l8b(-*cL-+h<-*c4-/j0-*0-*<,8<41*,0-*0-20-.1*4-+Hbx,-*e4-*eL-80-MH-*ce,-,jLbH
+j,-0{X,h8-Sda,j,,c@k8,b,,hH,d@bTHT-.0-90-00-/0-*0-,0-4HdbL-44brH-,k44-.0-/vL-10bdLk(,T--iL-,{4-+h0,f(}TbX-*bd0nH--w,,k<,
+cbL,c@dD-9buTyPj@-8bg(o@cD-80-*dg4cs<Lh,tk(teF,mX-9bj(bTcHe(e0X,rDb8k,p}Tpc>dHb@-*tHbPPL-4sHb0-40pPnL@c0-,cwP-/mX-9brPz@
+jL-.w@-+cz<,cv4i:i@ck|*,b0cTdD--cHb40-*b4-*nPcT-b91*8bjH-,c4b8-*c,bPcX-,eL-*b4e8-<808m@-20Hg,-*cHc8bT--b8-*b@-,c<-+e@-*c
+(-,m<-:1*-Tb}X-1iX-VbfH<bD,dP-2j@-P0-+9*4<bjP-1eL-6k(c4,bXd(-.jL-Q=*bbT,d(-3k@,cT4-,0-+0k,0-*b(d,-1f0,bHcP-0k(,1*48XH1*,
+b4-.0-*0-,0-+0,0,8,0-/0-,84-*L8brT-+e,-+fHdP-P0-30-44,8,0-+b}8,0j<d0-+bX-*g4-Hy,bD-,iP-b@fXcs@-+0iL-+c0-,gPd8b0,gXL-*h,b
+@PLPbX-+0-@0-L0-*4-008e,cu8b@-Dbj@,b4b,Pd8-/<jTb,0-;0Du(-=ba(c(,hPdD-1h0b0-0<y8b,e8cTf0--}8,c,-2bc<--nH-.vL-,k,,0e@,blH-
+*p4-,kX-9bm0d80,8}m4}gFn<bDdXi,b(bL-HP8bbD,c0,bD-*bTj<e@-J0-;@,08zh,wk:e(--bs(<baX,ba,->bhLk,-4b|0d<-,vP->t4-64|XT,e,-2c
+pTjvTjuNe@,kXcL-:m44isTin6lXib@ia:Pv4,ba4--x,-3fnTcuN-*cuLw*w0,ck{>Pc,e0-+<eL--wH-b3beL-*c(b@,c,,bH,dD-*fDg8-*0-2mL--0-,
+fXcH-*c0c8,d0-*cD--g@-,n<0e,-b5<bxP-*m4-X04~T,bH<,gD-0l@bH-W0-*0,PbfD-*fL-0j<-*c,-*bX,d@-,n0-IbD{@,b4-,dT-2jTd(b(-.bLhP-
+*T,e(-,eLbH,d<-1nL8@<5*-*4L@-*0,b<0-00-*4-+4,4,0-,1,-*1*-*@--L8,@bm(e4-*m0b(bDL-/4-20-/0-.0-/8-54,bvHbD4-0m,-+bX-,d<f0-M
+80uDc(-*o<-60-J0-90-+0-Ff(clL-*8i8,4c@--g0,d08-+b,,h<-,jTcLc(d4,bD-C0-94-<0-71+cv(-L4<bfX-*bD@X,e(-0k8c<-;q(e4@-/1*-<~4-
+0h(Tb4,c,-7i0-6@wP-*X-+h(--f@-?Ly0b<-*cT-Dba@-3<l4,c(-48,u4-/4jD-/e(-/bl4-5oH-30p8-6bgX,dH0fH-*0f4,hTL-,@dX,o4-:0->1+~0b
+(dH-+mPg(-b+0-3dDcs(e8-8bn,-*b4,c<,0-+}(b8c,-*f@,f@-/x0-4bl4-*eL-3o0-,jLba4,fX-2uL-:sP-70--0LcLiX,o,H,iL-?cl4,fL-0n8-3ba
+DbHm<TcXb,c,b,-+r(bT-*f(@gn<gn6h0-/m,DkX-0flDcwJeD-,chHk8ck{FcTePf,}<-bD0,HbPz0,dD,c(,bL-.d8-2m<-=lH--f@cP-*hLd(-,g@,xH-
+S0-BL,bqX-.pT-LLh4t4c4,b8fL-,r0-,0-D0-/5*0,085*,bb4-*0g4-;hP-*i4-1oT-70-4b4y<,b@f,-1nL-0i@XeP-+fL,eH-.rDP8,<,4,4@1+808-,
+b(T80--0,4-,0-.0-.48,08-*80,0-+bh8e@-+pD,XLHL-*bT@-10-/0-PDl(bh,-1hT,bD,e8-.4l<->bD,qX,0bX--0oXcPb@cT-b30-?0-7cj4-.Lh8,d
+(-+0fHdLb4-0h(-.qXe,b@bPc8-b-0-AXcq@-R0bcLXb0b(eX-,nX-30-+8o(f40bPD-J4<DwL,cT-*hDeH-3f(dP-,0-:w80-+dP-*d0-04h(->4-.Hv0b@
+f8-00-BT|P-91*,n0-@t(-2j<-.8dL-98e,bg@-6pD-E4qD-0bcP-+dP-/f(0-.eT-.h,08b<-,dH-2gX,k@-80-;LyH,bH,bDc@-40i(gPgXbT-I4-00-80
+-<0D@4hXcf(-*fD-Nbk,,b4,d(-B|4,c8lP-9{X-;w<bT,cDdX-*eD-+g8-2m@-*4j@-,zTe8-/hD-/nLg8->n8g0-9kD-.o8-5p@-FccX-*h4-+n0-:HiX-
+,bm0-0x,-*iP--mHl@--o(g4b(iHX4b4e<bsT-4b{4qXcksZ-*0bk0-=0-80-?w0-*d<c,0c(e8-*cTl0-1l0-0eH,<H-*bL-+bL-*c4b8c,dD-,d,,~Pd<-
+bB48HPeHbe<--sX-b.8-*c@t,,dD,fX-,@t(LbT-b7c<xT-+hP-2gX-*iL-,<rH-Ru,,cDfX-2Hn4-3DmL--d<bT-*f,-4Hw0D4,@I*,0-*40-*@04<4,4,0
+,0-.0,0-+0,1*,4-*0-0<0-*8-+0<Lbb4-+e4vLLdP-N0-.0-50-34-25*0-,04bkP-<0g<-*b<,bX,cT-/0bTl8-04-11*q(0c80--~L-b<0-DmXbt<,0-+
+0k<-0f0-+f4-+h0,baTcHL-bF1*-Ab(8ck(-30-CD4ba(h0--1,n@b(,0-+4-,0-7l<,kX-,0-@1*8u@0d,-*@fL,P,fD-0i8cD-4u<@-,dHdX-1i(,b4-:L
+uL,fLd(-B@{H<-4b,hDfP-60@1*rL-.XiDf@-PbiD-5t0,4-HcDoX-@zP-+e8fH-.eP-38g(,bT--e0-2pLe@-20-?1*x<bHd<-1h8u8d0-T0-F0-*1*LDk<
+bz4-.hX-K4DbgDb4-,eX-O<0w,bL--0c,eH-,iL-@L,bP{@-;r@-*bLcH-0d<,8eD-1h<-+j8-*c(-.40j(-2z(-*f,-:h8-*v,-D4m,e4c,-00-*4,TiD-3
+<lD@c<-AuP-Pbx00b<-,iT-1mL-/0-/Lh<,f(-*p0r4,c,-*e(-+v@H,k8-+i@q8-.rLpLb4biTn<-0zLb0dXXcTd@oPgP,jXcksFeH,bi<c8-Q0Ds0,f@gD
+-,cD,b,l,-,<kH-+eD,ePc4h4-,d(bkP0-b.0-/P04,048cPkDt(-+xH-C0,0-80Pr(-*d@g@,0-*|,->0-HH8D,0,tT0iX-5fD-*bHc@,eT,0w(-STb0oP,
+b<h00-1bDePh@0--b,gXeX-,cTc,g<0-.{L,5*H4<404,8P-+08-*cD-*0-*1*-.4-*1*-+1*-.08-*0-/H,4z@,0dX,~(Hb0b(,c4-L0,0-*0-,0-;b0,h@
+b,wDeH0-40,DeD8,b@-*bP-*0d8,p(-50-4@<n,-+cH-,beXc8-c5fL0e0bo,-.g8,e,-/1*,e@,8fD-/g4-,bk,0e0-bG0-G@-*L404b~4d(-P<,04,yDd,
+-*b@eX-24nD<,@bX-20-/0,<wH-:0-=<8,u<-+g<-*Xf4-0b(c<,i4-=<q8,c0-,d<,e<-+l0-7XDq@,bP,l(-C<zD-28h<i0-6r4-+0-*i@--iT-FD-*bDb
+eD-64rH,f0-Qc,Hq8->t4-*dX-*g0-,fD-/f<c4f(-/n,dXbI*cX->0-2<-+cTo,L-*@-,b(,bDTd@-+gTp4cPPi(e<-B0-b>0,0D0-*048-,b8byP0l,-M0
+8bd8-+b4-*i8-@bHd@p4,Xb<-+c,,e@-+mP-14-HX,{8-0t0-+dD--g(-*0-6h<-2j4-3<0j(-20-6b0v<h4-A8gD-/i(,mP-;rTP0,0-5dDf4-.@kH,@f0-
+W1*z,-FboXc4-4jL-,l8b40-:g4-/eD-/l0,b,c4-.lXb@fT-+f<-.lX,d4eX,@-*1*,0kX-+j(,q@-,j(h0oTdD-,bg4qP-0bbTbe4bcVb4f(DjPq@cksF-
+*e@,bo@-K8,p0d0,j4p8-0k8-0gP-+h4,e4-*f<bpH-G0->08<04{T-,|X-RDn@k8-*bcX-L804qD4jP-/4gD,cD-*baX-50-24@n<k(--ePiT-.h4f@-+c<
+,c0h4-,bd,80H,80<0H0-*8b<,0@0-*0--0-+0,0-*04-+4,0-+0vT0--bkL8@bHb4-K0-.0--0-*0-2L5+,4g4xPb(-,e<bHbXdH-+b8o<bX-HkTd(,bqT-
+N0->1*-DT,4bpT-080f,-*eH,<e<-+bTe8-.fPbuPe@-b20--0-;0X,H0b|<-;0-J@H8tTb,b4-,h,--8q@L4D-/0--wPc0@-K04,bDlXe4-*0eT,hX--4nH
+-Bb8,oP-*d<eD-+nD-B=*XmTbXnD-L<8@wH-48g,,jX->XoP-1hX-+0lL-50-/0-38,0--bdH-0@{P-.0->0-,t,-3tD-0fP-/fP-*h0,fD-+f(-*vH-B0-1
+DpDc<e,-1beXe(fT4c0-50-bC0-,DeH4eHbLbgD8,o8-D4-,0fL{40kD-40-10-*rXcX-*c0e(-1mP,f4-Rz(-,l,bL-*d4-,dP-.fDcL-4h(,f(-*e4-00i
+Xc<-DtH-*jT-7gH--g,-*bDmX-Cl(gL-4iH-3vD-b<cPxL-Cbg0e(-0j4-+n8-0D,fD-*0-*eD-2k8,dX-/n4,bA*,c<D-10gD-.jH,dPeT040X-,0--kL--
+f8c4-.rX-+h,-,gX,kLdX-+h,-4bbT-,0-+uP-3s<-*q0Hb(H,b8h@-+p4ci{.-Mb44kHh<f0c8,nH-,480jP-.gD-+lD-+0c4cL,bv,-Xb80vX-+bb@-50-
+B08,b8i@,bLbH-+gX-+bgH-EH1+,mL0kL-2dXbPhD,}H-?4<,4vD-1b(m0-3<4eDgX-,e,-*h@-*@bhT8D<480,<,4<b,8-*1+,4--04,040-,04,04,<0<q
+P--bqDHD8cH-.0-40--4-+8-/0--0,0,40-0TcDwX-*f@,bXdP,u(-:j@,d,,bzT-bG0bX0cDbf(-,eH8f,-,e<,gTf<,b~XdX0-<0-50-;0->1*-30L@cTb
+r<e0-H0L,p@b<LbD-*hH--s,b,-*0-.|D-00,0,0-10p@L-,e0XhL-*c<,n@-/4-/0rT-+e<-+q(-20-4P4ba@-F@v4-:r(-6H@nH--hP-,mXbX-b+b(~@-2
+}8bT-b,0,4,8qX-.l8,f,-,fPg0-.@g0-*fH-10e4,t0g8-80=*,jXbLb,b@-*PeX-+bzD-[0,0-<1*--@4,<0bk,,q(,@T-YbPbLbg@H-A0-*Lc8pH-,c8e
+8-+x@-10-?x(--hPf@-+dX-*k0-2g,-+e,f8--n0-;s,-*lH-0gD-*eX-*q@-5l(gX-6i@-6tTiH-b18hXdTo8-;be4-1iTn@H-/f0H-*eX-+k,-*bDd4-4j
+T,c@cH,e<-.4h0i<-,0,cXP,fPHb4-/040,j<,e@-+cT-9<4rP-*f8-+fHb0-/hLc@-,e(-+k<-6}X--y(-.sTdL,p(bPdT,o@ciw*,0-?5*0d,rP-+qX-2j
+4-,d5*lX,c0,b|@b80-C0-@s0bc<cL-70-3hL,dHh(bk(-D0,w4-,4d,eDf,-+0baL->4HgPn4-/0,08mT,0-/l4-*e,hT,0-+bm41*4,D0,40,0@0,40,4-
++0b01*-+0-+40-*0,0-+0,4-/0-*HmH-*bw@,<-*LD4b<L-*0-C0-<Lv4-.gLz0-<<kP-+cc(c4-G0-K0-0080bb@--e<,fD-.dP,h0-+cf0f0b0bHbT0c,,
+0-60-;0-50-A81*,e,bq0b,-D0n,,bXbL-*i0-+sPb,-50{D4b8--0-884,o@-*e@hX,r,b,-80Ll<--d@eDsP-5bc<-B0-*0u<-1rX0-60Dm<-.{D-30-H<
+080,5*{L-40bfT-Z0D,8,4bTkP-+o,-+fT-,g<-/g0,0g0-/bb@-94@,i8dH,g@-.0bwLhHc(-10-<0-b(L<8@,@,b<~Hw00-.0-<0-<T4v@-+q4-=0-*4,p
+L-+HbL,e,-+@x<dT-Tb(0bPc0p8-*f<c(-*dPdT,l8-;Db8d,dLg,-1nX-H8,P0Hn4-.m8->0f@dXb@q8-4Lm4f0,0-*0-.i8-4bfL-@0-I0-/40,4xD-7wX
+h(-1vP-+0f8fH-0j,Pb(e<-3j(-*cXhD-7gX--h8,dLh(L0,0<b,-0iP,iD-@r4e0--f4c,,0-.gDcT-,e0-><4m(-4zX->40E*xT-0jPb@,dX-+c(b8c(b@
+,gH-*h,,dH,o(cknZbyD-7h(d0e8f@,rL-,j0g@qTcaX-F40-,oH,bhT-;fLkD,bm@-;4-*@i(,m4,bq8-84t<-*0-*Hn,--kX,b<,kT,bqX0=*,084<4,Lb
+<0-,0-,4-*1+-,0-*4,jH4b{Df,-50-*0-00-.04c4h<hXT-+c@bPc,dP,wP-+0-B0f<,d<-*cj8PbL-b<A*y@-.dTg(-,dD,h8-,cs0cPdH-30-C0-,0-.5
++8,f,bn(-R4<,v4-+u4H-0|<c(,0-,0-3H,gHg(-,m0-*tX-<DjH-*d@e<-*u@-84<0bbD8L-;t4-*Ht(-4@4l<-08g4y0-E0,0,0-*b0y(-18blH-H@k,-,
+g8fH-+g(,gP-+g0-*gP-*X}Pd@0-8D40g(Tb00,bDh,-,b~Ll4-80-.0-F0<4<,0,0,bPdHtH0-*{L,0-N8,0s4-,sL-=0nX-*0gD,bd@-B0-2d4wH0,0dT-
++o4-/d0-+cL0h4-*r,-.0-4mT,oP-7e@,d(--sD-+0--8m4fL-,j(-3@bfXgH-bD40g0oH-2z<-10,0@bPdPoD-.bHd4,g4-48hH,bLf8-.iHd(bHhT-:gD-
++fT,e(,iPPb,-10-+bDiD-*i8-9t<-,b0fDP-/fTb4c(gX-30-:0D0b4m0-6xP-50-7y,-+hL8b<-+dX-*8b<bX,cX-,e0c0eH,cDg4b8k,cirV-4Hs,s4iX
+-*4,g(m(,ciL->bwT-2<b}X-,0-5h0,m0,h<,f<bf0-/0Ps,-,yPmD,bv0A*,81*@P0--0-*0-,i<,ccD8Pb0-.0,0-.40r,-+dLc,,dPz00-30e@dDct,-U
+4@-*e@p@-+k(-*f(g4-*cyTcLc(-I0,80bs@-@8-*g8bXl00v8-.}P@b<8,0-44-*lL-,lP,vT-5iT-+d4eH-+vX0-9<0h,,zD-?r@,0,u<0-20lD-,@f<-*
+{0b0-00-C8<--4vH-2Dbo8-Jb<lL-*fP-*0mP--fP,h(-,@bc4c00-80dL,m4-+c<cjXe0-=0-H0T4,tT,ba8-PT,8Xbe(-:Hb04kX-,g0,bi(-70-54XoL-
+*c<dH-,dT-*p4-/c@,c@hLt,-5|X-0g@tH-2rD,k8-4bu0-Z0-4@dDb(o0-2uHbL-20,sT-.b(d@-*h0-0D,i8g4-/hD-*cPm,-2DkD,@dLkPb,-+0-,0,bT
+b0eLX-+0kH-80Pm,eD,hH-.gDc,,hDdH-C0-*d0l8-6cHr@dL-D4DP,dHr8-+gT-*e(,d<-*b0bX-,dP8dL-*cL,bHTc0cH,d4jDciqR-*0f0d0ca8cg,-9<
+Tbv,,f4,j4bpX-+0,bbL,bg(-*sP,nXkPb@,ceT,0D8D@-*0,0,0-*h,cf04b,,0-30--0<,p(,bPe(dP{00-/h@cxD-Gc8Dp(,d,gTd@hTdc,b4-20-8bXb
+q4-10,bkD-*baHbD,0,0,0-,l<-*l8wX-7b0gH-*d,,eP,y(-2be0-8q(-+0v,--m(,f<bb<-:0--D@u(-,8brL-A4jL-*fP4fL-*h4-.fH,h@-*bg,-.0-*
+fPb@i@-*c@csH4-H0,40,0,8q80be<,0-/0-=0be<-30,fPfX-,fP,bl8-CbPl(cDdL-*dX-*q(-.mDtT-=48i@4,rP-.HeLu<,pPbT-,l0-/dTbw<-@0-30
+-80@,0pT--uX-0rXe<-20h@-+0g(j4-6g4--dX,k0bL-3eH,f<-*pDP0,H-2h8,mL-84,pL,d4eD-,8,e0b<,c,--4o0-60-/0--LnX-.4y4->0-*uL-+f4-
+-dP-*c4b,,d@-*dT-+bT,bL-/dXPg0l<cksNcc@-*4bg(j4,fTm,ePchT-00,bv8-/eDbz<4-.g,m8-*mPbg@-+0s4nT-*m0l,b{(5*<-*LcnLb@-2o,j@-*
+{L-/dd<-70-,0--8-*0<o4jX,l<dfP-90-*0-+040bpT8-3i0jH--vH0,bc(A*-01*d(hPl8,y8-+h4bd8-/f,~P-2p0,vP-/l4bi(c,-8@sH-,btT-;<d<e
+,,g(-+fL-+h<,n8bf<b8-,f@b@iT-,bXcv8b<-G4,@,brDc@D-@c0bbH-4e8,g<-,f<,bo8--1*-;h8c8g84e(q@-.lX-+vH0-<8Hg8-+sL-/e,TtP-*rH-*
+lH-,8cc(-b(0H0m,fTnT-,r8f00,i,-/fPk4-.fX-+bLbT,nP-0DcPfP--0r(H-*0-*g(,p(-<0i<f(,0i4-/4eLrXd0-I8cLkL-0w@bL0-P<,b4p@,bXcP-
+.dH,c(b4dT,d(P-*bXc4c(,bHX-*fTl<cipV0bv(czP-08iHbm4-*ca8-1f<,m<btL-,0rLo,-*x,,b{T08,cq8-/4n,,jD|4-.g<c~L-648<el(b(-:80,b
+p0-11*r,,vL4,bbTbL-/vL0yD0,gT,cX,eTzT-,ePbaH-2o@w4-+l0f0,bgH-5rX-*0bvP-08g(m0h@,f@hP-+bgX-,pH-+cx0e0,4-C5+@Db@brL-1<,bd0
+--kX-*f0-*br0->0<iLz@-*lLxH--0,gDtH--d4uTrL,m4-.c(cf4-[bHPb(fP,s4-+r(o8-+0,g,k(-+fL,d@-*p0-,c4g4-+s(-,0-+b,dXr@-7gX,eD@-
+.i4-+cXbDcTuPcH-+0-G4bTe@eD-+{L-BHTbDm@d8-+dTbDb4e,-.dTdL-*eP-*0--eXl<cipJ-,dTbbL,s4ct,e40-/buDe,b{T-+rHmPbh44-*0bbHx0b|
+H-*cpLX-*o@bfPcLdf40-40v8dvD-4bp4-+0bj,bdP,0k,bg<-,4g8be8-+bfT-/bq,b8,bmL0-,<r<bwP-4f(m0,hDf<bp<pPcy,gL--0-50-*@bsD-+0--
+0,@0dD}L--k<,f<bo,f<-2bdD-,PkL,y(--g,u(-,cXuPrP-*mD-*cmP-.0-30-,Lx<-,w,j,<-.f@k@-+f8,b@rT-,bTg@--b(qLb0-*e,tD-7k@-*iD-,d
+T,cT-+}(-;9*0L,hP-+}8-:0-6b4k4,d<,gDeP-,cLc(-+c4d<bDb0--e,b,<jPcko6b~(,es(-0h,bzLbs(-+eXcd(-.bb0k0dLch,4f<cl@-,0-*bt8,dj
+,-00k<v8dlT,0-,bo<0-*qHw8,bdP0-*bXt@z@-*g4cl0,n<,wP8kDf(biP-.0-*q@0bxH,0eH,g0t(,hT,bhL,p8dc8P--4bt(-+1+bcD-+k4,f4,buH-/1
+*dT}L-+bfT-.04zH-*bl4,c}D-;84d@,cDp<bbL-,q8-+ePu0-*i0s<,L,z0-5iT4b<h04-,bTbDd,,bb(-60-0<8b0eXbb@-8bDXf0,eXdXdLe0,gX-+bLe
+P-+dD-*b<jLcip2bf<,dn0-*0bt4,n0bs4ci@,0bl(ckP,8,cqX<-,4mTbfX-+djH-+x4du0H-+bo<,biT-*bdXbr,,bkLbgL,n8crTH-.4pLby(-+cp<p,d
+dT-2brLb8-.bc0,<c,n(,bv<-1d4}X,l<yX,0,zT,x(,baTcrT-98bvX,f(l<,hXr4-+L{0dDx,-.i(0,b<hH-*bl,-9bXbf4-/0-20-*0,4jHf0gH-*c4,c
+0cH-+0b4,b4dX-,o4cip.er@b<-*bt0,cb8,~XbiDgk4,bsX,dk,-*eo(-,bo,cmTbPbp<,bkL,8bg4,n4,wH8b{0,cjXe0g,,cu,b<dd@0bt8--bXc0|P0c
+h<--bbPbgL-+eDcoX-+8ct4-,bkP,kH-.q,-*e8,uP|4{T-*hXj,,bD,eX-*bg@-40b4bfPb4-70Dd<,dDq@e4,fD--nLcd{.,bt0fkLcv@,crXqDbc@,dk0
+--0enX,bnT-*q,eyH,bDbf(dc@-,p<byD-+co@,du(@-+bt8bc0-,bDhHf@bwP-*eL,i4sHbgX-,ct@ctX-.bv8blD,{X,H{HhLj<boL-,bj(-/gHg0fLc4,
+c(0e8g8-+d4jTcgz.df<do0duXj|Dba<dnP,0fnPbkXej0,oPh~Xf<boHdjX,bmT{(,ct<,cu@-.buLq4ctD-,4h4byL--bj,,s8c0q4,jLbmcV4,b~HjtDb
+yP,gf4bt4-*bb0ciL-*e@i4b{,,dPv,byDcuX-+bu@-+bl<,gX,@tD,cDyT0-*qDb(0boD,bj,-*s0i<tLcd{*jv4hrP,f|Xea(,ofT4fd<ce<fkD-+biTds
+,-*dl4-*fHm8gPi@,c8k@bkt*ma@gfDe~(htP-*bu8dgDr4boPbjD,j4bgDcgn:~y8dx4b{Xxl(bw@}4cc(bjD,zXtPbmcRbkr4f0bkDbmcRldXbar@lDbkt
+6bhxXboT~,lDmRmXtZu,ie2ie8lJcksV<4,<c(b8@,48-*<,0-+P--4-*D-*<-+@1*8@8bDL<b004jD0-*eT-,4f@1*-*0--f(-3g84-.f0-,d80--cX-*4-
+*d(-6c4,0,0b<-,b,,D,8,40@80ciq0cip.cip4cio2@8X40b(0-*@Hb8@4-*8PL04P,HD-,8,X-*8@,1*Hb<b(@X-*b0,bDbL-*0b8-,bP-,T--@-+T,@,0
+-*1*-*X@-*0-*0,b(,D-*X,b(0b(D-*b,c(,4c,40@b4e0H<b,cgw(cgvBT@cgu8cgsJ,<-*<,D@-*T8<9*@P4,X,<0A*4cL-+c,-*f<-+41*-+f4-.f0-+0
+-1fH-/4--g0,0-*0-.0-/f@-01*,40,0-*0-*e<0-*0-+1*,0dX-6e@-.c@,0c8-+b@-+0b(-*P,X-*b(D,I*c4c8Pf(,1*4hD0,d(-/eL-*e,0-0d@--d<0
+-*c@-0bH-.X-+8-*L,8Db<@L@,X@=*,0b0L-*D,X--PT-*D8I*b@,0-*cL1*-+dH-*0-*0,0-+dT84-+dD0,040-*0,0,4,f8-.e@-.0-*0--4d,-*1*,0-.
+c<-.1+c@4,bH,bT,cTT@,b,8D484D0<,@,P-+b4P-+bH-+X-.b0L,0,X-+@,A*,4D0E*PL08-+<@0,4-.4,8,H0,DH-*@-,b4,<,4-*<@81*,L-+b(-/bX-/
+d8-+0-+cT-*c<-6d@-6d@-1c0,0-,c(,0-+4,bX,0-.0b<,0-+L0-*8-*@0H8L<A*T840d(0b(-+X--T,X--b(-/D-,X-+Xb@-+b|lPb|kF-+L-*b4,T0--H
+-.P-,b,-,L-+H,b,-+b(-*D-+<8@bL0,D,4<D-+<,T-+@--<,D-*@-*<-*L,<8<H@8,0H0,@,@L,P,T-/H,b,--P-,@8-*H,4,404b{eLb{e>Hb@-+d<-.0-
+*e@-/0-*0eT--1*-*4-*1*dX,X,f(0-+0-/0-3e<-.D-,d<-30-*e4-+0-/dD-.0--cD,bP0-,b,<0-*8-*H,@b(,<-*1*-*<TD<,8P<,8,L0L-*bP-*e@-.
+fD,4,8<f(,4-,0-,eP--gX,0,0@0,fL-4f<-/0,0,0,4,eH,0P,0--e<-/0--cT0,0,b@,1*bP0-+4-+X,P,<-+P@,<,40-*04H,<PdT--0-*@-,8-+L-*<-
++D8,48H@,0,5*D4,T,L0D8@H,P04D,Pb0,P--cH-*d(-*1*-+bT-1bL1*,c4-,0-+oD,bP4mDp0s8-1h<-14,0-0gP-?0g<-*1*-5fL-,0-,0-2dH,0-,8,c
+D-.c<,80-+b8,0-*0-*b4T@-+XD,<0,8-*0,H--H0,H--P-*0D-*D,H,<-*8,0-*<4D,@,@<1*D-+D-*<TL0<-+D-+b(-*9*-*1+8,<4-*@4<-,bH<-,4P<-
+.L-+H-,0--P-,<,05+Tb0L-*0,<b0-+c4-*f<-.0-*g@0-*0-+gP1+-.gH-.0-*0-+iL-30-*0-1j,-,8-/0,1*,h00-24-.hL0-/0-*g8-*1*4-2e8,0,0,
+0-*4-+cX-*1*-.c8--c00,1*bD-*0b4-.L,<-*@,D@L,b,,c<-,cX,0-+d@0-+d4--0,d8-+40,eD-,0-.0-*cT-/4,c80-.d<,0-+c0-*8b,b(,T0T4,<bk
+u<bktN,<4D0,1*9*0D,40b0,04D@,L-+T-,@-+D1+b(,H-*H-+<-,<-*1*-*D408c0-,bP0--0bH--b<-*0-+c@-/bX-*0,b4-.X--b8--P-*H-*<8,4-+E*
+U*0,bP,0-,cD0--cP,0-+0c@1*-*d<-+4,4cT0,4-+c,0bX-*0,bT-,0b@,8bT0b<8,4,1+-,085*,P,8-,8-,@-+@-.@--8-*@-+@--8,0,0-*8<0,L4bL,
+c,b(,P,P,D,0<4-*840,404@L,P-+b8-,c,-4b,-0bP-+0-0c0-/bH-3b<0-/0bL--b4,b8--<-*<@,<5*,b@@D@L-*PL804-*80,40-*<,0,0PD,P,bD=*,
+D0-*bgh,bggR,D-,bX-/0cD-.bH-/b<-20--c4-+0-+c,-00,b4-2b<,0-+bL-+1*,X-.b,-+<-*0,<41+8--P,4,40,@8X,c8-+cX-1c4-,0c4-+0,cX-+0
+-*0-,0,c@-,0,cH-.bH-.bX-/b<-.Y*-*L-+4@04b@-+bLb4,b(,0b,-*0-+bD-,T,8-,@<040,@b0H--b,-*4-*c(-+b40-,1+-,b4-1bT-2b8-.0-+b<0-
+-0b,-,0b,0D--b(-.4,Hb,,0X-*H-.L-,T-+D,H-*P-*0,D-+0,4,0,080<P,H-*4D,<0,D80,b0b@-*0,d4-0cD--8-,cT-*4i<-+1*-*04,0,cL48-,d(-
+*0-+D,c0--0-,0-.b<-,0-*b4@-+0-*X-+H,T,0cL,b0-+b4,0-*P-,b(--b,0-,T-*b(--D-*0-*@-*8480,0,4,bHb,c<,0-2b@cX-4b@d<-1b4d(-/Pe@
+4,4-*0c(e(0--4-*4,c(cH-,0b(cP-1cL,0-*bX-+0,@P-*0b,,40,@0-+<,4b,-+84,0b(4-*<,8-*L-*08,P-+@L,@0<,8,}kD}k:b,-*H-+@L0-,@4-*8
+,HT,b(-*0-*L-+8-+H-,b,,b,<40L-*D-*8X8,8-,4D-*5*<b0,X,L<,T0-+L-*8,@-+@,@4|nT|nJDP,b<,cH-00-*dH1*-+d,-.0cT1*-0cP-+<-0d(--0
+-/bD-+0-+4-+b@,0-,bL--0,bP-+HL,@,0-,4D<X@{dT{d.0<04H,0DH-*4<-*b,X-+<-,T,<-/H0@-*<-.8-*PL040-*4ztDzt*L-*bL-,e<-,40-*f@-1g
+L0--0-,0,0g81*-/0--iD--080,0-*@hX--0-.gL-,0,4-+1*,gL-/0-+0-*0-,4-,eH0-+0,0-+5*eD0-1d805*-*0cH,4-*cD,0,0,0-,c0-+H,0,X,<,<
+-*0-*041+8-+H,8,4-,<841*8bT-*d,-*cT,0--d,0-*0,d(-0dX-4e0-1d<-*40d4-14-*cX-,c(-.T-+b8L0-*H-*H<D0<-*b8T,40,H-*c0-*d0-+0c,-
+.c4-+c<-/0-.c,,4-.bP0-+bD-.0,b8--b,,D-+D<8,8,@,0,0,04,H@,H0D-+E*,@,H-+D-*DH-,@8,to<tnJb0-*=*-,8-*4,5*-*8,D4L,bT,cX-/4-.e
+P-24-*eP-1bTcP-3eD-31*bHd0-,e(,0,Tc4-/@c8-/c80-+b4--L0X,b<08,40805*8,8-+8--0-*4Hb@<-*<T,0-+D-*H,T4,<9*,0-+8bP,cD-.c(-*Y*
+-*bX--0-*X,P-,4,L,XLHX4<D0,<T,L,0b,-+1*P0-,D-/T--8-+0-1@0-+4-+0-*8,@X-/c0-5c<--bH-/cH-*4-00bP-1b0-.bP,0,bT-*0P,D,HD,<A*D
+-,8-*T40,D1*8<-*P8bD-+@c,-*b(b8-,b<-+c,0,bX-,b4--T-.T-+L@-*8,4,0,U*<,1*,oj@ohJ,bT-+bH,bT-.c8,bL-,c4b0-+b,-+X-*b0,8<8Tb4-
+*b4,bX0--bL-.b<--bD,b,-,b4-+b0-*@4b4,8,H,b(-+L-,b,--b4b,-+b(-,0,b,-+L@-*0T-+@,@P<b@c@eH0c(-*fP-*c@0,eT-*d8f<,04,cDg<,0h8
+-,g(0-,4b<,e00-.0f(-0b(,c,-/0c,-*0,0bD-*0,H-*Hb<j{0jzN,041*8b(,b@-+b<-*b(-.PT-+<b,0-,0bX-.@b@A*-*4jj@jj*,@b@-,bD-*b(-,bD
+-.b@-.bL-*T-,T-+<0,H,H-*40-*P4,L-*H-+80,4,b@-*040<L,X<-.P-*b,-*T--D0-+L-,H,b(-*4H0@,1+X0,1+4-*0-*4,8-*0P-*L--b,--b(H-/L-
+.b4-.H--<-*<--<,4,8-*0-*5+-+@8H,D,@0,<040-*08-*5*0,5*,84T,b00b8,0--bH-+c,-/bD--0,b,-1b4--0-*P-+@--@-*H,8<,48-+@4-*@,4-,4
+-,@-.L0D,H8,80gr4,gqV<,D-*b,-+bD0-/bT,0-+bD-.bL-,b<04-*b8-*0b,-*b(-,4D-+8--8-*4f|Df|.,0,b,P04L,bL-+0,c<-.c<-/Pb<0,Db@,4-
++c40-,bL-.<b8-/b<-,L-*8-*b,D1+PD-,@--4--8,<-+H80<1*8,041*4,T--T,L,H-+@-*4,L,@-+D,T-+0-*0D,L-*0L,el(ek:@0,L,0-*0D-+8-*0A*
+-*bX-+0,D,cD0--0b0,c88dH-/0b,,cP,0-6e,,0-.b40bH-*0-*0cX-+0-*0-*P,bD-.bD--T-*H4,040XL--c,,1*--0cX-9d8,0--d,-/Pd<-+4-*d0-.
+0-*d<--c0-.c@,0--bH0,b,,<8T,brDbr60@,4<4-*<-*b8D04,@0-*<,<-*9*,4-,8-*0--@8,5*@8,8-*0--0-*4,4,A*,8-+4,H-*@-*@,0-*0HX4P-*<
+-*0<D8L-*0=+H,4-+Hw(vJ0,vDuZ=*,X-*X,DH,D-*D-,4-*0oToJ8@o(n:,0,85*d}qV-b,xoJ-fz,e@-l|7ckx@-+ uL-+uRuX-,v.-f. -*c4-LeVf(,e
+Z-1e<e6-*e4e.e4e.-4 -5`,
+  ],
+  [
+    `
+und@emoji`,
+    "",
+    `
+,)U,)B,)dW,)pX,)H,)b[,)U,)* vePb(qLbPcjHjc<0bqx(igq8,b(,b04-1hX,bTbH4-0bL,bcP-,iPdpT4lb}2D@-1k}k(),,),,),k}lRD@-1zk0cX(i
+4(kb{(Dj4)*,(@(,(,(d((,bDb(b8(bH@d()=,)=<(,(,(,(0(8(P(,(8(,(s8(o4D,X)*4(,(,(8(0(,(gD(b8(,(,)*bs((b0(0(,(,(4(,(,(j<(,(bD(
+,)*,(0)>4(0(,(,(,(,(,(,(,(,(,(kgr2cX)3i4(kcfP)6,)1@)1,)3,)3d((g(d()bW,)bW<)1,)1,)1,)10)18)1P)1,)18)1,)1s8)3q()1,)1,)18)1
+0)1,)1gD)1b8)1,)1,)6bs()1b0)10)1,)1,)14)1,)1,)1j<)1,)1bD)1,)6,)10)c-4)10)1,)1,)1,)1,)1,)1,)1,)1ea.(mL)2,)1bp8(caX(4)-d~2
+)3mL)<,)Bbp8)3caX)34);d~2)1dP)*iX).,),bp8)1caX)14dqB,( vrH)3kgs0-,6-,6-,fln*ezf:ezf<ezf:ezf<ezf:ezf<ezf:ezf<ezf:ezf<ezf:
+ezf<ezf:ezf<ezf:ezf<ezf:ezf<ezf:ezf<ezf:ezf<ezf:q>khrLkhrJec,ec*ec4ec2kh|Dkh|Bklm@klm>kjw0kjw.kjw(kjvZec,ec*ec4ec2e~4e~2
+ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ek(ejZkgpXkgpVd~Hd~FhhLhhJkk|Pkk|NhhLhhJkh|Dkh|Bew,ew*kimDkimBeiHeiFeiLe
+iJer@er>kgu,kgu*kgy0kgy.kgyTkgyRkg{Hkg{Fkg|Xkg|Vkg}4kg}2khd<khd:khdDkhdBkhmTkhmRkhmXkhmVkht<kht:kht@kht>kh|Lkh|Jkh},kh}*
+kiy4kiy2kizHkizFkk{Xkk{Vkk|Xkk|Vkk}(kk|ZeiHeiFeiLeiJer@er>kgu,kgu*kgy0kgy.kgyTkgyRkg{Hkg{Fkg|Xkg|Vkg}4kg}2khd<khd:khdDkh
+dBkhmTkhmRkhmXkhmVkht<kht:kht@kht>kh|Lkh|Jkh},kh}*kiy4kiy2kizHkizFkk{Xkk{Vkk|Xkk|Vkk}(kk|Zec,ec*ec4ec2ec,ec*ec4ec2ec,ec*
+ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2khrXkhrVkhs0khs.kg
+sHkgsFba,ba*ba0ba.bc,bc*ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2
+ec,ec*ec4ec2ec,ec*ec4ec2e~4e~2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*
+ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2e~4e~2ec,ec*ec4ec2eiHeiFeiLeiJer@er>kgu,kgu*kgy0kgy.kgyTkgyRkgz@kg
+z>kg{Hkg{Fkg|Xkg|Vkg}4kg}2khd<khd:khdDkhdBkht<kht:kht@kht>kh|Lkh|Jkh},kh}*kiy4kiy2kizHkizFkk{Xkk{Vkk|Xkk|Vkk}(kk|Zkk~Hkk
+~FkllPkllNec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec,ec*ec4ec2ec
+,ec*ec4ec2ec,ec*ec4evtHezvRkhrLn*kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdc
+LkheVec,kdcTkheVec4evtHezvRec,evtPezvRec4evtHezvRkh|DfmfJezvRklm@ehRkheFec,kdcDkheFec4kdc<kheFe~4kcf@kheJec,kdcHkheJec4k
+dc@kheJe~4kcfDkheNec,kdcLkheNec4kdcDkheNe~4kcfHkheRec,kdcPkheRec4kdcHkheRe~4kcfLkheVec,kdcTkheVec4kdcLkheVe~4kcf<kheFec,
+kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec
+4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJe
+c,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4evtHezvRec,evtPezvRec4kdc<kheFec,kdcDkheF
+ec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4evtHezvRec,evtPezvRec4evtHezv
+Rek(evlTezvRkgpXfky*ezvRkimDbhVkheFeiHkc{(kheFeiLkczXkheFer@kcr0kheFkgu,oDkheFkgy0k@kheFkgyTjPkheFkg{Hi(kheFkg|XgLkheFkg
+}4g<kheFkhd<b4kheFkhdDb,kheFkht<oNkheFkht@oRkheFkh|Lx*kheFkh},x>kheFkiy4btFkheFkizHbuZkheFkk{Xdw6kheFkk|Xdx6kheFkk}(dx6k
+heJeiHkc{,kheJeiLkc{(kheJer@kcr4kheJkgu,oHkheJkgy0kDkheJkgyTjTkheJkg{Hi,kheJkg|XgPkheJkg}4g@kheJkhd<b8kheJkhdDb0kheJkht<
+oJkheJkht@oNkheJkh|LwZkheJkh},x:kheJkiy4btBkheJkizHbuVkheJkk{Xdw2kheJkk|Xdx2kheJkk}(dx2kheNeiHkc{0kheNeiLkc{,kheNer@kcr8
+kheNkgu,oLkheNkgy0kHkheNkgyTjXkheNkg{Hi0kheNkg|XgTkheNkg}4gDkheNkhd<b<kheNkhdDb4kheNkht<oFkheNkht@oJkheNkh|LwVkheNkh},x6
+kheNkiy4bt>kheNkizHbuRkheNkk{Xdw.kheNkk|Xdx.kheNkk}(dx.kheReiHkc{4kheReiLkc{0kheRer@kcr<kheRkgu,oPkheRkgy0kLkheRkgyTk(kh
+eRkg{Hi4kheRkg|XgXkheRkg}4gHkheRkhd<b@kheRkhdDb8kheRkht<oBkheRkht@oFkheRkh|LwRkheRkh},x2kheRkiy4bt:kheRkizHbuNkheRkk{Xdw
+*kheRkk|Xdx*kheRkk}(dx*kheVeiHkc{8kheVeiLkc{4kheVer@kcr@kheVkgu,oTkheVkgy0kPkheVkgyTk,kheVkg{Hi8kheVkg|Xh(kheVkg}4gLkheV
+khd<bDkheVkhdDb<kheVkht<o>kheVkht@oBkheVkh|LwNkheVkh},x.kheVkiy4bt6kheVkizHbuJkheVkk{XdvZkheVkk|XdwZkheVkk}(dx:kheFeiHkc
+{(kheFeiLkczXkheFer@kcr0kheFkgu,oDkheFkgy0k@kheFkgyTjPkheFkg{Hi(kheFkg|XgLkheFkg}4g<kheFkhd<b4kheFkhdDb,kheFkht<oNkheFkh
+t@oRkheFkh|Lx*kheFkh},x>kheFkiy4btFkheFkizHbuZkheFkk{Xdw6kheFkk|Xdx6kheFkk}(dx6kheJeiHkc{,kheJeiLkc{(kheJer@kcr4kheJkgu,
+oHkheJkgy0kDkheJkgyTjTkheJkg{Hi,kheJkg|XgPkheJkg}4g@kheJkhd<b8kheJkhdDb0kheJkht<oJkheJkht@oNkheJkh|LwZkheJkh},x:kheJkiy4
+btBkheJkizHbuVkheJkk{Xdw2kheJkk|Xdx2kheJkk}(dx2kheNeiHkc{0kheNeiLkc{,kheNer@kcr8kheNkgu,oLkheNkgy0kHkheNkgyTjXkheNkg{Hi0
+kheNkg|XgTkheNkg}4gDkheNkhd<b<kheNkhdDb4kheNkht<oFkheNkht@oJkheNkh|LwVkheNkh},x6kheNkiy4bt>kheNkizHbuRkheNkk{Xdw.kheNkk|
+Xdx.kheNkk}(dx.kheReiHkc{4kheReiLkc{0kheRer@kcr<kheRkgu,oPkheRkgy0kLkheRkgyTk(kheRkg{Hi4kheRkg|XgXkheRkg}4gHkheRkhd<b@kh
+eRkhdDb8kheRkht<oBkheRkht@oFkheRkh|LwRkheRkh},x2kheRkiy4bt:kheRkizHbuNkheRkk{Xdw*kheRkk|Xdx*kheRkk}(dx*kheVeiHkc{8kheVei
+Lkc{4kheVer@kcr@kheVkgu,oTkheVkgy0kPkheVkgyTk,kheVkg{Hi8kheVkg|Xh(kheVkg}4gLkheVkhd<bDkheVkhdDb<kheVkht<o>kheVkht@oBkheV
+kh|LwNkheVkh},x.kheVkiy4bt6kheVkizHbuJkheVkk{XdvZkheVkk|XdwZkheVkk}(dx:kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNe
+c,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheN
+ec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkhe
+Rec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkh
+eRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLk
+heVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcT
+kheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc
+<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kd
+cDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4k
+dc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,
+kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4evtHezvRec,evtPezvRec4kdc<kheFec,kdcDkheFec
+4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJe
+c,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJ
+ec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkhe
+Nec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkh
+eNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHk
+heRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcP
+kheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdc
+LkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kd
+cTkheVec4kdc<kheFec,kdcDkheFec4kdc<kheFe~4kcf@kheJec,kdcHkheJec4kdc@kheJe~4kcfDkheNec,kdcLkheNec4kdcDkheNe~4kcfHkheRec,k
+dcPkheRec4kdcHkheRe~4kcfLkheVec,kdcTkheVec4kdcLkheVe~4kcf<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4
+kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec
+,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRe
+c4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheV
+ec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkhe
+Vec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kh
+eFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDk
+heFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@
+kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdc
+HkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kd
+cDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc<kheFe~4kcf@kheJec,kdcHkheJec4k
+dc@kheJe~4kcfDkheNec,kdcLkheNec4kdcDkheNe~4kcfHkheRec,kdcPkheRec4kdcHkheRe~4kcfLkheVec,kdcTkheVec4kdcLkheVe~4kcf<kheFec,
+kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFeiHkc{(kheFei
+LkczXkheFer@kcr0kheFkgu,oDkheFkgy0k@kheFkgyTjPkheFkgz@j0kheFkg{Hi(kheFkg|XgLkheFkg}4g<kheFkhd<b4kheFkhdDb,kheFkht<oNkheF
+kht@oRkheFkh|Lx*kheFkh},x>kheFkiy4btFkheFkizHbuZkheFkk{Xdw6kheFkk|Xdx6kheFkk}(dx:kheFkllPeh*kheJeiHkc{,kheJeiLkc{(kheJer
+@kcr4kheJkgu,oHkheJkgy0kDkheJkgyTjTkheJkgz@j4kheJkg{Hi,kheJkg|XgPkheJkg}4g@kheJkhd<b8kheJkhdDb0kheJkht<oJkheJkht@oNkheJk
+h|LwZkheJkh},x:kheJkiy4btBkheJkizHbuVkheJkk{Xdw2kheJkk|Xdx2kheJkk}(dx6kheJkllPegZkheNeiHkc{0kheNeiLkc{,kheNer@kcr8kheNkg
+u,oLkheNkgy0kHkheNkgyTjXkheNkgz@j8kheNkg{Hi0kheNkg|XgTkheNkg}4gDkheNkhd<b<kheNkhdDb4kheNkht<oFkheNkht@oJkheNkh|LwVkheNkh
+},x6kheNkiy4bt>kheNkizHbuRkheNkk{Xdw.kheNkk|Xdx.kheNkk}(dx2kheNkllPegVkheReiHkc{4kheReiLkc{0kheRer@kcr<kheRkgu,oPkheRkgy
+0kLkheRkgyTk(kheRkgz@j<kheRkg{Hi4kheRkg|XgXkheRkg}4gHkheRkhd<b@kheRkhdDb8kheRkht<oBkheRkht@oFkheRkh|LwRkheRkh},x2kheRkiy
+4bt:kheRkizHbuNkheRkk{Xdw*kheRkk|Xdx*kheRkk}(dx.kheRkllPegRkheVeiHkc{8kheVeiLkc{4kheVer@kcr@kheVkgu,oTkheVkgy0kPkheVkgyT
+k,kheVkgz@j@kheVkg{Hi8kheVkg|Xh(kheVkg}4gLkheVkhd<bDkheVkhdDb<kheVkht<o>kheVkht@oBkheVkh|LwNkheVkh},x.kheVkiy4bt6kheVkiz
+HbuJkheVkk{XdvZkheVkk|XdwZkheVkk}(dx*kheVkllPeh.kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec
+,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRe
+c4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheV
+ec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkhe
+Vec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kh
+eFec,kdcDkheFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDk
+heFec4kdc@kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@
+kheJec,kdcHkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4kdc<kheFec,kdcDkheFec4kdc@kheJec,kdc
+HkheJec4kdcDkheNec,kdcLkheNec4kdcHkheRec,kdcPkheRec4kdcLkheVec,kdcTkheVec4ec2ec,ec*e~4e~2ec4ec2e~4e~2eyDeyBkhn(khmZkhmTk
+hmRkhmTkhmRkhmXkhmVkhmTkhmRkhmXkhmVkhmXkhmVkhn(khmZkhmTkhmRkhn(khmZkhmXkhmVkhn,khn*khmTkhmRkhn,khn*khmXkhmVkk{Xkk{Ve~4e~
+2kk|Xkk|Ve~4e~2kk}(kk|Ze~4e~2eyDeyBkhn(khmZeyDeyBkhn,khn*khmTkhmRkhmTkhmRkhmXkhmVkhmTkhmRkhmXkhmVkhmXkhmVkhn,khn*khmTkhm
+Rkhn,khn*khmXkhmVkk{Xkk{Ve~4e~2kk|Xkk|Ve~4e~2kk}(kk|Ze~4e~2ec,ec*e~4e~2ec4ec2e~4e~2ec,ec*e~4e~2ec4ec2e~4e~2kkpLkkpJkk~Dk
+k~Bkk{Xkk{Ve~4e~2kk|Xkk|Ve~4e~2kk}(kk|Ze~4e~2kk~Dkk~Bkk~Hkk~Fkk~Hkk~Fkk~Hkk~Fec,evtPezvRe~4e~2ec4evtHezvRe~4kcf<kheFec,e
+c*e~4kcf<kheFec4ec2e~4kcf@kheJec,ec*e~4kcf@kheJec4ec2e~4kcfDkheNec,ec*e~4kcfDkheNec4ec2e~4kcfHkheRec,ec*e~4kcfHkheRec4ec
+2e~4kcfLkheVec,ec*e~4kcfLkheVec4ec2e~4e~2eyDeu|8ezvRkhn(i:kheFkkpLkkpJkhn(i:kheFkk{Xkk{Ve~4kcf<kheFkk|Xkk|Ve~4kcf<kheFkk
+}(kk|Ze~4kcf@kheJkkpLkkpJkhn(i6kheJkk{Xkk{Ve~4kcf@kheJkk|Xkk|Ve~4kcf@kheJkk}(kk|Ze~4kcfDkheNkkpLkkpJkhn(i2kheNkk{Xkk{Ve~
+4kcfDkheNkk|Xkk|Ve~4kcfDkheNkk}(kk|Ze~4kcfHkheRkkpLkkpJkhn(i.kheRkk{Xkk{Ve~4kcfHkheRkk|Xkk|Ve~4kcfHkheRkk}(kk|Ze~4kcfLkh
+eVkkpLkkpJkhn(i*kheVkk{Xkk{Ve~4kcfLkheVkk|Xkk|Ve~4kcfLkheVkk}(kk|Ze~4e~2eyDeu|8ezvRkhn(khmZeyDeu|8ezvRkhn,i>kheFkkpLkkpJ
+khn(i:kheFkkpLkkpJkhn,i>kheFkk{Xkk{Ve~4kcf<kheFkk|Xkk|Ve~4kcf<kheFkk}(kk|Ze~4kcf@kheJkkpLkkpJkhn(i6kheJkkpLkkpJkhn,i:khe
+Jkk{Xkk{Ve~4kcf@kheJkk|Xkk|Ve~4kcf@kheJkk}(kk|Ze~4kcfDkheNkkpLkkpJkhn(i2kheNkkpLkkpJkhn,i6kheNkk{Xkk{Ve~4kcfDkheNkk|Xkk|
+Ve~4kcfDkheNkk}(kk|Ze~4kcfHkheRkkpLkkpJkhn(i.kheRkkpLkkpJkhn,i2kheRkk{Xkk{Ve~4kcfHkheRkk|Xkk|Ve~4kcfHkheRkk}(kk|Ze~4kcfL
+kheVkkpLkkpJkhn(i*kheVkkpLkkpJkhn,i.kheVkk{Xkk{Ve~4kcfLkheVkk|Xkk|Ve~4kcfLkheVkk}(kk|Ze~4e~2ec,evtPezvRe~4e~2ec4evtHezvR
+e~4kcf<kheFec,ec*e~4kcf<kheFec4ec2e~4kcf@kheJec,ec*e~4kcf@kheJec4ec2e~4kcfDkheNec,ec*e~4kcfDkheNec4ec2e~4kcfHkheRec,ec*e
+~4kcfHkheRec4ec2e~4kcfLkheVec,ec*e~4kcfLkheVec4ec2e~4e~2ec,evtPezvRe~4e~2ec4evtHezvRe~4kcf<kheFec,ec*e~4kcf<kheFec4ec2e~
+4kcf@kheJec,ec*e~4kcf@kheJec4ec2e~4kcfDkheNec,ec*e~4kcfDkheNec4ec2e~4kcfHkheRec,ec*e~4kcfHkheRec4ec2e~4kcfLkheVec,ec*e~4
+kcfLkheVec4ec2e~4kcf<kheFkkpLkkpJkk~DdyVkheFkk{Xkk{Ve~4kcf<kheFkk|Xkk|Ve~4kcf<kheFkk}(kk|Ze~4kcf@kheJkkpLkkpJkk~DdyRkheJ
+kk{Xkk{Ve~4kcf@kheJkk|Xkk|Ve~4kcf@kheJkk}(kk|Ze~4kcfDkheNkkpLkkpJkk~DdyNkheNkk{Xkk{Ve~4kcfDkheNkk|Xkk|Ve~4kcfDkheNkk}(kk
+|Ze~4kcfHkheRkkpLkkpJkk~DdyJkheRkk{Xkk{Ve~4kcfHkheRkk|Xkk|Ve~4kcfHkheRkk}(kk|Ze~4kcfLkheVkkpLkkpJkk~DdyFkheVkk{Xkk{Ve~4k
+cfLkheVkk|Xkk|Ve~4kcfLkheVkk}(kk|Ze~4kcf<kheFec,evtPezvRe~4kcf<kheFec4evtHezvRe~4kcf@kheJec,evtPezvRe~4kcf@kheJec4evtHez
+vRe~4kcfDkheNec,evtPezvRe~4kcfDkheNec4evtHezvRe~4kcfHkheRec,evtPezvRe~4kcfHkheRec4evtHezvRe~4kcfLkheVec,evtPezvRe~4kcfLk
+heVec4evtHezvRe~4crqyP:4LBbTbR:b8b2b8TbR:bHRDXcrvzReyDeyBkhpLkhpJkhn(khmZkhn(khmZkhmTkhmRkhmTkhmRkhn(khmZkhmXkhmVkhmTkhm
+Rkhn(khmZkhmXkhmVkhmXkhmVkhn,khn*khmTkhmRkhmTkhmRkhn,khn*khmXkhmVkhmTkhmRkhn,khn*khmXkhmVkhmXkhmVeyDeyBkhpLkhpJkhn(khmZe
+yDeyBkhpLkhpJkhn,khn*khn,khn*khmTkhmRkhmTkhmRkhn,khn*khmXkhmVkhmTkhmRkhn,khn*khmXkhmVkhmXi6kheFec,evtPezvRe~4kcf<kheFec4
+evtHezvRe~4kcf@kheJec,evtPezvRe~4kcf@kheJec4evtHezvRe~4kcfDkheNec,evtPezvRe~4kcfDkheNec4evtHezvRe~4kcfHkheRec,evtPezvRe~
+4kcfHkheRec4evtHezvRe~4kcfLkheVec,evtPezvRe~4kcfLkheVec4evtHezvRe~4kcf<kheFec,evtPezvRe~4kcf<kheFec4evtHezvRe~4kcf@kheJe
+c,evtPezvRe~4kcf@kheJec4evtHezvRe~4kcfDkheNec,evtPezvRe~4kcfDkheNec4evtHezvRe~4kcfHkheRec,evtPezvRe~4kcfHkheRec4evtHezvR
+e~4kcfLkheVec,evtPezvRe~4kcfLkheVec4evtHezvRe~4e~2kk~Dkk~Bkk~Hkk~Fkk~Hkk~FeyDeu|8ezvRkhpLkhpJkhn(khmZeyDeu|8ezvRkhpLkhpJ
+khn(khmZeyDeu|8ezvRkhpLkhpJkhn, ,)b-,)6*)c-,*)v7 foy(-*b@0bLbd{Fbd|8cZ0L0V0-*1*,1*-,@29**8V*H6HJ8fo|.),ppT(Je~j,-3e~jJpp
+:pp<pp:pp<pp:pp<pp:pp<pp:pp@pp>pp@pp>pp@pp>pp@pp>pp@pp>ppDppBppDppBppDppBppDppBppDppBfoy4-3b.eN*m:,r,*g.*0b(*<*<*J*j8*0e
+:*4,.qJbLLc8c*4dHeBc84c6b0m00lF?*Lb04e8A*iFLc8c*4d@e:c84c6b0m@0lV?*Lb04e<A*f.*fX*eR*e}|R*e}|L++eZ*f(*cD*4*cJ*fV460,*fog>
+foh8*4*L*2*J*4*lP*L*4*e2*0h.*eT*eB*l@*L*:*4*4*gB*4*c(*4*0hZ*HLc8c*4dP,eNc84c6b0L?*Lb04e4A*g0f6e~cJ*e~d,*4*c4*gB*4*4*4*4*
+4*4*j0eN*,*,*,*,*,*m:,kT*0+*0+*0+*0+*0b(*,*,*,*,*<*,*,*,*,*<*,*,*,*,*,*J*,*,*,*,*,*j8*uRbLLc8c*4dHeBc84c6b0L?*Lb04e8A*iJ
+Lc8c*4dHeBc84c6b0L?*Lb04e8A*iJLc8c*4dHeBc84c6b0L?*Lb04e8A*iJLc8c*4dHeBc84c6b0L?*Lb04e8A*iJLc8c*4dHeBc84c6b0L?*Lb04e8A*iF
+Lc8c*4d@e:c84c6b0L?*Lb04e<A*iNLc8c*4d@e:c84c6b0L?*Lb04e<A*iNLc8c*4d@e:c84c6b0L?*Lb04e<A*iNLc8c*4d@e:c84c6b0L?*Lb04e<A*iN
+Lc8c*4d@e:c84c6b0L?*Lb04e<A*f.*,*,*,*,*fX*,*,*,*,*eR*,*,*,*,*e}|R*,*,*,*,*e}|L*,*,*,*,++,*,*,*,*eZ*,*,*,*,*f(*,*,*,*,*cD
+*,*,*,*,*4*,*,*,*,*cJ*,*,*,*,*,*eZ*,*,*,*,*4*,*,*,*,*L*,*,*,*,*2*,*,*,*,*J*,*,*,*,*4*,*,*,*,*lP*,*,*,*,*L*,*,*,*,*4*,*,*
+,*,*e2*0+*0+*0+*0+*0h.*,*,*,*,*eT*,*,*,*,*eB*,*,*,*,*l@*,*,*,*,*L*,*,*,*,*:*,*,*,*,*4*,*,*,*,*4*,*,*,*,*gB*,*,*,*,*4*,*,
+*,*,*c(*,*,*,*,*4*0+*0+*0+*0+*0hZ*,*,*,*,*HLc8c*4dP,eNc84c6b0L?*Lb04e4A*Tj>Lc8c*4dP,eNc84c6b0L?*Lb04e4A*Tj>Lc8c*4dP,eNc8
+4c6b0L?*Lb04e4A*Tj>Lc8c*4dP,eNc84c6b0L?*Lb04e4A*Tj>Lc8c*4dP,eNc84c6b0L?*Lb04e4A*Te~cJ*,*,*,*,*e~d,*,*,*,*,*4*,*,*,*,*c4*
+,*,*,*,*gB*,*,*,*,*4*,*,*,*,*4*,*,*,*,*4*,*,*,*,*4*,*,*,*,*d8,d0b<0,b*,>,eRA*dH0bL0,b*,f>A*bZ,@,eDe:A*fX4fB,*,*,*,*,*,d0
+e~fBe~aXA*e~bRe~aXA*e~bRe~aXA*e~bRe~aXA*e~bRe~aXA*dH0e~fJ0e~b(A*e~c*0e~b(A*e~c*0e~b(A*e~c*0e~b(A*e~c*0e~b(A*bZ,*,*,*,*,*
+,@,*,*,*,*,*,eDe:A*d@e:A*d@e:A*d@e:A*d@e:A*H,*,*,*,*,k,-*h6b(*0>*0N0b8*0gN,*,*,*,*,@,*,*,*,*,h,c:*0 ,)MvH-,b6uFuHuF)3uHb
+(Vb(Vb(Vb(Vb(b6b(Vb(Vb(Vb(Vb(b6b(Vb(Vb(Vb(Vb(vV)bLv,,v.);c,c*)b:uH,uJ)<uH(,(,(,(,(uV)+uH)*,)*,)*,)*,)*6(,(,(,(,(6(,(,(,(
+,(6(,(,(,(,(uV(uH(,(,(,(,(uV),uH);,);,);,);,);6);,);,);,);,);6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(4,(,(,(,(,V(,(,(,(,(6(,(,(,(,
+(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(uV(uH(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,
+(,(,(6(,(,(,(,(6(,(,(,(,(6)*,)*,)*,)*,)*6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(
+6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6)*,)*,)*,)*,)*6(,(,(,(,(6)=,)=,)=,)=,)=2,(,(,(,(,>(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(
+6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(6(,(,(,(,(uV)JuH(,(,(,(,(uVuH)+,)+,)+,)+,)+uV(uH),,),,),,),,),uV(uH(,(,(,(,(uV(uH(,(,(,(,(
+6)+,)+,)+,)+,)+6(,(,(,(,(uV)6uH(,(,(,(,(6(,(,(,(,(uV)+ 0)z/ ,)+0.)*0)4*,.)yL -K0-iE0-lN1*-BD-44-g?4-30-d/0-@X-+8-e;4-10-
+00-b-<-rY@-00,0,4,0-+0,04,0-*0-*@-,1*-,b(-24,040-60,4-3D04-*4-,0,4-+4-24-,4,0-,404-;4-,D<,0,c,,0,0,D0,1+--0-,0--0-14-60,
+0-+1*-+80-24-+8-00-50-50-b[4-i58-:4-Z0-+0-{60-dB0-cVcL,iL,48,g@,8u8eX-2DbX-.4,L-30,<,0-+4-44,0-/4-00-,8-38-/8,1*-+0--0-*
+0--D-3dLT~L-Wf@-,L,b0-*08,T-e1b,-pBdiN4,2<*{F{<eX,gNc8,2uRv8{N|H*j{6j{D*w*v(b4,|R|X~R@bLy(,y2bNzT{.bT|,,cTf:e{w,e{tJ4dTb
+Re{rDe|qZz,e{w(,e{u.HbL~:ba0eVf0bbN4b(XBg(,.y,e{r,e|q>b.g<<uP}BoE*cVdLcHj~Fj}0,4,eNsJ*wD-*HR2T8c*b(:RbL0xBx(2*|Z{0b~.,h|
+>iaH}XbcF-*0,bb<bbL.,0-*4+*P-*cd2X<B,6TJPhe.hd8e}s0,ffv>iv@cVboN+*brLbr>}@i.|4t.~JcPZbz,byR@:0pHp6e}q@e|w.DyNJgRbfHkFh~F
+ia,bg@-+4,cc:be@4ij6ik@zXzRB,bfN,2zPzJhx6jzTcc*,heVheHbfP,bf>ci,g*cbVbh,bFbcPjn*hiXbd,ba2bkX,N,bs6bsLbsFbv@i0,l:2bs6,8*c
+bXb}*bq@brJ,PJ,brDbqJ,cf4e{pD,e{pBe{pH,e{q:e{q@,e{q>e{qD,e}u:e}u@,e{q:e{q@,e|f6e|f<,e{qZe{r,,e|sFe|sL,e|r>e|rD-Ye}{>e}{D
+,e}g:e}g@,e}z2e}z8,e|qRbj:e}{8,e|a:vNbe.:e}{P,e}{Vbr(m6e|w8,e}|2e}|8,e|wVvX,vVe|wX-*e}{JsZbx(e|wPe|mNe|mT,e|mRe|mX,e|kBe
+|kH,e|kFe|kL,e|kJe|kP,e|kNe|kT,e|kRe|kX,e|kVe|l(,e|kZe|l,,e|mFk4byZe}|@,e}|>e}|D,e{pJe{pP-,e|n2e|n8,e|n6e|n<->e~oZe~p,--
+e~aJt(>u*e~c8,e|p*e|p0,e|p.e|p4,e||:bs2g|Zg|HPe~p8,e~pZe~q,,e{uJe{uP,e~pRe~pX,fgo*fgo0,e~q*e~q0,e{tZe{u,,e{u*e{u0,e|}Ne|
+}T,e|}Fe|}L,e|}Je|}P,e|}Ne|}T,e|~6e|~<,e|r2e|r8,e{u6Xe{t@e~f*.,cLe~cD-*e~cBe~cH-Ce}iJ~>,b|0b{Ne~hP-+e~iBb|Hm6,0*bsZcJbsT
+c(bs*cBbv0e|x@e~n*b8bpDb@brJd.e~pLe|{ZbpJd2,dDcb@,ce>bs@b0Bc@bt*d:-*dXcB,cXdB0*c(,brTBbsNbu,bBXbrRd:*e<Jd.e8brLbNZbp2e~l
+Te~n6bDbr@,0b2LbqZboLbrV*b4-,w<y4,c0bVc,m(lFb.0n0e|lXe|lNe|lTe~m2dBbTbrLbt6cTd.bu0,bqZd*cDcc(mJbu6-*br8brV,cc08p2c8b*,bX
+bvBbt0brZ-*cb@cb:bsLmPbeV,u@c4lX,lVbkF{>}PbuLceVo>b~Hb~B-*:ctTcu6ctPctJ-+L,hd:hd@-+csP,csNct,csR-,faaDfaa>,cbDcb>--csXt*
+caVcu0sFbBb~Vca0,caVBcv4tZc(>h4,i*tPcw2cw<,e|k4e|k.csZb}(@tTs>Db6i,Bch2,ca@bJb}ZTNd*cdPcdJ,cw(tJi<i6b|.b|(b|*cqXsZVbzZce
+L>gJb}FbV--40-+b~Pca*b}X-*b}J-,bTb:cf8gVb}N-,b(b{DjeRjyDcqN,HB-,byL,vHt*hXF@,hZb{ZJbz<vJbn<cgNs2-+b|<8s<caZg~Bj|TdnNb|Tb
+m6,@-+7*cb,f(b(uTc|R0@-.0--0,m@|T,imBh}Xb~0b~*h~*h}Xh}2HgmD0q@q:-+0gxJhf8dc@dc:,rLr*cyX-0b@,b>-+0-1h,gZ-*cy.*daHbcN*bd4f
+*eH<4hVg4,.j|:j|,dV2,d8d2kb2kf8j|Nj~8fRfHj~.j}8eVjtRjz,0,zZbpVcdXc8-*fHi.iPcN{*nl.q@qBq8-*lz(bFXbNXRXRXRXRXRXRXRXRXRXRXb
+pV-3<hcVhcH,cs@hc2enT,bBhb2nP4gt,-0d:H>ha:b<pLg.oLzBnDn>im8jJbbNj8,0,cgDixJgr4-+0-,cfLcgZ,bLHXbFdL*bt<-*ivR,iw0bu6b4F,Rb
+uDbv:c00,bsTbsNcTbpL,>ir:<gz0bv<bt:0dbTblFbv>cg8,bh.~*~8bh0cgJbf8bf.0cd8b0c(cDc>jnR<,26gm(o.bjLBbkDbkVcf(e0e*e0b{*w<u4*e
+Pbr2-*bu4-+bu:,bm,k8-*bw>,b{<b{6-*cqXdcBchTbw.,blP,blN,bvHbvBbzTb|.,mZbJcf0ePjgRhyXj>L,j8-+d*,XcT,{BB,c2-*L4{0yV4cg4Pch.
+,0cgPr*r8b*-*bm2,ihFig,-*d8bmHbmBg2s(4moJmp<,sR-+bmXceJB|(zVzL2-*4b8,h@pRk4xZccPbp*-.B*b.bXbRd<s8uJf8w*cc@bs2br<br*-,:bp
+0boJhn2hqP-*:-*<*0-*u,igV4h}L*0,nBcB<,tLt>,uH,uF-/o4o.,hpBie4,b(oJ,6-*pLnVbiDjgNeJkf@bs6iqZhwDbrPcaRczXxBbj.bj4bj*ic>iq4
+iq>jcLbb:e}z8fgvVjh4e20e(ZjkNjh0-*be>,fRgNbt0bt*bt04.,v@d@wJ,w(6wNvLuBuL0uBb:d*40-*dTdNi@eBdRb*{LcVj~:jkHjkBjgPe4xVxD4ce
+ZcxH0kcZkdL-+08-+kcBkbDj|Bj{DH>1*@cdBd0ij>,ckDhdBftTftNhdDhd>hd8hdB+*b@,f}X,ha(,bH-,cc<kdNiePhw6t:*t(tJ9*im4c:bk0jsF-3iP
+hz4-*k|:tR80u0uB8lv8lvBlvHlvBX-*d6kw@|(,b2cg,cg6,ieB0h,kDgD-*kg8k{2fg},,fgk*-*0ilBps(,hxFbBc,icTgFgDfy.b}Bt>uHe@0e0b0hlN
+he<,b@fsR0fl~Pe|k:e|k@-3e}zR--e}zD-Fbd{Fbd{L,e}{Ncu<-*cu>cuD,kwF*kwP0-*28,iu.,e{Z*4*g:,lc4--lVj4c,*}:c{0da2i(*e~vD-*fgw:
+-AfguD-*eydN-|qHbd|<bd|2-iiS ,uH-4v>-f.b,-, -F -5`,
+  ],
+  [
+    `
+und@eor`,
+    "",
+    `
+,)jG,)1 x@Db8-*c,,bX-G4-44-40-,c(D,L,D,cT,4--b0-+4-c(0,48-+04-*<-.c<8Pv8Lf@LdDt@pm4-S84L0D-*8-*040-*8,0b0-48-H1+-A0-*bDL
+4,0-*o4,0h0-+bb0iTd8c0e,,hdT-C4,cup(--4-/b(-74-74->@-+P-+0-+bPg0--gstP,khy6qT~H(D(bX(D( ca((ReXeVeXeVeXeVeX ,)2*(,)6,*)6
+*(,)7*)*,*)+,),,*);*(,)R,*).,*)D*),,)/*(0)*.(,)-*).,*(,).,(*)8,*)6*(,)3,*)1*0*)b?*,)X*)+,(*)-,)O*)0,).*,)+*(,)@ wr(bDdL)
+*j<(vR)+nTmZ(P),b,)*bP(L(b0s@rB(bD(T(c0L(b<iJ(l((b@cD(bL)+b,bTbL(D)-bBwNc@(vT(uJs@Lb((nZkRm4(n0(r:cTj<nFj6bX(iPm4bJgT{Zw
+XbTw*(fD(iT(D(iT(|B)*b,nTmZP(b,).fDd*),b0)*X)*c<)+r<p2)*L)*b<(l.l0c8b@)0cD(lVlX(bL(b,(bT(Lb((D)+{ZcLc@b0bXDTh@p>z<z:z<f.
+uZf@)*l8)*m>bg@fTfRfTe.eun4ev|F(dPdNdPcJTP(b,(eDb(DTc0Lb<)-l.l0)*c8b@(e4b,)*l.n(LbD(fDb,@<Tj,bo:cLjPb<oV)*dP)+eDf4b<)*j,
+l.l0u2cJbHcTh8LdLb@(cDbLf0vRc,(iXgP(wVbHcTLdHTc0LdLb@cD(eHb(b4}*(cLb,)+eDgHg8cPe,}*bXbTfDd*b0X)+b(b<)*c0(L)*b<c8e((bLb,)
+*bT(c4)*vRe@c0Lf0(cD(sBx0(bL(xN(bP(dF(iP)*gDb@sJwXpB(c@(s4(}*mTmR(zTL(Js>(jTn>oXdNl.r@gTuJ(bRpLt6(hX)-T)+e4)+c8)-X)+D)+h
+0(c4(b<)+{Ni(c0Lf0(e4qJ(e@(d6d8cT(lF(fA*h6lLe:eBeDeBb(sP(oH(fT(fR(fT( uLDBX(R)*<,(6)*-*0(8.1*N(,8v2uHD2.(0PB.,<*(:(:D0:,
+(,(/*(*(P<(0b.@B(X(vJuH40(,0@(N(D*2B,)*4.08B0<.(6(,)+.(0,0(2,(,P6<284,b6(6,D,2:8*4><,0v6vD:4B08FPv>uLX7*1+-*0b.b4Z8.<03+
+4.8>06<,<Hb>bLb6:4<F0uNvHvFv0v.v(0,B9*DG*)+uF(uHuFuTuRuX*2(,8b,b2.*0.428282uNuPb(B,J08>(-*DF*(b0b.)-0DBXR,uVuXD0@b2LJ<,F
+@v.uH8.*(4*,PZ0*8*4B5*/**,.D>@68>@:24*4-*D8?*(<>XR.b(Z6@.4>8.@*F4D:8FP.>82*4>9*2,<N*(,*,8,82(6(H0J(0(*(,:TR,)*,(@(:*(4*6
+(<2(D.0)*>86(6(D(2(,(,(:(0(L(:(:(8(,(B(,)+b<(b6(H(N(,(H4><@,N*(@(B82(:(*D246.4:(b,(b*)/ 0)*c4c2c4c2(c4(c2c4(c2c4)*c2(c4)
++c2c4(c2(c4)*c2)*c4(c2c4(c2c4c2c8*c2(c4c2c4)+c2c4c2c4(c2)+c4c2c4c2(c4)*c2c4c2c4c2c4c2),c4(c2c4(c2(c4)+c2c4c2c4c2c4c2c4c2
+)bJc8*)*,*(c2(c4c2)Vc8c6c8)*c6c4-*.(,(*)*,c6)Uc8*)+,)**),,(*,*,(*(,*,(*,(*(,*)-c2)*c4c2c4c2c<+*c2c4c2c4c2c4)*c2(c4c2c4c2
+c4c2c4)+c2c4c2(c4c2)-c4)*c2)*c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c8c6c4c2c4c2c4c2c4c2c4c2)/c4c2c4c2c4c2c
+4c2c4c2c4c2)-c4)*c2c4)+c2)+ ,)*0.0.(0(.0(.0)*.(0)+.0(.(0)*.)*0(.0(.0.0(.(0.0)+.0.0(.)+0.0.0.0(.0.0.0.),0(.0(.(0)+.0.0.0.
+0.)bO0(.(0.)V0.0.)bX0.0.(0(.0.0.0)*.(0.0.0.0)+.0.(0.)-0)*.)*0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)/0.0.0.0.0.0.)/0.0)+.
+)+ -fr1840,4-*<1*,8,05+-+<0,49*080,0,@--4,08,08-*41*80480,H-+D-.4-*4,0-,<8P1*-,4,0-,0,80D,4X,@-+@,<-+1*-,0,80,4-*04-+8-*
+D-*4-*08,0,4,P<84,0-08080,84,4,80-*b840@,0-+1*,4-+0-40-,0-+0-10-bY0-*28-20-g0etr<etr6-be{R ,uH->w2-f. -*c4-*c6-C -5`,
+  ],
+  [
+    `
+ar@compat`,
+    "",
+    `
+,)1 eb8c@flgT,iXdXbjH,h(,  ,)1 y|@oD),oB(oD( uL)1 0(c4,8*2*4* ,)1 -fr/cq8-H0-d[deN-t*sL-beuL ,uHuB-f. -*c4--cB-C -5`,
+  ],
+  [
+    `
+bn@trad`,
+    "",
+    `
+,)P,)k.,)dT,)9 gh0-*b<-;0-.08-+bHb,,0b8,h*)6,)6,)6,)5,)5,)5,)5,)6,)5,)5,)5,)5,)6,)6,)5,)5,)5,)5,)5,)50)5,)6,)6,)5,)5,)6,
+)50)58)5,)5,)5,)5cL)5,)50)5b8)5,)5h*)7,)7,)7,(,(,(,(,)7,(,(,(,(,)7,)7,(,)*,(,(,(,(0(,)7,)7,(,(,)7,(0(8(,(,(,(cL(,(0(b8(,
+(h*(,(,(<(<(,(L(,(4( glL0-.4,4-*bH,cZ0-.4,4-*bH,cZ0-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cZ0-.4,4-*b
+H,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cZ0-.4,4-*bH,cZ0-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-
+*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cZ0-.4,4-*bH,cZ0-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cZ0-.4,4-*bH,cR-.4,4-*bH,cR-.4
+,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cR-.4,4-*bH,cZ0.4
+286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4c*0.4286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4c*0.4286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd
+(c.JLb4b2JLb4b2JLb4b2JLb4b2JLb4c*0.4286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4b2JLb4b2JLb4b2JLb4b2JLb4c*0.4286<:@>DBHFTRXVb
+0b.b4b2b8b6cXcVd(c.JLb4c*0.4286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4b2JLb4b2JLb4Nos0osFJLb4b2JLb4b2JLb4b2JLb4b2JLb4c*0.42
+86<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4c*0.4286<:@>DBHFTRXVb0b.b4b2b8b6cXcVd(c.JLb4b2JLb4b2JLb4c*0.4286<:@>DBHFTRXVb0b.b4
+b2b8b6cXcVd(c.JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4b2JLb4c*TJ.Tb4c*TJ.Tb4c*TJ.Tb4c*TJ.Tb4c*TJ
+.Tb4c*TJ.Tb4c*TJ.Tb4c*TJ.Tb4c*TJ.Tb4 ,)*,)G*,)8*,)5*,)5*,)4*,)4*,)4*,)4*,)5*,)4*,)4*,)4*,)4*,)5*,)5*,)4*,)4*,)4*,)4*,)4*
+,)4*,)4*,)5*,)5*,)4*,)4*,)5*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)4*,)6*,)6*,)>*,)>*,)6*,)/*,)<*,)6*,):*,)S fog@
+.,equNb*b0b.b4b2b8b6b<b:b@b>bDbBbHbFbLbJbPbNbTbRbXbVc(bZc,c*c0c.c4c2c8c6c<c:c@c>cDcBcHcFcLcJcPcNcTcRcXcVd(cZd,d*d4d2d<d:
+d@d>dDdBdHdFc42bZc,c*d(cZd0d.d8d6b,b*b,Zb(VXRTNPJLFHBD6824.0*,(>@:@b.b0b*b,Zb(VXRTNPJLFH:<6824.0(BD>Db2b4b.b0b*b,Zb(VXRT
+NPJL>@:<6824(FHBHb2b4b.b0b*b,Zb(VXRTNPBD>@:<68(JLFLb6b8b2b4b.b0b*b,Zb(VXRTFHBD>@:<(NPJPb:b<b6b8b2b4b.b0b*b,Zb(VXJLFHBD>@
+(RTNTb>b@b:b<b6b8b2b4b.b0b*b,Zb(NPJLFHBD(VXRXbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,RTNPJLFH(Zb(Vb(bFbHbBbDb>b@b:b<b6b8b2b4b.b0
+VXRTNPJL(b*b,Zb,bJbLbFbHbBbDb>b@b:b<b6b8b2b4Zb(VXRTNP(b.b0b*b0bNbPbJbLbFbHbBbDb>b@b:b<b6b8b*b,Zb(VXRT(b2b4b.b4bRbTbNbPbJ
+bLbFbHbBbDb>b@b:b<b.b0b*b,Zb(VX(b6b8b2b8bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b2b4b.b0b*b,Zb((b:b<b6b<c*c,bZc(bVbXbRbTbNbPbJbL
+bFbHbBbDb6b8b2b4b.b0b*b,(b>b@b:b@c*c,bZc(bVbXbRbTbNbPbJbLbFbHb:b<b6b8b2b4b.b0(bBbDb>bDc.c0c*c,bZc(bVbXbRbTbNbPbJbLb>b@b:
+b<b6b8b2b4(bFbHbBbHc2c4c.c0c*c,bZc(bVbXbRbTbNbPbBbDb>b@b:b<b6b8(bJbLbFbLc6c8c2c4c.c0c*c,bZc(bVbXbRbTbFbHbBbDb>b@b:b<(bNb
+PbJbPc:c<c6c8c2c4c.c0c*c,bZc(bVbXbJbLbFbHbBbDb>b@(bRbTbNbTc>c@c:c<c6c8c2c4c.c0c*c,bZc(bNbPbJbLbFbHbBbD(bVbXbRbXcBcDc>c@c
+:c<c6c8c2c4c.c0c*c,bRbTbNbPbJbLbFbH(bZc(bVc(cJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0bVbXbRbTbNbPbJbL(c*c,bZc,cNcPcJcLcFcHcBcDc>c
+@c:c<c6c8c2c4bZc(bVbXbRbTbNbP(c.c0c*c0cNcPcJcLcFcHcBcDc>c@c:c<c6c8c*c,bZc(bVbXbRbT(c2c4c.c4cRcTcNcPcJcLcFcHcBcDc>c@c:c<c
+.c0c*c,bZc(bVbX(c6c8c2c8cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c2c4c.c0c*c,bZc((c:c<c6c<cZd(cVcXcRcTcNcPcJcLcFcHcBcDc6c8c2c4c.c
+0c*c,(c>c@c:cDd.d0d*d,cZd(cVcXcRcTcNcPcJcLc>c@c:c<c6c8c2c4(cFcHcBcLd6d8d2d4d.d0d*d,cZd(cVcXcRcTcFcHcBcDc>c@c:c<(cNcPcJcP
+d:d<d6d8d2d4d.d0d*d,cZd(cVcXcJcLcFcHcBcDc>c@(cRcTcNcTd>d@d:d<d6d8d2d4d.d0d*d,cZd(cNcPcJcLcFcHcBcD(cVcXcRcXdBdDd>d@d:d<d6
+d8d2d4d.d0d*d,cRcTcNcPcJcLcFcH(cZd(cVb8bVbXbRbTbNbPbJbLbFbHbBbDb>b@b2b4b.b0b*b,Zb((b:b<b6b<bZc(bVbXbRbTbNbPbJbLbFbHbBbDb
+6b8b2b4b.b0b*b,(b>b@b:c8cVcXcRcTcNcPcJcLcFcHcBcDc>c@c2c4c.c0c*c,bZc((c:c<c6c@d*d,cZd(cVcXcRcTcNcPcJcLcFcHc:c<c6c8c2c4c.c
+0(cBcDc>cHd2d4d.d0d*d,cZd(cVcXcRcTcNcPcBcDc>c@c:c<c6c8(cJcLcF<Zb(VXRTNPJLFHBD6824.0*,(>@:<.0*0b*b,Zb(VXRTNPJLFH:<6824.0(
+BD>@24.4b.b0b*b,Zb(VXRTNPJL>@:<6824(FHBD6828:<6<>@:@BD>DFHBHbBbDb>b@b:b<b6b8b2b4b.b0b*b,RTNPJLFH(Zb(VXJLFLNPJPRTNTVXRXZb
+(Vb(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b2b4b.b0b*b,Zb((b:b<b6b8b*b,Zb,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb6b8b2b4b.b0b*b,(b>b@b:b<b.b0
+b*b0b2b4b.b4b6b8b2b4,b:b<b6b<b>b@b:b@bBbDb>bDbFbHbBbHbJbLbFbLcFcHcBcDc>c@c:c<c6c8c2c4c.c0bVbXbRbTbNbPbJbL(c*c,bZc(bNbPbJ
+bPcJcLcFcHcBcDc>c@c:c<c6c8c2c4bZc(bVbXbRbTbNbP(c.c0c*c,bRbTbNbTbVbXbRbXbZc(bVc(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c2c4c.c0c*c,b
+Zc((c:c<c6c8c*c,bZc,c.c0c*c4c6c8c2c<c>c@c:c@cBcDc>cDcFcHcBcHcJcLcFb(b*b,Zb,b.b0b*c(c*c,bZc0c2c4c.c8c:c<c6,.0*024.4682HJL
+Fb(b*b,Zb,b.b0b*bLbNbPbJbPbRbTbNc(c*c,bZ ,)HuHuF)iTuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuHuFuH(uFuHuF)p7uHuFuHuF)dV 0
+)b8cDcBc@c>c4c2),cTcR)CcPcN)CcLcJ)cGcHcF)cGcDcB)Cc@c>)e0c<c:)Cc8c6)bEc4c2)dIcDcBcDcBcDcBcDcBcDcBcDcBcDcBcDcBcDcBcDcBcD6c
+2cDcBcDcBc@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@2c2c@c>c@c>c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4(c2c4c2c4c2)b*cT
+cRcTcRcTcRcTcRcTcRcTcRcTcRcTcRcTcRcTcRcTFc2cTcRcTcR),cPcNcPcNcPcNcPcNcPcNcPcNcPcNcPcNcPcNcPcNcPBc2cPcNcPcN),cLcJcLcJcLcJ
+cLcJcLcJcLcJcLcJcLcJcLcJcLcJcL>c2cLcJcLcJ)<cHcFcHcFcHcFcHcFcHcFcHcFcHcFcHcFcHcFcHcFcH:c2cHcFcHcF)<cDcBcDcBcDcBcDcBcDcBcD
+cBcDcBcDcBcDcBcDcBcD6c2cDcBcDcB),c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@c>c@2c2c@c>c@c>)Ic<c:c<c:c<c:c<c:c<c:c<c:c<c:c<c:
+c<c:c<c:c<.c2c<c:c<c:),c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8*c2c8c6c8c6)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4
+(c2c4c2c4c2)DcDcBcDcBc@c>c@c>c4c2c4c2)0cTcRcTcRcPcNcPcNcLcJcLcJcHcFcHcFcDcBcDcBc@c>c@c>c<c:c<c:c8c6c8c6c4c2c4 ,)~6 -fr/f
+fT-7equP-*equR-ZmZ-bZf4-kEgx.-bgYbz@-bdxG ,uHuB-f. -*c4-0cN-C -5`,
+  ],
+  [
+    `
+de@phonebk`,
+    "",
+    `
+,)9,)K p,b<@Hb<@qL-/0,fP,bhJb,@(Xb,@(l(,i<,d@,b,,e@,sn(,iL--d0,d8,bH-+T, b~L)*eHeF)*eHeF)C 0)-,)3*)*,*)*,)>,(*(,( wiLdPl
+0l.u4u2dNdPl0l.u4u2u4u2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>wiLdPwm>wiLdPwm>wxHl.wm>wxHl.wm>wiLdPl
+0l.u4u2u4u2wm>wiLdPl0l.u4u2u4u2wm>wiLdPwm>wiLdPwm>xcLu2wm>xcLu2wm>wxHl.wm>wxHl.wm>xcLu2wm>xcLu2wm>wxHl.wm>wxHl.wm>wiLdPw
+m>wiLdPwm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>xcLu2wm>wiLdPwm>wiLdPwm>wxHl.wm>wxHl.wm>wxHl.wm>(wxHl.wm>(xcLu2wm>xcLu
+2wm>xcLu2wm>(xcLu2wm>( ,uPuNuLuJuHuFuPuNuLuJuHuFuHs6c6uHs6c6uHt:b2uHt:b2uHt*bBuHt*bBuHt6b6uHt6b6uPs>c6uPs>c6uLs:c6uLs:c6
+uPuNuLuJuHuFuHt:b2uPuNuLuJuHuFuHt:b2uPsBc2uPsBc2uHs:c2uHs:c2uLr:d6uLr:d6uHr6d6uHr6d6uLs>c2uLs>c2uPr*dJuPr*dJuHqZdFuHqZdF
+uHqFdZuHqFdZuHqNdRuHqNdRuPr2dBuPr2dBuLr.dBuLr.dBuLr:4dBuLr:4dBuHr*dBuHr*dBuHr64dBuHr64 b(b<b:b<b:b<b:RTRTRTb<c2TR(Tb<c2T
+R(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<b:b<b:b<b:b<c2TRTRTRTR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c
+2TR(Tb<c2TR(Tb<c2TR(Tb<c2TR(Tb<c2(TR)*Tb<c2TR(Tb<c2(TR)* 4.0.0.).0.),0.),0.),0.),0.),0.),0.0.0.0.)20.),0.),0.),0.),0.),0
+.),0.),0.),0.),0.),0.),0.).0.),0.). -blbE ,uH-*uJ-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+de-at@phonebk`,
+    "",
+    `
+,);,)K p,b<@4<b<@qL-/0,fP,su4t|Vb,@(Xb,@(l(,i<,d@,b,,e@,sn(,iL--d0,d8,bH-+T, b~L)*eHeF)*eHeF)C ,)*,*)*,)4*)*,*)*,)>,(*(,
+( fog8,0evgFevgD.,0(fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog8fog6fog8fog6fog<fog:fog<fog:w~XevgD.
+,0(fogBfog8,0(fogBfog8fog6fog8fog6fogDfogBfogDfogBfog<fog:fog<fog:fogDfogBfogDfogBfog<fog:fog<fog:fog8fog6fog8fog6fogDfo
+gBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfog8fog6fog8fog6fog<fog:fog<fog:fog<fog:(fog<fog:(fogDfogBfogDfogBfogDfogB(fog
+DfogB( ,)0c8c6c8c6b4b2b4b2bDbBbDbBb8b6b8b6c8c6c8c6c8c6c8c6)-b4b2)+b4b2c4c2c4c2c4c2c4c2d8d6d8d6d8d6d8d6c4c2c4c2dLdJdLdJdH
+dFdHdFe(dZe(dZdTdRdTdRdDdBdDdBdDdBdDdBd84dBd84dBdDdBdDdBd84dBd84 c<)*c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)+c4),c2)-c4c
+2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2), 4)*.),0.)*0.)*0.)*0.)*0.)*0.)*0)-.)-0.
+)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0.), -fr1ev|Hev|B-dMevmPevmJ-bEevgDevg>-KevdTevdN-bfi; -f0 -*c4c.-C -5
+`,
+  ],
+  [
+    `
+es@trad`,
+    "",
+    `
+,(,)b/ q,c@n:)8L)70bH)0L)/0qD,tb,-- fDc@o@,t0,slH-1i4t{>c@pP--ta@-/r{.bv6oDt4slL1,i4txZpT1*taD1+r{.)0 ,)+,)6*(,)/,(*)+*(
+,)/*,)+,*(*,)/ fog@(.)*fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8f
+og6fog8fog6fog8fog6fog<)*fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:(fog<fog:(fog<fog:fog<fog:f
+og<fog:fog<fog:fog@.(fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog<(fog:fog<fog:fog<fog:fog<fog:fog<fo
+g:(fog<fog:fog<fog:fog@(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog> ,),b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdB
+bPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b4b2b4b2c0c.c0c.bDbBbDbBdDdBdDdBdDb2c6dDb2c6e,e*e,e*dTdRdTdR)*b@b>bDbBc(bZdDdBbPbNc0c.dXdV
+e,e*(b4b2c0c.bDbBdDdBdDb2c6e,e*dTdR(c0c.c0c.dDdBdDdBe,e*e,e*dTdRdT c<c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c
+2c8c6c4c2c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6c4c2c8c6c4c2c4c2)Ic4c2)*c4c2)*c4c2)*c4c2)* 4.0*,.,*0.,*0.,*
+0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.(,*(0.,*0.,*0.)I0.)*0.)*0.)*0.)* -frJevzLevzF-c1evr(evqV-Levo4evo.-bfk[ -f0 -*c4,c
+2-C -5`,
+  ],
+  [
+    `
+fi@trad`,
+    "",
+    `
+,)b;,)bC gLc@fX-*P<,080@-*P<,080b<,e<,<-+c4,4,h<-/0,4,bP--d8-+snP-+dP-1b0fD,bp,vs.(b,)*@)*X(b,)*@)*l((,(i<(,(d@)*,)*b,(,
+(e@)*,)*sn((,(iL(,(,(,(,(,(d0(,(d8)*,)*bH)*,)*,(,(T(,( b~L0B<424e<eF0B<424e<eF0.0.424F<4F<42424F<4F<420.0.4242424242420.
+0B<4F<4F<4F<424242424 ,)1,*)/,*)1,)P*)/,*).,)Z,)-*)+,)+ xeD(evbT*,evyZevz,)*eva2eFpBevu8*,evyZevz,)*eva2eFpBeJ(kT(evo4)+
+eva2(bJxeBxeDxeBxg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog8fog6fog<fog:
+fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxe
+DxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBfog@fog>fog@fog>fog8,*0)*eva2)*xg2fog<*0)*eva2)*xg2fog<fog:fog8fog6fog<fog:fog8fog6xg4
+xg2xg4xg2xg4xg2xg4xg2fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xg4xg2xg4xg2xg4xg2xg4xg2fog@fog>fog@fog>fog@fog>fog
+@fog>fog@fog>fog@fog>fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2x
+g4xg2fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>(fog@fog>(fog@fog>(fog@fog>
+(fog@fog>(fog@fog>(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2( uL(uF(uH(0uNuH)*uF)*uH(0uNuH)*uFuL(*(,(0(.(*t.t0
+t.t0s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6b6c8c6c8s8s6s8s6c6b4b2b4t<t:t<t:t<t:t<t:b2c8c6c8s@s>s@s>s@tBtDtBtDsZt(sZsTt6t8t6t8t:t<
+t:t<sRsTsRsTsFsHsFsHr*r,r*r,sZt0r>r@r>d6)*uPuNuL*,*t:b2(uPuNuL*,*t:b2c4c2c4c2c4c2c4s<s:s@s>s<s:s@s>sDr>d6d8r<r:r@r>d6d8r
+<r:r8r6r<r:r8r6r<r:r@sBc2c4s@s>sDsBc2c4s@s>c2dLdJdLdJdLdJdLqXqZr,r*r(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRdRdDdBdDdBdDd
+BdDr4r2dBdDr0r.r4r2dBdDr0r.r4r>4dBd84r0r:4r4r>4dBd84r0r:4r,r*r0r.r,r*r0r.r,r64r0r:4r,r64r0r:4 c<c2c4)0c2)2c4c2c4c2c4c2c4
+c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),
+c4c2)*c4)0c2)1c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2
+),c4c2c4c2c4c2).c4c2(c4c2(c4c2)2c4c2c4c2),c4c2(c4c2)/ 4.0)0.)20.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*
+0.)*0.)*0.)*0.)*0.)*0.)*0.),0.)*0)0.)10.0.),0.0.),0.0.0.).0.0.),0.0.0.).0.0.),0.0.),0.0.),0.0.),0.0.),0.0.0.).0.(0.(0.)2
+0.0.),0.(0.)/ -fyC0-Oeuz,-*euz.-bfg4 ,uH-+uN-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+ja@unihan`,
+    "",
+    `
+,)h),)sR,)d3 bbp4m40-bM4-*dT-[eo~(-bQ4-+0-10-T4-F8--4--4--4-*8-.0-.eqjF)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)
+*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)
+*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,(,)*,)*,)*T)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*
+,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*
+,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,(,)*,)*,)*,)*,)*,)*,)*sX)*
+,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*enxH)eHbb4)*,)*,)*,)*,)*,)*,)*,)*,)*,)*0)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*
+,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,)*,(eqcZ)*<)*0)*0)*0)*0)*0
+)*0)*0)*0)*0)*0)*0)*4)*0)*0)*D)-4)-4)-4)-4)-d8)*<)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*0)*4)*0)*0)*D)-4)-4)-4)-4)-bD)*,)*,)*,)
+* bb|8,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h
+6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h
+6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h
+6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,h4h6,*,h4h6,h4h6,h4(-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.
+-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.
+-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-**,.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-
+*.-*.-*.-*.-*.-*.-*.-*.-*.-*tb4d,b,Lc(d<DbDc(btHcX@bPbDbHe,bHTlXh4c0<c8Lc,b(bXe(b<c,b}0fDbf<bPHTb<fTbgLdLj4bPb@bLe04|TPX
+b(iXH<j(Pb(HeLb8b<g0boLdDbHb{X<g<b4b(bHd(<uDbTc@cs0f,bPe@bTLDe(<c@cx(be<X<8Hb<0g4qH<{,PdTDLHh(DrDDdPb8dHs4Db8z0jL@o(gLdD
+~,k4bo0c,e<dXf4T@cDfTP{HDM*b4b08g,8@cp@c8bg,XbPvPb(f@dDbnHb1*cLcTp8Xf0t,c<q,bH<qXo0jH@<clTLm(lT4dHi,b(8DhDcH@b,mTdX8o,4b
+@t<dLDf<P4Pc8ba<baPPcXbLHP8d,8b8<b(c,b0HeDb08nef(gP4bTxLb,f00<lgy.<,0d4XdPb4Le@cTb,b80bDc8gTe<emo6-*.-*.-*.-*.-*.-*.-*.-
+*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-*.-
+*.-*.-*.-*.-*.-*.-**,hN86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhF8
+6<:hHhF86<:hHhF86<:hHhF86<:hHhF86<:hHhB4286hDhF86<:hHhB4286hDhF86<:hHhB4286hDhF86<:hHhB4286hDhF86<:hHhB4286hDhFhHhFhLhJh
+PhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJh
+PhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJh
+PhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhJhDhBhHhFhLhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhPhNhHhFhLhJhP -**)2,*,*,
+*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*)=,*(,)+*,(*)f2-**(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*0,.*,*-*+*,*-*+*,*0,.*,*-*+*,
+*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*-*+*,*(,*-*+*,*-*+*,*-*+*,*(,*(,*(,*(,*(,*-**(,+*,*-**(,+*,*-**(,+*,*-**(,+*,*-**(,
++*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,(,+*,*(,*)*,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,(-*2(,)*,.(,
+)*,.(,(-*2(,)*,.(,)*,.(,)*,.(,)*,.(,)*,.(,)*,.(,)*,.(,)*,.(,*(,)*,.(,)*,.(,)*,.(,*(,*(,*(,*(,*(,)*,*(,.(,)*,*(,.(,)*,*(,
+.(,)*,*(,.(,)*,*(,.(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,)*,.(,*(,)*,*(,*(,*(,.(,*(,*(,*(,*(,*
+(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,.)eH,(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,
+*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*,(,*-*.(,*(,*-*.(,*(,*(,*(,*(,*(,*(,*(,*(
+,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*)*,*-*.(,*(,*-*.(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*(,*
+(,*(,*(, Tboz40d2(,(,(0(,(,(box>boxD(boxBboxH(boxFboxL(boxJboxP(boxNboxT(boxRboxX(boxVboy((boxZboy,(boy*boy0(boy.boy4(bo
+y2boy8(boy6boy<)*boy:boy@(boy>boyD(boyBboyH--(boyZboz(boyZboz,(boz*boz,boz*boz0(boz.boz0boz.boz4(boz2boz4boz2boz8(boz6bo
+z8boz6boz<--(0(0(-.(,0-*dNbox.box@4cTbo{Bbo{Hbo{Fbo{Pbo{Nbo{Tbo{Ruy,(uy*boxPP~*,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<bFbn{Nq0l
+(tt,tsZ6kZ@,jTcb(dcBbRj(yPtxP-1uy.>db0-*c|6zLve0b,TPb,bPLb0Xb(DTc0Lb<c8XDcDbLb,bTL8LDwlVk4k.bc<b{2b{(ulHb,TPb,bPLb0Xb(DT
+c0Lb<c8XDcDbLb,bTL8LDwlNcl8cl2cl<cyJuH,|Vbow8dR-*0,c<1*bJb:-*0-H1*-.<vRjF,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<xm20rs:df:dfDrs
+8bXqkRbtB0*0cb@d8bjvP)+bowZbox()-bowZbox((,)+box*box,)-box*box,(,)+box.box0)-box.box0(0)+box6box8)-box6box8(,)+box:box<)
+-box:box<(,)+box>box@>@box>box@box>box@box>box@box>(box@box>box(D)+boxBboxD>@boxBboxD(boxBboxDboxBboxDboxBbox,D)+boxFbox
+H>@boxFboxH(boxFboxHboxFboxHboxFbox0D)+boxJboxL:<boxJboxLboxJboxLboxJboxLboxJ(boxLboxJbox8@)+boxNboxP:<boxNboxP(boxNboxP
+boxNboxPboxNbox<@)+boxRboxTRTboxRboxT(boxRboxTboxRboxTboxRbox(X)+boxVboxXRTboxVboxX(boxVboxXboxVboxXboxVbox,X)+boxZboy(R
+TboxZboy((boxZboy(boxZboy(boxZbox0X)+boy*boy,NPboy*boy,(boy*boy,boy*boy,boy*box8T)+boy.boy0NPboy.boy0(boy.boy0boy.boy0bo
+y.box<T)+boy2boy4b2b4boy2boy4(boy2boy4boy2boy4boy2box(b8)+boy6boy8b2b4boy6boy8(boy6boy8boy6boy8boy6box,b8)+boy:boy<b2b4)
++boy:boy<b2b4boy:boy<(boy:boy<boy:boy<boy:box0b8)+boy>boy@b.b0boy>boy@(boy>boy@boy>boy@boy>box8b4)+boyBboyDb.b0boyBboyD(
+boyBboyDboyBboyDboyBbox<b4)+boyFboyHbFbL)+boyJboyLbFbL)+boyNboyPbFbL)+boyRboyTbBbH)+boyVboyXbBbH)+boyZboz(bZc(boyZboz((b
+oyZboz(boyZboz(boyZbox(c(boyZboz((boyZboz(boyZboz(boyZbox(c,)+boz*boz,bZc(boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(bo
+z*boz,boz*boz,boz*box,c,)+boz.boz0bZc(boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c,)+boz2boz4bV
+bXboz2boz4(boz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz4boz2box8c()+boz6boz8bVbXboz6boz8(boz6boz8boz6boz8boz6box<b
+Xboz6boz8(boz6boz8boz6boz8boz6box<c()+boz:boz<c:c@)+boz>boz@c:c@)+bozBbozDc:c@)+bozFbozHc6c<)+bozJbozLc6c<)+bozNbozPcNcP
+)+bozNbozPcNcX)+bozVbozXcNcP)+bozVbozXcNcX)+bo{*bo{,cJcL)+bo{*bo{,cJcP)+bo{.bo{0d.d4)+bo{2bo{4d.d4)+bo{6bo{8d.d4)+bo{:bo
+{<d*d0)+bo{>bo{@d*d0)+bo{Bbo{DdBdD)+bo{Bbo{DdBdH)+bo{Fbo{HdBdL)+bo{Nbo{Pd>dD)+bo{Rbo{Td>dD)+bo{Vbox0box.box0(box.box0box
+.box0box.box08)+box>box@>L)+boxJboxL:6)-bowZbox()-bowZbox,)-box*box,)-box*box0)-box.box0)-box.box8)-box6box8)-box6box<)-
+box:box<)-box:box@>@)+box>box@box>box(@box>box@box>box@box>box@box>(boxD>@)+boxBboxDboxBbox,@boxBboxD(boxBboxDboxBboxH>@
+)+boxFboxHboxFbox0@boxFboxH(boxFboxHboxFboxL:<)+boxJboxLboxJbox8<boxJboxLboxJboxLboxJboxLboxJ(boxP:<)+boxNboxPboxNbox<<b
+oxNboxP(boxNboxPboxNboxTRT)+boxRboxTboxRbox(TboxRboxT(boxRboxTboxRboxXRT)+boxVboxXboxVbox,TboxVboxX(boxVboxXboxVboy(RT)+
+boxZboy(boxZbox0TboxZboy((boxZboy(boxZboy,NP)+boy*boy,boy*box8Pboy*boy,(boy*boy,boy*boy0NP)+boy.boy0boy.box<Pboy.boy0(bo
+y.boy0boy.boy4b2b4)+boy2boy4boy2box(b4boy2boy4(boy2boy4boy2boy8b2b4)+boy6boy8boy6box,b4boy6boy8(boy6boy8boy6boy<b2b4)+bo
+y:boy<b2b4)+boy:boy<boy:box0b4boy:boy<(boy:boy<boy:boy@b.b0)+boy>boy@boy>box8b0boy>boy@(boy>boy@boy>boyDb.b0)+boyBboyDbo
+yBbox<b0boyBboyD(boyBboyDboyBboyHbFbH)+boyFboyLbFbH)+boyJboyPbFbH)+boyNboyTbBbD)+boyRboyXbBbD)+boyVboz(bZc()+boyZboz(boy
+Zbox(c(boyZboz((boyZboz(boyZboz(boyZbox(c(boyZboz((boyZboz(boyZboz,bZc()+boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz,boz*
+box,c(boz*boz,(boz*boz,boz*boz0bZc()+boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz4bVbX)
++boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz8bVbX)+boz6boz8boz6box<bXboz6boz8(boz6boz8
+boz6boz8boz6box<bXboz6boz8(boz6boz8boz6boz<c:c<)+boz:boz@c:c<)+boz>bozDc:c<)+bozBbozHc6c8)+bozFbozLc6c8)+bozJbozPcNcP)+b
+ozNbozPcNcP)+bozNbozXcNcP)+bozVbozXcNcP)+bozVbo{,cJcL)+bo{*bo{,cJcL)+bo{*bo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{8d.d0)+bo{6bo{<d
+*d,)+bo{:bo{@d*d,)+bo{>bo{DdBdD)+bo{Bbo{DdBdD)+bo{Bbo{HdBdD)+bo{Fbo{Pd>d@)+bo{Nbo{Td>d@)+bo{Rbo{X)+bo{Vbox0box.box0(box.
+box0(box.box0box.box@>@)+box>boxL:<)+boxJbo{Dbo{Bbox(dDbo{Bbo{D(bo{Bbo{Dbo{Bbo{Hbo{Fbox,dDbo{Fbo{H(bo{Fbo{Hbo{Fbo{Pbo{Nb
+ox8d@bo{Nbo{P(bo{Nbo{Pbo{Nbo{Tbo{Rbox<d@bo{Rbo{T(bo{Rbo{Tbo{RboxH>@)+boxFboxXRT)+boxVboy(RT)+boxZboyDb.b0)+boyBboyPbFbH)
++boyNboz(bZc()+boyZboz,bZc()+boz*boz0bZc()+boz.boz4bVbX)+boz2boz8bVbX)+boz6bozDc:c<)+bozBbo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{
+8d.d0)+bo{6bo{<d*d,)+bo{:bo{@d*d,)+bo{>ddmLdPb0Lc0fPLbDc@b~<d8Xc4c0c(fLbLXq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@
+c0bTcTfTDbi0Pb8b4n4HPmTXb4Th0b@c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<iXcHh8d(LHh(@cTdl(bnHb8L<Tc,8k4w@<bdHbTi(Y*HiXHzTDeTcL
+f,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXboXb<c0}Hb<hPf<bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p
+@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8bHHb<cTbPPg<b8HchqZimPiLck<bgf,dkXqd0i<gPok2ou@(mdRpl.{
+lXmy:brpNfpVcg|TmcZt~VlwHbc0imZbbc>na@bpy@d~hRd>d@)+bo{Rbox()-bowZbox,)-box*box0)-box.box8)-box6box<)-box:bozPcNcP)+bozN
+bozXcNcP)+bozVbo{,cJcL)+bo{*boy<b2b4)+boy:box()-bowZbox,)-box*box0)-box.box8)-box6box<)-box:box@>@)+box>boxD>@)+boxBboxH
+>@)+boxFboxL:<)+boxJboxP:<)+boxNboxTRT)+boxRboxXRT)+boxVboy(RT)+boxZboy,NP)+boy*boy0NP)+boy.boy4b2b4)+boy2boy8b2b4)+boy6
+boy<b2b4)+boy:boy@b.b0)+boy>boyDb.b0)+boyBboyHbFbH)+boyFboyLbFbH)+boyJboyPbFbH)+boyNboyTbBbD)+boyRboyXbBbD)+boyVboz(bZc(
+)+boyZboz,bZc()+boz*boz0bZc()+boz.boz4bVbX)+boz2boz8bVbX)+boz6boz<c:c<)+boz:boz@c:c<)+boz>bozDc:c<)+bozBbozHc6c8)+bozFbo
+zLc6c8)+bozJbozPcNcP)+bozNbozXcNcP)+bozVbo{,cJcL)+bo{*bo{0d.d0)+bo{.bo{4d.d0)+bo{2bo{8d.d0)+bo{6bo{<d*d,)+bo{:bo{@d*d,)+
+bo{>bo{DdBdD)+bo{Bbo{X)+bo{Vbox0box.box0(box.box0box.box0box.box08box>box@box>box@box>box@box>(box@box>box(DboxBboxD(box
+BboxDboxBboxDboxBbox,DboxFboxH(boxFboxHboxFboxHboxFbox0DboxJboxLboxJboxLboxJboxLboxJ(boxLboxJbox8@boxNboxP(boxNboxPboxNb
+oxPboxNbox<@boxRboxT(boxRboxTboxRboxTboxRbox(XboxVboxX(boxVboxXboxVboxXboxVbox,XboxZboy((boxZboy(boxZboy(boxZbox0Xboy*bo
+y,(boy*boy,boy*boy,boy*box8Tboy.boy0(boy.boy0boy.boy0boy.box<Tboy2boy4(boy2boy4boy2boy4boy2box(b8boy6boy8(boy6boy8boy6bo
+y8boy6box,b8boy:boy<(boy:boy<boy:boy<boy:box0b8boy>boy@(boy>boy@boy>boy@boy>box8b4boyBboyD(boyBboyDboyBboyDboyBbox<bHboy
+Zboz((boyZboz(boyZboz(boyZbox(c(boyZboz((boyZboz(boyZboz(boyZbox(c,boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,b
+oz*boz,boz*box,c,boz.boz0(boz.boz0boz.boz0boz.box0c(boz.boz0(boz.boz0boz.boz0boz.box0c,boz2boz4(boz2boz4boz2boz4boz2box8
+bXboz2boz4(boz2boz4boz2boz4boz2box8c(boz6boz8(boz6boz8boz6boz8boz6box<bXboz6boz8(boz6boz8boz6boz8boz6box<2box.box0(box.b
+ox0(box.box0box.box@box>box(@box>box@box>box@box>box@box>(boxDboxBbox,@boxBboxD(boxBboxDboxBboxHboxFbox0@boxFboxH(boxFbo
+xHboxFboxLboxJbox8<boxJboxLboxJboxLboxJboxLboxJ(boxPboxNbox<<boxNboxP(boxNboxPboxNboxTboxRbox(TboxRboxT(boxRboxTboxRboxX
+boxVbox,TboxVboxX(boxVboxXboxVboy(boxZbox0TboxZboy((boxZboy(boxZboy,boy*box8Pboy*boy,(boy*boy,boy*boy0boy.box<Pboy.boy0(
+boy.boy0boy.boy4boy2box(b4boy2boy4(boy2boy4boy2boy8boy6box,b4boy6boy8(boy6boy8boy6boy<boy:box0b4boy:boy<(boy:boy<boy:boy
+@boy>box8b0boy>boy@(boy>boy@boy>boyDboyBbox<b0boyBboyD(boyBboyDboyBboz(boyZbox(c(boyZboz((boyZboz(boyZboz(boyZbox(c(boyZ
+boz((boyZboz(boyZboz,boz*box,c(boz*boz,(boz*boz,boz*boz,boz*box,c(boz*boz,(boz*boz,boz*boz0boz.box0c(boz.boz0(boz.boz0bo
+z.boz0boz.box0c(boz.boz0(boz.boz0boz.boz4boz2box8bXboz2boz4(boz2boz4boz2boz4boz2box8bXboz2boz4(boz2boz4boz2boz8boz6box<b
+Xboz6boz8(boz6boz8boz6boz8boz6box<bXboz6boz8(boz6boz8boz6bo{Dbo{Bbox(dDbo{Bbo{D(bo{Bbo{Dbo{Bbo{Hbo{Fbox,dDbo{Fbo{H(bo{Fb
+o{Hbo{Fbo{Pbo{Nbox8d@bo{Nbo{P(bo{Nbo{Pbo{Nbo{Tbo{Rbox<d@bo{Rbo{T(bo{Rbo{Tbo{R ,(uHuF)3cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ
+(cLcJ(cLcJ(cLcJ(cLcJ(cLcJ)*cLcJ(cLcJ(cLcJ).cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN(cLcJcPcN)>cLcJ)*cLcJcLcJcLcJcLcJ(cLcJuHuF
+)f6cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)*cLcJcLcJcLcJcL(cJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLc
+J)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJcLcJcLcJcL(cJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJ
+cLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLc
+JcLcJcLcJ),cLcJ)-cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)*cLcJ(cLcJcLcJcLcJ),cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ
+)-cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPc
+NcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)*cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN),cLcJ)-cLcJ)-cLcJ)-cLcJ)
+-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJcLcJ(cLcJcLcJ
+cLcJ),cLcJ)-cLcJ)/cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJcLcJ(cLcJcLcJcLcJcL(cJ)-cLcJcLcJ(cLcJ(
+cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJcLcJcLcJcL(cJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(c
+LcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(c
+LcJ(cLcJcLcJ)-cLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ
+)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cP
+cNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ
+)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)+cLcJcLcJ(cLcJ(cLcJcLcJ
+)-cLcJ)-cLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ
+)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)eNcLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLcJ)-cLc
+J)-cLcJ)-cLcJ)-cLcJ)-cLcJ)+cLcJcLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJc
+L(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLc
+J(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcP
+cN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJcLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJ
+cLcJcLcJ(cPcN(cPcNcLcJcPcN(cLcJ(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJcL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJcLcJcLcJ
+cL(cJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cL
+cJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJc
+LcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLc
+JcLcJcPcN(cPcN(cPcNcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcLcJcLcJ(cLcJ(cLcJcL 0)**,*,*,*,*,)L*,)S*,*,*,)
+-*,).*(,)bTT)=42)*R)P*)0,)c.*c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2
+c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2c8c6c8c6(c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4
+c2)*c4c2c8c6c8c6(c4c2)**,)**,)*c4c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c8c6c8c6(c4c2(c8c6(c8c6)*c4
+c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4
+c2c4c2(c4c2(c4c2(c4c2)*c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2(c8c6(c8c6)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c
+2)*c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c
+2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c
+2(c4c2)*c4c2c4c2c4c2(c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4
+c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c
+4c2c4c2(c4c2c4c2c4c2(c4c6c<c:c<c6*c8c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2)*c8c6(c8c6)*c4c6c<c:c
+<c6*c8c6c<c:c<c6*c8c6c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6
+c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c8c6c8c6)*c4c2)*c4c2)*c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(
+c4c2c8c6c8c6)*c4c2)**,)**,(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c8
+c6c8c6)*c4c2(c8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4
+c2)*c4c2(c4c2(c4c2*c8c6c<c:c<c6(c4c2c8c6c8c6)*c4c2(c8c6(c8c6(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2(c
+4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c
+2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c
+4c2(c4c2c4c2c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2*c8c6c<
+c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c
+4c2(c4c2c4c2c4c2*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2)*c4c2(c8c6(c8c6*c8c6c<c:c<c6*
+c8c6c<c:c<c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6,c0c.c0c.c0c2,c0c.c4c2c4c6,c0c.c4c2c4c6,c0c.
+c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c
+.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2,c0c.c0c.c0c2)eJc4c2c8c6c8c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:
+c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6*c8c6c<c:c<c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c
+6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c
+4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2
+c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c
+2c4c2(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c8c6c8c6(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4c2(c4c2c4c2c4
+c2(c4c2c4c2c4c2(c4c2c8c6c8c6(c4c2c4c2)*c8c6(c8c6)*c4c2)*c4c2)*c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2)**,)**,)*c4c2(c
+8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2
+)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c
+4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c8c6(c8c6)*c4c2)*c4c
+2)*c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2)**,)**,)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c
+4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2
+(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c
+4c2(c4c2(c4c2)*c4c2(c4c2(c4c2)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6)*c4c2(c8c6(c8c6 ,)+0.0.0.0.0)*.0(.0(.0(.0(
+.0(.0(.0(.0(.0(.0(.0(.(0(.0(.0(.0)..0.0(.0.0(.0.0(.0.0(.0.0),.0.0.0)-.0)-.)*0.0.0.0.)b<4-1V).0)A.)K0),.)00)bT.).0)..).0.
+0.(0.)/0.0.(0.)/0.0.(0.)/0.0.(0.)/0.0.(0.0.0.(0.0.)*0.)+0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.)*0.)+0.(0.0.(0.0.
+(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(
+0.)*0.)00.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.(0.)*0.(0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.(0.)*0.(0.(0.)*0.
+(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.(0.)*0.(0.(0.)*0.(0.0.(0.0.0.
+(0.0.0.(0.0.0.(0.0.0.(0.)/0.0.(0.)/0.0.(0.)/0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.)/0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.
+(0.(0.)*0.)>0.0.0.)00.0.0.)00.0.0.)00.0.0.)00.0.0.(0.0.0.(0.(0.)*0.)+0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.)*0.)
++0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*
+0.0.0.(0.(0.(0.)10.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.(0.(0.)*0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.(0.(0.)*
+0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.0.0.(0.(0.(0.)*0.(0.(0.)*0.
+0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.)00.0.0.)00.0.0.)00.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.)00.0.0.(0.0.0.(0.0.0.(0.0.0.
+(0.0.(0.(0.(0.)80.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)gS0.0.0.)b40.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0
+.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.
+(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(0.0.0.(
+0.0.0.(0.0.0.(0.0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.
+(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.
+(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.)*0.)+0.(0.(0.)*0.(0.(0.)*0.(0.(0
+.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0
+.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)*0.(0.(0.)* -fg*0-t>vkX-gBbr
+xL-ruSeuxR-fk2{0-l}<ckx@-+ ,uHuB-f. c<c6c<c6-D -5`,
+  ],
+  [
+    `
+kn@trad`,
+    "",
+    `
+,)O,)lF,)e),)U,( ig8,b<-;0-10-,cL-*h*)@b@)7,)7,)7,)7,)7,)7,)7,)8,)7,)7,)7,)7,)7,)7,)7,)7,)7,)7,)7,)70)7,)8,)7,)7,)7,)7,)
+7,)7,)7,)70)7,)7,)7,)7,)7cT)7fF),,),,),,),,),,),,),,);,),,),,),,),,),,),,),,),,),,),,),,),0),,);,),,),,),,),,),,),,),,),
+0),,),,),,),,),cT),fF-/)--40,)--00-,cTf*b0 ihP-;0-,b4-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.
+0-*0-+bH,cR-.0-*0-+bH,cZ0-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-
+*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cZ0-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0
+-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+b
+H,cR-.0-*0-+bH,cR-.0-*0-+bH,cR-.0-*0-+bH,cNbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4V
+TbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbV0.4286<:@>DBHFPNTRXVb,b*b0b.b4b2cXcVd(cNbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4V
+TbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.6
+8b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbV0.4286<:@>DBHFPNTRXVb,b*b0b.b4b2cXcVd(cNbLb.68b0b.b4VTbJbLb.6
+8b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4V
+TbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTbJbLb.68b0b.b4VTb.6b@b.6b@b.6b@b.6b@b.6
+b@b.6b@b.6b@bV4bLbVP6>Pb0bVPb4bZb,Tb.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@bV4bLbVP6>Pb0bV
+Pb4bZb,Tb.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@b.6b@bVP6b@bVP6b@ ,(,)J0.(,)@*)4*,)6*,)6*,
+)6*,)6*,)6*,)6*,)7*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)7*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,)6*,
+)6*,)6*,)6*,)e[ fog8,epuNb2b8b6b<b:b@b>bDbBbHbFbLbJbPbNbTbRbXbVc(bZc,c*c0c.c4c2c8c6c<c:c@c>cDcBcHcFcLcJcPcNcTcRcXcVd(cZd
+,d*d0d.d4d2d8d6d<d:dTdRd@d>dDdBdHdFdLdJdPdNepw4epqNepqLeprJeprHepqFbBdVbD6b2bD2b6bD.b:bD*b>bD(bBbX6bFbX2bJbX.bNbX*bRbX(b
+Vc86bZc82c*c8.c.c8*c2c8(c6cL6c:cL2c>cL.cBcL*cFcL(cJd,6cNd,2cRd,.cVd,*cZd,(d*b4b.b0b*b,Zb(VXRTNPJL>@:<6824.0*,(FHBHb2b4b.
+b0b*b,Zb(VXRTNPBD>@:<6824.0(JLFLb6b8b2b4b.b0b*b,Zb(VXRTFHBD>@:<6824(NPJPb:b<b6b8b2b4b.b0b*b,Zb(VXJLFHBD>@:<68(RTNTb>b@b:
+b<b6b8b2b4b.b0b*b,Zb(NPJLFHBD>@:<(VXRXbBbDb>b@b:b<b6b8b2b4b.b0b*b,RTNPJLFHBD>@(Zb(Vb(bFbHbBbDb>b@b:b<b6b8b2b4b.b0VXRTNPJ
+LFHBD(b*b,Zb,bNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4Zb(VXRTNPJLFH(b.b0b*b0bNbPbJbLbFbHbBbDb>b@b:b<b6b8b*b,Zb(VXRTNPJL(b2b4b.b4b
+RbTbNbPbJbLbFbHbBbDb>b@b:b<b.b0b*b,Zb(VXRTNP(b6b8b2b8bVbXbRbTbNbPbJbLbFbHbBbDb>b@b2b4b.b0b*b,Zb(VXRT(b:b<b6b<bZc(bVbXbRb
+TbNbPbJbLbFbHbBbDb6b8b2b4b.b0b*b,Zb(VX(b>b@b:b@c*c,bZc(bVbXbRbTbNbPbJbLbFbHb:b<b6b8b2b4b.b0b*b,Zb((bBbDb>bDc.c0c*c,bZc(b
+VbXbRbTbNbPbJbLb>b@b:b<b6b8b2b4b.b0b*b,(bFbHbBbHc2c4c.c0c*c,bZc(bVbXbRbTbNbPbBbDb>b@b:b<b6b8b2b4b.b0(bJbLbFbLc6c8c2c4c.c
+0c*c,bZc(bVbXbRbTbFbHbBbDb>b@b:b<b6b8b2b4(bNbPbJbPc:c<c6c8c2c4c.c0c*c,bZc(bVbXbJbLbFbHbBbDb>b@b:b<b6b8(bRbTbNbTc>c@c:c<c
+6c8c2c4c.c0c*c,bZc(bNbPbJbLbFbHbBbDb>b@b:b<(bVbXbRbXcBcDc>c@c:c<c6c8c2c4c.c0c*c,bRbTbNbPbJbLbFbHbBbDb>b@(bZc(bVc(cFcHcBc
+Dc>c@c:c<c6c8c2c4c.c0bVbXbRbTbNbPbJbLbFbHbBbD(c*c,bZc,cJcLcFcHcBcDc>c@c:c<c6c8c2c4bZc(bVbXbRbTbNbPbJbLbFbH(c.c0c*c0cRcTc
+NcPcJcLcFcHcBcDc>c@c:c<c6c8c*c,bZc(bVbXbRbTbNbPbJbL(c2c4c.c4cRcTcNcPcJcLcFcHcBcDc>c@c:c<c.c0c*c,bZc(bVbXbRbTbNbP(c6c8c2c
+8cVcXcRcTcNcPcJcLcFcHcBcDc>c@c2c4c.c0c*c,bZc(bVbXbRbT(c:c<c6c<cZd(cVcXcRcTcNcPcJcLcFcHcBcDc6c8c2c4c.c0c*c,bZc(bVbX(c>c@c
+:c@d*d,cZd(cVcXcRcTcNcPcJcLcFcHc:c<c6c8c2c4c.c0c*c,bZc((cBcDc>cDd.d0d*d,cZd(cVcXcRcTcNcPcJcLc>c@c:c<c6c8c2c4c.c0c*c,(cFc
+HcBcHd2d4d.d0d*d,cZd(cVcXcRcTcNcPcBcDc>c@c:c<c6c8c2c4c.c0(cJcLcFcLd6d8d2d4d.d0d*d,cZd(cVcXcRcTcFcHcBcDc>c@c:c<c6c8c2c4(c
+NcPcJd0dNdPdJdLdFdHdBdDd>d@d:d<d6d8d*d,cZd(cVcXcRcTcNcPcJcL(d2d4d.cPd:d<d6d8d2d4d.d0d*d,cZd(cVcXcJcLcFcHcBcDc>c@c:c<c6c8
+(cRcTcNcTd>d@d:d<d6d8d2d4d.d0d*d,cZd(cNcPcJcLcFcHcBcDc>c@c:c<(cVcXcRcXdBdDd>d@d:d<d6d8d2d4d.d0d*d,cRcTcNcPcJcLcFcHcBcDc>
+c@(cZd(cVd(dFdHdBdDd>d@d:d<d6d8d2d4d.d0cVcXcRcTcNcPcJcLcFcHcBcD(d*d,cZd,dJdLdFdHdBdDd>d@d:d<d6d8d2d4cZd(cVcXcRcTcNcPcJcL
+cFcH(d.d0d*d4dRdTdNdPdJdLdFdHdBdDd>d@d:d<d.d0d*d,cZd(cVcXcRcTcNcP(d6d8d2DZb(24:<68.4b*b,68>@:<28b.b0:<BD>@6<b2b4>@FHBD:@
+b6b8BDJLFH>Db:b<FHNPJLBHb>b@JLRTNPFLbJbLbFbHbBbDb>b@b:b<b6b8b2b4Zb(VXRTNPJLFHb.b0b*b,bBbDNPVXRTJPbFbHRTZb(VXNTbJbLVXb*b,
+Zb(RXbNbPZb(b.b0b*b,Vb(bRbTb*b,b2b4b.b0Zb,bVbXb.b0b6b8b2b4b*b0bZc(b2b4b:b<b6b8b.b4c*c,b6b8b>b@b:b<b2b8c.c0b:b<bBbDb>b@b6
+b<c2c4b>b@bFbHbBbDb:b@c6c8bBbDbJbLbFbHb>bDc:c<bFbHbNbPbJbLbBbHc>c@bJbLbRbTbNbPbFbLcBcDbNbPbVbXbRbTbJbPcNcPcJcLcFcHcBcDc>
+c@c:c<c6c8c*c,bZc(bVbXbRbTbNbPbJbLc2c4c.c0cFcHbRbTbZc(bVbXbNbTcJcLbVbXc*c,bZc(bRbXcNcPbZc(c.c0c*c,bVc(cRcTc*c,c2c4c.c0bZ
+c,cVcXc.c0c6c8c2c4c*c0cZd(c2c4c:c<c6c8c.c4d*d,c6c8c>c@c:c<c2c8d.d0c:c<cBcDc>c@c6cPdFdHcRcTcZd(cVcXcNc<d2d4c>c@cFcHcBcDc:
+c@d6d8cBcDcJcLcFcHc>cDd:d<cFcHcNcPcJcLcBcHd>d@cJcLcRcTcNcPcFcLdBdDcNcPcVcXcRcTcJcTdJdLcVcXd*d,cZd(cR0.4286<:@>DBHFLbBbDN
+PVXRTJLJPNTRXVb(Zb,b*b0b.b4b2b8b6b<b:b@b>bDbBbHbFbLbJbPcFcHbRbTbZc(bVbXbNbPbNbTbRbXbVc(bZc,c*c0c.c4c2c8c6cPcNc<c:c@c>cDc
+BcHcFcLcJcTcRLJbPbN ,)be> 0)b;b,)-b*)+b,b*(b(Z(XV(d0d.(TR(PN(LJ(HF(DB(@>(<:(86(42(0.(d,d*(d(cZ(,*(cXcV(cTcR(cPcN(cLcJ(cH
+cF(cDcB(c@c>(c<c:)e1c8c6)i:c4c2)k7c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6c8c6)cLc4c2c4c2c4c2c4c2c4c2c4c
+2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)d0c8c6c8c6c8c6c8c6c8c6)Dc4c2c4c2c4c2c4c2c4c2)Fc8c6c4 ,)be> -fr/gfP-8epuP,eprV,cV-K
+eps0-*eps24-:bnB-j?fT-cXgx.-bgYbz@-bdxG -f0 -*c4-1cRcX,cV-1c8c2-8 -5`,
+  ],
+  [
+    `
+ko@unihan`,
+    "",
+    `
+0)eH fqs0)eH bvg(d,b,Lc(d<DbDc(btHcX@bPbDbHe,bHTlXh4c0<c8Lc,b(bXe(b<c,b}0fDbf<bPHTb<fTbgLdLj4bPb@bLe04|TPXb(iXH<j(Pb(HeL
+b8b<g0boLdDbHb{X<g<b4b(bHd(<uDbTc@cs0f,bPe@bTLDe(<c@cx(be<X<8Hb<0g4qH<{,PdTDLHh(DrDDdPb8dHs4Db8z0jL@o(gLdD~,k4bo0c,e<dXf
+4T@cDfTP{HDM*b4b08g,8@cp@c8bg,XbPvPb(f@dDbnHb1*cLcTp8Xf0t,c<q,bH<qXo0jH@<clTLm(lT4dHi,b(8DhDcH@b,mTdX8o,4b@t<dLDf<P4Pc8b
+a<baPPcXbLHP8d,8b8<b(c,b0HeDb08nef(gP4bTxLb,f00<lgy.<,0d4XdPb4Le@cTb,b80bDc8gTe< ,)eH ddmLdPb0Lc0fPLbDc@b~<d8Xc4c0c(fLbL
+Xq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@c0bTcTfTDbi0Pb8b4n4HPmTXb4Th0b@c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<iXcHh8d
+(LHh(@cTdl(bnHb8L<Tc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXboXb<c0}
+Hb<hPf<bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8bHHb<cTb
+PPg<b8HchqZimPiLck<bgf,dkXqd0i<gPok2ou@(mdRpl.{lXmy:brpNfpVcg|TmcZt~VlwHbc0imZbbc>na@bpy@ ,)eH 0)eH ,)eH -fr/vqT-gUbstP-
+ruSev|6-flK|H-meWckx@-+ -f0 -F -5`,
+  ],
+  [
+    `
+ln@phonetic`,
+    "",
+    `
+,),,)hE,)C ba(Pp,rv(cnDvoV)/8)-0)?,)c4<)8,)=b@)/8)-0)?,)c4<)8,)=vo0)-vr*)3c@)7 f,c@tn<--tp.c@tsH-+tw:8P@X8P@tlT--bP,e,-+
+cT-+tz648H,<,P48H,<,hHc@0b0,b(-/b@,cL-3b8-0i(-+T,cL-+bP,si4-1b(,b0--d8-9c4-/1*gT-/bn0vrBc@o@,t0,slH-1i4tzVc@rP-/o,,sqT-1
+txNc@tn<--tp.c@tsH-+tw:8P@X8P@tlT--bP,e,-+cT-+tz648H,<,P48H,<,hHc@0b0,b(-/b@,cL-3b8-0i(-+T,cL-+bP,si4-1b(,b0--d8-9c4-/1*
+gT-/bn0vrBc@o@,t0,slH-1i4tzVc@rP-/o,,sqT-1twJc@tsH-+tvZ:<tp@tp>tpHtpFtpPtn6cRcT:<tn(tmZtn,tn*tn0tn.tn4tn2tn8tn6tn<tpR:<c
+,c*tp@tp>tpDtpBtpHtpFtpLtpJtpPtpNtpTtn:cRcT:<tn(tmZtn,tn*tn0tn.tn4tn2tn8tn6tn< ,).,)-*(,)+*)/,)7*)5,)b9,)-*)A*)*,)6*(,)5
+,)-.(,)-*(,)+*)/,)7*)5,)b9,)-*)A*)*,)6*(,)5,)-.(,)+*,)**(,)-*(,)-*(,)- wxHk2k4evmL(,)*fog:fog<fog:fog<fog:fog<fog:fog<fo
+g:fog<fog:fog@)*fog>fog@fog>fog@fog>fog@fog>fogD-+2-+2fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBfogHfogFfogHfogFfogLfo
+gJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogT,0-,B,0-,*foh6foh8foh6foh8foh6fogTfogRfogTfogRfogXfogVfogX
+fogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh,foh*foh,foh*foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0
+foh.foh0foh.foh4foh2foh4foh2foh4foh2foh4foh2foh8foh6foh8foh6foh8foh6foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:fogX
+fogVfogXfogVfoh,foh*foh,foh*fogXfogVfogXfogVfoh0foh.foh0foh.foh4foh2foh4foh2foh8foh6foh8foh6fogTfogRfogTfogRfogTfogRfogT
+fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogXfogVfogXfogVfoh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh0
+foh.foh0foh.foh0foh.foh0foh.foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh4foh2foh4foh2foh4foh2foh4foh2foh4fo
+h2foh4foh2foh4foh2foh4foh2foh8foh6foh8foh6foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh4foh2foh8foh6foh8foh6foh8fo
+h6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh,<)*foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh
+@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>fohD)*fohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBf
+ohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohB(fohDfohB(fohDfohB(fohDfohB(fohDfohB(fohDfohB(fog<)*fog:fog<fog:f
+og<fog:fog<fog:fog<fog:fog<fog:fog@)*fog>fog@fog>fog@fog>fog@fog>fogD-+2-+2fogBfogDfogBfogDfogBfogDfogBfogDfogBfogDfogBf
+ogHfogFfogHfogFfogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogT,0-,B,0-,*foh6foh8foh6foh8foh6fogTfog
+RfogTfogRfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh,foh*foh,foh*foh0foh.foh0foh.foh0foh.foh0foh
+.foh0foh.foh0foh.foh0foh.foh0foh.foh4foh2foh4foh2foh4foh2foh4foh2foh8foh6foh8foh6foh8foh6foh<foh:foh<foh:foh<foh:foh<foh
+:foh<foh:foh<foh:fogXfogVfogXfogVfoh,foh*foh,foh*fogXfogVfogXfogVfoh0foh.foh0foh.foh4foh2foh4foh2foh8foh6foh8foh6fogTfog
+RfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogXfogVfogXfogVfoh,foh*foh,foh*foh,foh*foh,foh
+*foh,foh*foh,foh*foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh0foh.(foh4foh2foh4foh2f
+oh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh8foh6foh8foh6foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh4foh2f
+oh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh,<)*foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@fo
+h>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>fohD)*fohBfohDfohBfohDfohBfohDfohBfohDfohBfohD
+fohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohB(fohDfohB(fohDfohB(fohDfohB(fohDfohB(fohDfoh
+B(fog@)*fog>fog@fog>fog@fog>fog@fog>foh((fogZfoh(fogZfoh(fogZfoh()*fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh()*fog
+Zfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh()*fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZ uLuFuHuF),c(bZc(bZdDdBdDdBe,
+e*e,e*)*b4b2b4b2c(bZc(bZ)0c(bZc(bZdDdBdDdBe,e*e,e*c(bZc(bZb4b2b4b2c(bZc(bZbXbVbXbVdDdBdDdB)6b4b2b4b2bPbNbDbBbDbBb@b>b@b>
+b<b:b<b:c(bZc(bZc0c.c0c.c0c.c0c.b4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBc0c.c0c.bDbBbDbBb@b>b@b>bPbNb4b2b4b2c(bZc(bZbDbBbDbBbDbB
+bDbBbDbBbDbBb4b2b4b2dPdNdPdNdPdNdPdNc8c6c8c6c(bZc(bZdDdBdDdBe,e*e,e*c0c.c0c.dTdRdTdRc8c6c8c6b4b2b4b2dDdBdDdBe,e*e,e*c(bZ
+c(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZc(bZc(bZdDdBdDdBe,e*e,e*dTdRdTdRc(bZc(bZb@b>b@b>dDdBdDdBe,e*e,e*bPbNbHbFb8b6
+b8b6dDdBdDdBd(cZd(cZbXbVbXbV)+b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b4b2b4b2b@b>b@b>c0c.c0c.bDbB
+bDbBdPdNdPdNc(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdDbBbZ)*c(bZc(bZdDdBdDdBe,e*e,e*)*b4b2b4b2c(bZc(bZ)0c(bZc(bZdDdBdD
+dBe,e*e,e*c(bZc(bZb4b2b4b2c(bZc(bZbXbVbXbVdDdBdDdB)6b4b2b4b2bPbNbDbBbDbBb@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.c0c.c0c.b4b2b4b2
+b@b>b@b>c0c.c0c.bDbBbDbBc0c.c0c.bDbBbDbBb@b>b@b>bPbNb4b2b4b2c(bZc(bZbDbBbDbBbDbBbDbBbDbBbDbBb4b2b4b2dPdNdPdNdPdNdPdNc8c6
+c8c6c(bZc(bZdDdBdDdBe,e*e,e*c0c.c0c.dTdRdTdRc8c6c8c6b4b2b4b2dDdBdDdBe,e*e,e*c(bZc(bZdDdBdDdBb4PbZb4PbZbD@bZbD@bZdDbBbZdD
+bBbZc(bZc(bZdDdBdDdBe,e*e,e*dTdRdTdRc(bZc(bZb@b>b@b>dDdBdDdBe,e*e,e*bPbNbHbFb8b6b8b6dDdBdDdBd(cZd(cZbXbVbXbV)+b@b>b@b>bD
+bBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b4b2b4b2b@b>b@b>c0c.c0c.bDbBbDbBdPdNdPdNc(bZc(bZdDdBdDdBb4PbZb4PbZbD
+@bZbD@bZdDbBbZdDbBbZ)*b4b2b4b2c(bZc(bZ(c(bZdDdBe,e*)*c(bZc(bZdDdBdDdBe,e*e,e*)*c(bZc(bZdDdBdDdBe,e*e,e*)*c(bZc(bZdDdBdDd
+Be,e*e, c<(c2bLNb@*,c:c8c6c<c:c8c6c<c:c8c6c<*,c:c8c6c<c:c8c6c<)+*)+,c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8
+c6c<c:c8c6c<).*).,c:c8c6c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:
+c8c6c<c:c8c6c<c:c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6
+c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:(c8c6(c<c:(c8c6(c<c:(c8c6(c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<
+c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c8c6c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<(*,c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c
+6c<c:c8c6c8c6c<*,c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:(c8c6(c<c:(c8c6(c<c:(c8c6(c4c2c4c2)*c4c2)*c4c
+2)*c4c2c4c2)*c4c2)*c4)+c2)+c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4).c2).c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c
+4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c
+2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2),c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2).c4c
+2)*c4c2)*c4c2)*c4c2)*c4(c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2),
+c4c2),c4c2),c<*,c:c8c6c<c:c8c6cH(cFcHcFcHcFcD*,cBc@c>cDcBc@c>cDcBc@c>c<*,c:c8c6c<c:c8c6c<c:c8c6c4c2c4c2)*c4c2)*c4c2)* 4(
+.(0(*,.,*0.,*0.,*0*,.,*0.,*0)+*)+,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0).*).,.,*,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,
+*0.,*0.,*0.0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.(,*(0.(,*(0.,*0.,*0.,
+*0.,*0.,*0.,*0.,*0.,*,*,*0.,*0.,*0.,*0.,*0(*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.(,*(0.(,
+*(,*,*)*,*)*,*)*,*,*)*,*)*,)+*)+,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,).*).,*),,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*
+)*,*)*,*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*),,*),,*),,*)*,*)*,*)*,*)*,*)*
+,*)*,*)*,*).,*)*,*)*,*)*,*)*,(*,*)*,*)*,*)*,*)*,*)*,*)*,*),,*,*)*,*)*,*)*,*)*,*)*,*)*,*)*,*),,*),,*),0*,.,*0.,*0(.0.0.,)
+**,*,*,*,*,*,)**,*,*,*,*,*,*,*)*,*)*,*)* -fs.XR-2evx(evwR-;evv@evv:-VevrXevrR-Nevp(-+evp.-0evoH-/evp*-bWevhDevh>-=evfXev
+fR-bfiI ,uHuB-f. -*c4--cB-C -5`,
+  ],
+  [
+    `
+si@dict`,
+    "",
+    `
+,)* i{(,cH  ,(0 fog8,epi>dTdJ ,)+uH 0), ,), -fr/gr8-:epj,,epj*-20-Vbz6-m9gr.-bgYbz@-bdxG ,uHuB-f. -F -5`,
+  ],
+  [
+    `
+sv@trad`,
+    "",
+    `
+,)b@,)bE gH,c@fX-*P81*80@-*P81*80b<,D,e4-+c4,4,h<-/0,4,bP--d8,srH1*-1b0e8-1bpLvs.(8P)*@)*X(8P)*@)*l((,(i<(,(d@)*,)*b,(,(
+e@)*,)*sn((,(iL(,(,(,(,(,(d0(,(d8)*,)*bH)*,)*,(,(T(,( b~L0c8cV@424e<eF0c8cV@424e<eF0.0.424J@4J@42424J@4J@420.0.424242424
+2420.0F@4J@4J@4J@424242424 ,)2,*)/,*)1,)T*)0,*)/,)Z,)-*)+,)+ xeD)*evbT*,evyZevz,)*eva2eFpBevu8*,evyZevz,)*eva2eFpBeJ(evz
+((,)+eva2(bJxeBxeDxeBxg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog<fog:fog<fog:fog<fog:fog8fog6fog8fog6fog
+<fog:fog<fog:fog@fog>fog@fog>fog@fog>fog@fog>xeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeDxeBxeD
+xeBfog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog8,*-*)*eva2)*xg2fog<*-*)*eva2)*xg2
+fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg2fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>xg4xg2xg4xg2xg4x
+g2xg4xg2fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog<fog:fog8fog6fog<fog:fog8fog6xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg
+4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2fog<fog:fog8fog6fog<fog:fog8fog6fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>
+fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(fog@fog>(xg4xg2xg4xg2xg4xg2xg4xg2xg4xg2(xg4xg2(xg4xg2(xg4xg2( ,uH(uF(uH,0uR
+uH(uF)+uH,0uRuH(uF(uH(,)+,(*(*t.t0t.t0s6s8s6s8t:t<t:t<t*t,t*t,t6t8t6b6c8c6c8s8s6s8s6c6b4b2b4t<t:t<t:t<t:t<t:b2c8c6c8c6bX
+bVdDr,t6t8t6t8t:t<t:t<sRsTsRsTsFsHsFsHr*r,r*r,sZt4tFtHtFtHtBtDtBtDrRrTrRrTsVsXsVsXr6r8r6dB)*uL0uRuL*,*t:b2(uL0uRuL*,*t:b
+2c4c2c4c2c4c2c4s<s:s@s>s<s:s@s>sHrBd6d8r<r:rDrBd6d8r<r:r8r6r<r:r8r6r<r:rDsFc2c4s@s>sHsFc2c4s@s>c2dLdJdLdJdLdJdLqXqZr,r*r
+(qZr,r*r(qFqLqJqHqFqLqJqHqNqTqRqPqNqTqRdRdDdBdDdBdDdBdDr8r6dBdDr0r.r8r6dBdDr0r.r8rB4dBd84r0r:4r8rB4dBd84r0r:4r,r*r0r.r,r
+*r0r.r,r64r0r:4r,r64r0r:4 c<(c2c4)/,b>R)/c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c
+4c2)*c4c2)*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4c2),c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4)1c2)2c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2)
+.c4c2c4c2),c4c2c4c2c4c2).c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2),c4c2c4c2c4c2).c4c2(c4c2(c4c2)2c4c2c4c2),c4c2(
+c4c2)/ 4(.0)1.)10.0.0.0.0.0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.0.0.)*0.)*0.)*0.)*0.),0.)*0.)*0.)*0.)*0.)*0)1.)2
+0.0.),0.0.),0.0.0.).0.0.),0.0.0.).0.0.),0.0.),0.0.),0.0.),0.0.),0.0.0.).0.(0.(0.)20.0.),0.(0.)/ -fyC0-Oeuz,-*euz.-bfg4 ,
+uH-+uN-f. -*c4c.-2b@b:-8 -5`,
+  ],
+  [
+    `
+vi@trad`,
+    "",
+    `
+,)b>,)hZ,)P oXHPb,HPb,,b(,l(,b,,fa@n~L-;D-1L-;<-1ue6(0)81*)Y8)84)H,(,)8,)b14)L,X(0)01*)@8)04)8,(,)0,)F4):,l((,(b@,gT,d@,
+fH(,(eL,si4(,(bP-+k4(,(bP,b@,bH,boT)8vrF(D)A4(bLD)04 b~48bxZc@o@,t0,slH-1i4sd*bxJ,c<,hH-+c4-+e,,4-0m4,e8-+b@,slH-5hXdT-+
+uaRc@o@,t0,slH-1i4t{R,c<,nT-1oT,b(,d0,sl@-3i4sd*bXbzFc@o@,t0,slH-1i4tzNc@hL-+c4-+i8-3eH,cL-1e8-+ss<-1i,-5udNPbLPnL,dH--o
+,-+T,slH-1d@-/e4sb.bV8bvBoDt4slL1,i4sd*bv2,k,-+e081+m<e<0bDslL1.hXdX0t}:oDt4slL1,i4ty:,nX1,oXb,d4slD1-i4sd*bXbx.oDt4slL1
+,i4tx6k0-+i<1-eLcP1,e<0ss@1,i01.ub6PnPdL1*o00XslL1,dD1+e4sb.bV8686(bX(bV)*bXbVbXbV)*8686),8686)-bxJc@o@,t0,slH-1i4t{Jb}L
+b{2b{4b}R,*cDcBr(qZr,r*bg4bg2bg8bg6trXtrVts(trZts,ts*ts0ts.ts4ts2ts8ts6ts<ts:ts@ts>tsDtsBtsHtsFt{Tty:,*oHoFbdTbdRtpDtpBt
+pLtpJtpTtpRtq(tpZtq0tq.ty<tzNb|Pbz6bz8b{2b{4b{:,*oHoFbdTbdRtpDtpBtpLtpJtpTtpRtq(tpZtq0tq.ty<tx6bz8 ,)6,)b/*)+,)6*),,)N,(
+*),*(,)6*)+,)D*)+,)6*(,)?,)/*)1,)+*)+,)1.)+,)C,(*)**)+,)/*)*,):,*)**,)/*(,)6*)*,)/*,)3,)+*),,(*(,),.(,)5,*(*,)G,(.(,)6,(
+.(,)6*,)/,)*.,)/, fog<4DN4DR(4(L(<(fohFfog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:fog<fog:f
+og8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fog8fog6fogHfogFfogHfogFfogHfogFfogHfogFfogHfogFf
+ogHfogFfogHfogFfogHfogFfogHfogFfogHfogFfoh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.foh0foh.f
+oh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2foh4foh2fohHfohFfohHfohFfohHfohFfohHfohFfohHfohFf
+ohHfohFfohHfohFfohHfohFfohHfohFfohHfohFfog<*0)*fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@f
+og>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogH-**,(fogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogLfogJ
+fogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogN
+fogPfogNfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogN
+fogPfogN(fogPfogN(fogLfogJfogPfogNfogPfogNfogPfogNfogPfogNfogT)*fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogT
+fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfoh(*,*,fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZfoh(fogZ
+foh(fogZfogXfogVfogXfogVfoh(fogZfoh(fogZfoh(fogZfoh(fogZfogXfogVfogXfogVfoh(fogZfoh(fogZfogXfogVfogXfogVfogXfogVfogXfogV
+fogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh0-*)*foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8
+foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh8foh6foh<)*foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:fo
+h<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:fo
+h<foh:foh<foh:foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:foh<foh:foh<foh:foh<foh:fo
+h<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:foh<foh:foh<foh:foh<foh:foh<fo
+h:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh@,*,*foh>foh@foh>fohDfohBfohDfohB
+fohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfoh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>
+foh@foh>foh@foh>foh@foh>foh@foh>foh@foh>fohDfohBfohDfohBfohDfohBfohDfohBfohDfohB(fohDfohB(fohDfohBfohDfohBfoh@foh>fohHb2
+*0(fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fog@fog>fogH-*(fogNfogPfogNfogPfogNfogPfogNfogLfogJfogPfogNfogPfo
+gNfogPfogNfogPfogNfogPfogNfogPfogNfogPfogNfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogLfogJfogPfogNfogPfogN(fogLfogJfogPf
+ogNfogPfogNfogT(fogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfoh(*,fogZfoh(fogZfoh(fogZfoh(fogZfogXfogVfo
+h(fogZfoh(fogZfogXfogVfoh(fogZfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfogXfogVfoh0-*(foh6foh8foh6foh8foh6foh8foh6foh8foh
+6foh8foh6foh8foh6foh8foh6foh<(foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<fo
+h:foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:foh<foh:(foh<foh:(foh<foh:foh<foh:foh<foh:
+(foh<foh:(foh<foh:(foh<foh:(foh<foh:(foh@,*foh>fohDfohBfohDfohBfohDfohBfohDfohBfohDfohBfoh@foh>foh@foh>foh@foh>foh@foh>f
+oh@foh>foh@foh>fohDfohBfohDfohBfohDfohB(fohDfohBfoh@foh>fohHb2fog:fog8fog6fog<fog:fog8fog6fogHfogFfogHfogFfohHfohFfohHfo
+hFfoh0foh.foh0foh.foh0foh.foh4foh2foh0foh.foh4foh2fogHfogFfogHfogFfog<fog:fog8fog6fog<fog:fog8fog6fogHfogFfogHfogFfogHfo
+gFfogHfogFfog<fog:fog8fog6fog<fog:fog8fog6fogHfogFfogHfogFfoh0foh.foh0foh.foh0foh.(foh0foh.(fogT)*fogRfogTfogRfogTfogRfo
+gTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogTfogRfogPfogN(fogPfogN(foh,)*fo
+h*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,(f
+oh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh,foh*foh<foh:(foh<foh:(fogPfogN(foh,(foh*foh,foh*foh,foh*foh,foh*f
+oh,foh*foh,foh*foh,foh*foh,foh*foh<foh:( ,)5uHuFb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbV
+dDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbV
+dDdBdDdBb4b2b4b2b8b6b8b6d(cZd(cZbXbVbXbVdDdBdDdB),b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)-b8b6b4b2
+b@b>bPbNb8b6b4b2b@b>bPbNb@b>b@b>bXbVbXbVc8c6c8c6b<b:b<b:c4c2c4c2c(bZbDbBbDbBd,d*d,d*d4d2d4d2bDbBbDbBc(bZc(bZdDdBdDdBbPbN
+bPbNc0c.c0c.dXdVdXdVe(dZe(dZbPBb2bPBb2e,e*d(cZd(cZdDdBdDdB)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*
+),b@b>b@b>b<b:b<b:c(bZc(bZc0c.c0c.b@b>b@b>bDbBbDbBb4b2b4b2bDbBbDbBc8c6c8c6c(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*),
+b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*)*b8b6b4b2b@b>bPbNb8b6b4b2b@b>bPbNbXbVbXbVc8c6c8c6b<b:b<b:bH
+bFbHbFbTbRbTbRc4c2c4c2d8d6d8d6bDbBbDbBbPDc6bPDc6bPBb2bPBb2bP2bBbP2bBbP>b6bP>b6d,d*d,d*d4d2d4d2dHdFdHdFe(dZe(dZdTdRdTdRbX
+Jb2bXJb2c8BbNc8BbNdDdBdDdBd(cZd(cZd8c*b2d8c*b2d8bZb6d8bZb6d86cZd86cZd8b:bVd8b:bVd84dBd84dB),b@b>b@b>b4b2b4b2c0c.c0c.bDbB
+bDbBd,d*d,d*d4d2d4d2bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVc(bZc(bZdDdBdDdBdDb2c6dDb2c6e,e*e,e*e,e*),b@b>bDbBc(
+bZdDdBbPbNc0c.dXdVe,e*)+b8b6b4b2b@b>bPbNb@b>bXbVc8c6b<b:c4c2bDbBd,d*d4d2bDbBc(bZdDdBbPbNc0c.dXdVe(dZbPBb2e,e*d(cZdDdB(b@
+b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*)*b@b>b<b:c(bZc0c.b@b>bDbBb4b2bDbBc8c6c(bZdDdBbPbNc0c.dXdVe,e*)+b@b>bDbBc(bZdDdBbPbNc0c.dX
+dVe,e*(b8b6b4b2b@b>bPbNbXbVc8c6b<b:bHbFbTbRc4c2d8d6bDbBbPDc6bPBb2bP2bBbP>b6d,d*d4d2dHdFe(dZdTdRbXJb2c8BbNdDdBd(cZd8c*b2d
+8bZb6d86cZd8b:bVd84dB)*b@b>b4b2c0c.bDbBd,d*d4d2bDbBc(bZdDdBbPbNc0c.dXdVc(bZdDdBdDb2c6e,e*e,e*(c4c2c4c2c4c2c4c2c4c2c4c2c4
+c2c4c2d8d6d8d6c4c2c4c2c4c2c4c2c0c.c0c.dLdJdLdJdLdJdLdJdTdRdTdRe(dZe(dZdDdBdDdBdDdBdDdBdDdBdDdBdDdBdDdBd84dBd84dB)*b@b>b@
+b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdXdVe,e*bPBb2bPBb2)*b@b>b@b>bDbBbDbBc(bZc(bZdDdBdDdBbPbNbPbNc0c.c0c.dXdVdX
+dVe,e*(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*bPBb2bPBb2bPBb2(b@b>bDbBc(bZdDdBbPbNc0c.dXdVe,e*bPB c<)*c2)*c4c2c4c2c4c2c4c2(c4c2
+)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2
+)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4c2)*c4(,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2
+c4,(*(,c6c8c6c8c6c8c6c4c2c4c2c4c2c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c
+2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c4c2c8c6c4c2c8c6c4c2c8*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c
+2c8c6c4c2c4c2c8(*(,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c
+2c8c6c4c2c4c2c4(,*,c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8*,c6c8c6c8c6c8c6c4c2c4c2c4c2c4c2c8c6c4c2c
+8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6c4c2c8c6c4c2c8c6c4c2c
+8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8c6(c4c2(c8(*(,c6c4c2c8c6c4c
+2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6(c4c2(c8c6c4c2c4c2c
+4c2)eNc4c2c4c2),c4c2)*c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2c4c2),c4c2)*c4c2)*c4c2),c8*,c6c4c2c8c6c4c2c8
+c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c8c6c4c2c4c2c8c6(c4c2(c<*,c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c<c:c8c6c8c6c4(c2c
+4c2c4c2c4c2c4c2c4c2c4c2c4c2c8c6(c4c2)@ 4)*.)*0.0.0.0.(0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.
+)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0.)*0)**,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0)**(,.0.0.0.,*,*,*,*0.,*0.,*0.,
+*0.,*0.,*0.0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(,*0.,*0.,*0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0(*(,.,*0.,*0.,*0.,*0
+.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0)**,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*0*,.0.0.0.,*,*,*,*0.,*0.,*0.,*0.,*0.,*0.,*0.,
+*0.,*0.(,*(0.(,*(0.(,*(0.(,*(0.,*0.,*0.,*0.,*0.,*0.(,*(0.(,*(0.,*0.,*0.(,*(0.(,*(0.(,*(0.(,*(0.(,*(0(*(,.,*0.,*0.,*0.,*0
+.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.,*0.(,*(0.,*,*0.)eN0.0.),0.)*0.)*0.)*0.0.),0.)*0.0.),0.)*0.)*0.0.),0.)*0.)*0.),0*,.
+,*0.,*0.,*0.,*0.,*0.,*0.,*,*0.(,*(0*,.,*0.,*0.,*0.,*0.,*0.,*0.,*,*,(*,*,*,*,*,*,*,*0.(,*)@ -fr1ev|H,ev|F-@evzTevzN-1evz0
+evz*-5evy0evy*-GevvP,evvN-Vevs8evs2-WevoL-*evoN-9evnD,evnB-Eevl<evl6-3evkDevk>-b1evfT,evfR-5eveXeveR-bfi; -8t@t6bLb*Jc8c
+.-.0-40--0-e4 -*c4-*c6-C -5`,
+  ],
+  [
+    `
+zh@unihan`,
+    "",
+    `
+,)bE,)n6,)? oP,D,4,<,@,08,D,4,<,@,08,b8,D,b0,bT,4,8,c4,hD-7b4,T,sn@-+d(,b8-+d(,f0-+bX-+T-+udR)-8)-8)-8)-,)-,)-@)/X)-8)-8
+)-8)-,)-,)-@)/gD)-b<)-b,)-b<)-H)-,)-b@)-,)-bH)-,)-bL)-,)-d<).,).d@)-,)-b,).,).e@)-,)-eL)-,)-si4)-,)-bP)-,)-,)-,)-b8)-,)-
+bH)-,)-4)-,)-,)-,)-,)-,)-d().,).,).,).,).,).d0)-,)-bP)-,)-b8)-,)-,)-,)-bH)-,)-,).,).T).,).e{iT)eHfqmR)-b4)-b4)-b4)- b~,,
+4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He(
+,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4H
+e(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,
+4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,4H
+e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,btbXd,b,L
+c(d<DbDc(btHcX@bPbDbHe,bHTlXh4c0<c8Lc,b(bXe(b<c,b}0fDbf<bPHTb<fTbgLdLj4bPb@bLe04|TPXb(iXH<j(Pb(HeLb8b<g0boLdDbHb{X<g<b4b
+(bHd(<uDbTc@cs0f,bPe@bTLDe(<c@cx(be<X<8Hb<0g4qH<{,PdTDLHh(DrDDdPb8dHs4Db8z0jL@o(gLdD~,k4bo0c,e<dXf4T@cDfTP{HDM*b4b08g,8@
+cp@c8bg,XbPvPb(f@dDbnHb1*cLcTp8Xf0t,c<q,bH<qXo0jH@<clTLm(lT4dHi,b(8DhDcH@b,mTdX8o,4b@t<dLDf<P4Pc8ba<baPPcXbLHP8d,8b8<b(c
+,b0HeDb08nef(gP4bTxLb,f00<lgy.<,0d4XdPb4Le@cTb,b80bDc8gTe<fmtJ.0*,0.PNePeNeTe:FHBD69*6e8e6e<eR.0*,0.PNePeNeTe:FHBD69*6e8
+e6e< ,)b),(*(,)+*(,)-*)+,)/*)c/,)fM,)3*)5,)5.)f, wiL(dP(eD(gH(j,)*xZ(dP(eD(gH(j,)*xZ(dP)+eD(f4)+b<(j,(xZ(i8(gH(j,)1j*wxF
+wxHwxFww4(jNwm>wm@wm>wm@wm>wm@wm>wvD(c,wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJwm@)+l0wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxc
+LxcJwiL)-dP)-eD)-eD)-L)-b<)-j,)/xZ)-dP)-eD)-eD)-L)-b<)-j,)/u2)-u4)-u2)-u4)-xZwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLw
+iJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(w
+qZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4w
+w2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHw
+xFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLx
+cJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@w
+m>wm@wm>wm@wm>wm@wm>wm@wm>wiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@w
+m>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@w
+m>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDw
+vBwvDwvBwvDwvBwvDwvBwvDwvBww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4w
+w2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4w
+w2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLx
+cJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLx
+cJxcLxcJxcLxcJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@w
+m>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHw
+xFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wx
+HwxF(wxHwxF(wxHwxF(wxHwxF(xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcL
+xcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(ddmLdPb0Lc0fPLbDc@b~<d8Xc4c0c(fL
+bLXq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@c0bTcTfTDbi0Pb8b4n4HPmTXb4Th0b@c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<iXcHh
+8d(LHh(@cTdl(bnHb8L<Tc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXboXb<c
+0}Hb<hPf<bx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8bHHb<c
+TbPPg<b8HchqZimPiLck<bgf,dkXqd0i<gPok2ou@(mdRpl.{lXmy:brpNfpVcg|TmcZt~VlwHbc0imZbbc>na@bpy@evw2)-u4)-u2)-u4)- uX.0.0.0.0
+.D:.0.0.0.0.DF)+0(.(,(,(.)+0)/0(,(,(,(Bs:s<s:sH(2t6t8t6t8t:t<t:t@(*t6t8t6t8t:t<t:t<sRsTsRt4(0(>r:r<r:rDrBrDrBr<r:r<r:rDr
+BrDrBrD.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.8/**0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.80.*0,.0.*0,.0.*0,.0.*0,/*s
+Fs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHs
+Fs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLsFs@s>s<s:t(sZsDsBsHsFs@s>sHsFs@s>s<s:t(sZsDsBsHs
+Fs@s>sHrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:rDsFs@s>s<s
+:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLr.r(qZqXqVr,r*r0r.r(qZr0r.r(qZqXq
+Vr,r*r0r.r(qZr0qZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(qRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHq
+FqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTr6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r
+*r4r2r8r6r0r.r8qNqHqFqDqBqLqJqPqNqHqFqPqNqHqFqDqBqLqJqPqNqHqFqPqZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(r2r,r*r(q
+ZrHrFr0r.r4r2r,r*r4r2r,r*r(qZrHrFr0r.r4r2r,r*r4qRqLqJqHqFr4r2qPqNqTqRqLqJqTqRqLqJqHqFr4r2qPqNqTqRqLqJqTqZqTqRqPqNr<r:qXq
+Vr(qZqTqRr(qZqTqRqPqNr<r:qXqVr(qZqTqRr(r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r
+*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8rB4r0r:4r
+,r64r4r>4r8rB4r0r:4r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8rB4r0r:4r,r64
+rLrV4r4r>4r8rB4r0r:4r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4dB)eHv0.*0,.0.*0,.0.*0,.0.*0,. c<)2c2)2c4c2c4c2c4c2c4c2c4c2c4c2c4
+c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)*c4)Sc2
+)Sc4)3c2)3c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4
+c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4
+c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2
+c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2
+c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2
+)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2(c4c2(c4c2(c4c2(c4c2(c4c2);c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2(
+c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)f+c4)3c2)3 4)2.)20.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)*0.0.)*0.)*0.0.)*0.)*0.)*0.0.0.)*0.)*0
+.)*0.)*0)S.)S0)3.)30.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.0.)
+60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0
+.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.0.)60.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0
+.0.)40.(0.(0.(0.(0.(0.);0.0.0.0.0.0.0.)60.(0.(0.(0.(0.(0.(0.)f+0)3.)3 -fr/cle,-ruSd}qV-b,xoJ-fz,e@-l|7ckx@-+ uL-+uRuX-,v
+.-f. -*c4c.-C -5`,
+  ],
+  [
+    `
+zh@zhuyin`,
+    "",
+    `
+,)m@,)j9,)? oP,D,4,<,@,08,D,4,<,@,08,b8,D,b0,bT,4,8,c4,hD-7b4,T,pT0-*b,b8,ryT-+d(,b8-+d(,f0-+bX-+T-+kgT,40-*0-+@1*<,0<,0
+4-*0H,8--P0-+08-*@80,481+-*b(-e-dTdP-*{@-5jX-Oe<-Xb4-3e(gT-@T-,h@-FrfDdD,h<ceDgt<,bfL{XiTbtTb|8n4du4lHcP<cwHbo<r,dw(cnLb
+c@nP,e8j0jLdy8bl,vP,f(b8bfD~8bp(dkTsLDi,e,xPl<l(gTb40k,u<bkHbc4k<c8e@g8dHc(eqwT,czm4-*0-O<-0H,k{|Z)-8)-8)-8)-,)-,)-@)/X)
+-8)-8)-8)-,)-,)-@)/gD)-b<)-b,)-b<)-H)-,)-b@)-,)-bH)-,)-bL)-,)-d<).,).d@)-,)-b,).,).e@)-,)-eL)-,)-si4)-,)-bP)-,)-,)-,)-b8
+)-,)-bH)-,)-4)-,)-,)-,)-,)-,)-d().,).,).,).,).,).d0)-,)-bP)-,)-b8)-,)-,)-,)-bH)-,)-,).,).T).,).e{iT)KfqmR)-b4)-b4)-b4)- 
+b~,,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,4f2,
+4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,4He(,e
+Z,4He(,eZ,49*e(,eZ,49*e(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(
+,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,e
+Z,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,4He(,eZ,49*e(,eZ,49*e(,eZ,49*e(,eZ,49*e(,bab4-
+?0-3baiR.0*,0.PNePeNeTe:FHBD69*6e8e6e<eR.0*,0.PNePeNeTe:FHBD69*6e8e6e< ,)b),(*)0,)+*(,)-*)+,)/*)f>0)K.)b(,)0,)**)2,)6*)+
+0.)0,)=.)bZ0)0.)c1,)fM,)3*)5,)5.)b/ wiL(dP(eD(gH(j,)*xZ(dP(eD(gH(j,)*xZ(dP)+eD(f4)+b<(j,(xZ(i8(gH(j,)1j*wxFwxHwxFww4(ww2
+).wm@wm>wm@wm>wm@wm>wm@wm>wvD(c,wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJwm@)+l0wxFwxHwxFwxHwxFwxHwxFxcLxcJxcLxcJxcLxcJxcLxcJfoo
+8b<bJe:fXhNb:j4f6,f@gJgPdVd4bpyBbpz8f:c>hX,eF,He(,e2e8dVe((,f>,f@j*j4,jiFjgTbT,i6i<--(mJckw*dPb0Lc0fPLbDc@b~<d8Xc4c0c(fL
+bLXq8iTc<Hd(Tc<b,c4fDbPcTcmDg0bmTbXHb,bTh<bsDeHm@c0b~p(b~k6fTDbi0Pb8b4n4M*mTXb4Th0b@c0j4b}LePc(cl0Pk4b@bPc0e(<}0bXdHdf<i
+XcHh8d(LHh(@cTdl(bnHb8L@Pc,8k4w@<bdHbTi(Y*HiXHzTDeTcLf,|Hb4bTbd4n4Dw<k@eXblLp,bz(d,g8fLh@b0LdPi(Tbh0M*TbHb@Dj8<b(df(dXbo
+Xb<c0}Hb<to0taZbx8bTcHe(e0sDb8k,{<dHv4bPPu4s(nLA*cuPb,p@q84fDlXb,LbHm<dPb,c,s8h(@tTDbTzTg4b(iHX4b4dPbk,bjLb0dXdPTb8b4f(8
+bHHb<cTbPPg<b8Hd,cgr.eh>ehLeiNo4nBhg@hg:d@d:bdi(bdb*fJbZjb@bqZg{6ddg2dcs(dcrV*ddc4ddc.*dcsLdcsF*djz0djz**ddcPddcJ*dfk(df
+jV*dcs4dcs.*dfjTdfjN*dc{,dczZ*dg{Ddg{>*dxz(dxyV*ebs@ebs:*d}h@d}h:*dx}Hdx}B*fbg0fbg**dkb,dkaZ*dwyXdwyR*dyu8dyu2*dxz,dxyZ*
+ejtDejt>*dhpXdhpR*edl(edkV*e{u4e{u.*ejw<ejw6*dgn,dgmZ*ddj<ddj6*dhzTdhzN*dnr4dnr.*ehnPehnJ*ddm8ddm2*e{zXe{zR*dg}0dg}**ejx
+PejxJ*ddnDddn>*err8err2*ers(errVdip,h{(ge(tk@bjhFo4nBhg@gw:ch4cvNcvHcnNea@q}@hx@dkZeiRbhhDbvf*mxTbz<z2py@bcdFzz,xj4q|Rbd
+j6bdx,eiVya>bscLby{>b|LvvXbhs,cc|.cb,v}@yy6d@d:nfTil*rJg{@f.x{Dbeb>bxnHbt|Neu(cvnZdduTdduNdduPdduJdduLdduFdduHdduBdduDdd
+u>ddu@ddu:ddu<ddu6ddu8ddu2ddu4dduR*dduXdduR(dduTdduR,dduPbtzH@exqZdlv0dlv*dlv,dluZdlv(dluVdluXdluRdluTdluNdluPdluJdluLdl
+uFdluHdluBdluDdlu>dlu@dlv**dlv0dlv*(dlv,dlv*,dlv(dlv*0dluXdlv*4dluTdlv*8dluPdlv*<dluLdlv*@dluHdlv*DdluDdlv*Hdlu@dluZ.dlv
+0dluZ*dlv,dluZ(dlv(dluZ,dluXdluZ0dluTpoRdg@do@pe2dw8pxLeo:fuDd}Vhx6nmNbgf8dtp:dcuPdcuJdcuLdcuFdcuHdcuBdcuDdcu>dcu@dcu:dc
+u<dcu6dcu8dcu2dcu4dcu.dcu0dcuN*dcuTdcuN(dcuPdcuN,dcuLdcuN0dcuHdcuN4dcuDdcuN8dcu@dcuN<dcu<dcuN@dcu8dcuNDdcu4dcuNHdcu0dcuJ
+.dcuTdcuJ*dcuPdcuJ(dcuLdcuJ,dcuHdcuJ0dcuDdcuJ4dcu@dcuJ8dcu<dcuJ<dcu8dcuJ@dcu4dcuJDdcu0dcuF2dcuTdcuF.dcuPbuu4eH:bVe6g<@bV
+dBb5*eZcHdPfReD,f6d@ePd6b4*c4g2bBb4gTg2f(dN,N*f(hVe@b:b@6dJHc8eL>gJ*e(*e>i0gVb.c,bRcHb,c:gX,bx|Ngh.gfZehFipPbmvLbmu.ip>t
+{4jeLjrVqpFlj<l|RrgLqwBbhu,hw*uzTbpgJdyJwyDkoZs(r~.Lb|i(bobZnc>ev<m{4bg~HbhpRuc@~Pbdk6wnLge.*mbX~v6ct,ce|8fnnRdxuPdxuJ*d
+ckDdck>*dcy,dcxZ*dnmLdnmF*ebr,ebqZ*dtp@dtp:*ehe8ehe2*dgiTdgiN*dwa<dwa6dre4j~.cp~6)-dP)-eD)-eD)-L)-b<)-j,)/xZ)-dP)-eD)-eD
+)-L)-b<)-j,)/u2)-u4)-u2)-u4)-xZwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm
+@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr
+(wqZww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxc
+LxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFxcLxcJxc
+LxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwx
+HwxFwxHwxFwxHwxFwxHwxFwxHwxFwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wiLwiJwiLwiJwiLwiJwi
+LwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm
+@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr
+(wqZwr(wqZwr(wqZwr(wqZwr(wqZwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBwvDwvBww4ww2ww4ww2ww4ww2ww
+4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww
+4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2ww4ww2xcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxc
+LxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxc
+LxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwi
+LwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwiLwiJwm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wm@wm>wr(wqZwr
+(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwr(wqZwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwxHwxFwx
+HwxFwxHwxFwxHwxFwxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(wxHwxF(xcLxcJxcLxcJxcLxcJxc
+LxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJxcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(
+xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(xcLxcJ(fog880D<4,484,4H<@4@L<,08-*0-1L<ewc>)-u4)-u2)-u4)- uX.0.0.0.0.D:.0.0.0.0.DF)+0
+(.(,(,(.)+0)/0(,(,(,(Bs:s<s:sH(H.,0-+b.t6t8t6t8t:t<t:t@(*t6t8t6t8t:t<t:t<sRsTsRt4(0(>r:r<r:rDrBrDrBr<r:r<r:rDrBrDrBd6,*(
+,*(,*)+,*)-,(*)*D>*,*,@>*(DB(,*)*,*,)-@B)nOuT.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*0,.0.*H>,.8/**0,.0.*0,.0.*0,.0.*0,.0.*0,.0.
+*0,.0.*H>,.80.*0,.0.*0,.0.*0,.0.*0,/*sFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:s
+DsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJsDsBsLsFs@s>s<s:t
+(sZsDsBsHsFs@s>sHsFs@s>s<s:t(sZsDsBsHsFs@s>sHrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6r@r>rDrBr<r:rDrBr<r:r8r6rXrVr@r>rDrBr<r:r
+DrBr<r:r8r6rXrVr@r>rDrBr<r:rDsFs@s>s<s:sDsBsHsFs@s>sHsFs@s>s<s:sDsBsHsFs@s>sHsJsDsBs@s>sHsFsLsJsDsBsLsJsDsBs@s>sHsFsLsJs
+DsBsLr.r(qZqXqVr,r*r0r.r(qZr0r.r(qZqXqVr,r*r0r.r(qZr0qZqTqRqPqNqXqVr(qZqTqRr(qZqTqRqPqNqXqVr(qZqTqRr(qRqLqJqHqFqPqNqTqRq
+LqJqTqRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTqRqLqJqHqFqPqNqTqRqLqJqTr6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r
+0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8qNqHqFqDqBqLqJqPqNqHqFqPqNqHqFqDqBqLqJqPqNqHqFqPqZqTqRqPqNqXqVr(qZq
+TqRr(qZqTqRqPqNqXqVr(qZqTqRr(r2r,r*r(qZrHrFr0r.r4r2r,r*r4r2r,r*r(qZrHrFr0r.r4r2r,r*r4qRqLqJqHqFr4r2qPqNqTqRqLqJqTqRqLqJq
+HqFr4r2qPqNqTqRqLqJqTqZqTqRqPqNr<r:qXqVr(qZqTqRr(qZqTqRqPqNr<r:qXqVr(qZqTqRr(r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r
+0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r0r.r8r6r0r.r,r*r4r2r8r6r
+0r.r8r6r0r.r,r*r4r2r8r6r0r.r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8rB4r0r:4r,r64r4r>4r8rB4r0r:4r8r6r0r.r,r*rLrJr4r2r8r6r0r.r8r6r
+0r.r,r*rLrJr4r2r8r6r0r.r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4r8rB4r0r:4r,r64rLrV4r4r>4r8rB4r0r:4dB)Kv0.*0,.0.*0,.0.*0,.0.*0
+,. c<)2c2)2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2c4c2)*c4c2)/c4c2)*c4c2)*c4c2c4c2)*c4c2)*c4c2)
+*c4c2c4c2c4c2)*c4c2)*c4c2)*c4c2)4,*)+c4c.*):,*)*,*)0c442)*,*42,*(,*)20.).,*),,*)@,*(,*)+,*0+*)0,(*)4,*)b*,*)1,*)Vc2c8*(0
+)**(,+*)+,*(c2(f(eZ(eLeJ(eTeR(dPdN(eHeF(e4e2(eXeV(e8e6(ePeN(e,e*(d@d>(d,d*(d0d.(d8d6(c4c2(dLdJ(dDdB(d4d2(d<d:(cPcN(dXdV(
+d(cZ(c<c:(cLcJ(e0e.(eDeB(dTdR(dHdF(cTcR(e@e>(c8c6(e(dZ(cHcF(e<e:(cDcB(c@2)+,)**).,*).,*)9,*,(*)/c2f,f*,*cXcVcTcRcPcNcLcJ
+cHcFcDcBc@c>(42(0.(f0d2(bVXV0.cPcNcLcJcHcFcDcBc@c>c<c:c8c6c4c2(f4f2(TR(PN(LJ(HF(DB(@>(<:(86(42(f0f.(f,f*(,*(cXcV(cTcRc4c
+2c4c2c8c6c4c2)*c8c6TRf,f*cTcRcPcNcLcJcHcFcDcBc@c>c<c:(b<b:(b8b6(b4b2(f<f:(b0b.(f8f6(b,b*(b(Z(XV(f4f2(PN(LJ(HF(DB(@>(<:(8
+6(42(0.(f0f.(,*(cXcV)b-,(c0)Q6bV(c<c:(cTcR(cPcN(cHcF(c8c6(cDcB(c4c2(cLcJ(c@2)Uc2)Sc4)3c2)3c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2
+c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2
+c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4
+c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4
+c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6
+c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2c4c2c4c2c4c2)4c4c2c4c2c4c2
+c4c2c4c2c4c2)4c4c2(c4c2(c4c2(c4c2(c4c2(c4c2);c4c2c4c2c4c2c4c2c4c2c4c2c4c2)6c4c2(c4c2(c4c2(c4c2(c4c2(c4c2(c4c2)b.c4)3c2)3
+ 4)2.)20.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.)*0.)/0.)*0.)*0.0.)*0.)*0.)*0.0.0.)*0.)*0.)*0.)oP0)S.)S0)3.)30.0.0.0.0.0.)40.0.
+0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.
+0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.0.)6
+0.0.0.0.0.0.0.)60.0.0.0.0.0.0.)60.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.0.0.0.0.0.)40.(0.(0.(0.(0.(0.);0.0.0.0.0.0.0
+.)60.(0.(0.(0.(0.(0.(0.)b.0)3.)3 -o;0-908-:4-fbVcle,ckxLcibNccBmsPimVmk<efXklTwtNc}8bds0bdn6ju<lx(}b*htTetHuz4bn0crLgbXj
+wL8bgdJbbi<nhT:ccj6{hPns:juJbx8ic@lt(fiDjn@ca0u0fsPc|<bcLiePbzxBb}gLdoHbw~.blsHfBekLbzq*gwLqeTws6bew,u0lx<mcPDyo:tDxw0pv
+2po:{}Tbyb*udDenFtp6bfy8{dXbco:vc2eg@ipTik(cq6}mNHcd(~eHbk@xbPfvHx}Zbr(ic4bHeaJkg:wv<b{{2ku<gdPHbpy(cgXlk2kj0ca@chkRh4ba
+cDmv0vv@bwbBrvPbwDbbp6cpDbkb0b|Pbpi*ri@itTgkXew,ue4bmPLbjp:jyXbi<ccLlhXbbHfmTbqiRwxDxq(seTbwrFciXm}(pq4l~@bXgaXccyFssDi~
+Pw,it8fjLv<t~H2dXrzZh|(eeT|Djn*og,j@lvVbqzNjy<cqHbv<suLlm<jfXetLdv<bhxNf~,~m,4bl|Jmr0oj4j|@gb6p{.s4}{6na4qq,mwHezNwj8cgm
+NbsXbkx@~bZp<~Hpi8,bdkBuuHgXea.o}ThiPy(wmJtDbb~0bho.dw@bgq8bgq:cd0lsLgq0llXizNbgk2pz4bnvLy}2jnDbnxFrgLbkm<|g>mnJgpJcu8ej
+,nu4zHbbvPjeBlqVurPcew.lrXbnm<lt0b~zBudTw~Dbpd:ll@klD{|DnuJb{Hnd0b|kVb<ijXfvHprX{p@bz|Zc0swDbw(jw8so@bss:n|4nsTcwDx|@i(b
+m(bzw.n|4qiPed4fyJhTqn8fgXksDmfJfo(de,gt<btvFx}Pw|4cl2bz{:q4bbu8bdiNXg{8ky0wg<bz8g}6jc:bkw@tr:df>nz8koNtl0bcg.|zZbwfTxf2
+ip8nh*xr2eb@btqLcdj6cg~Pb|gFuyPxz:,cc4bc@bfr0rxLuHc|0{sVjiDrm@n{VkpXbxqR4bvoLgsPcfpBnk<bLbgn@be8ef,kh:bqPbmiRbil(mn,ieLe
+eFbmdFbpj,i0rw2sl(cet>sr,jiPpl*bqfXil0cin>brh,bbb:cj0moDnd@st0bn{RbjBbjHbn{(~t>beg,}vRkc(bkTqw:woPbti2eo4bt{HblqRbhXi~Dc
+l<z~4sw.e~Hnt4jl6rqHfj*b||Rq0dk6qj8jt*b|(fuPcj4xpPthJpy,kr.n}<sdLebTgl:xzNqw0bkp6q|T}e0bcf6ixD~gLe2biqByp0bgtNyg,js4ubVp
+m*,fz:ql0egPeu,l|DsiXbie.mpLy~Lba8btu2fr8epHip@eeNbfh(boaNcP}h<}fNbts@wd.c,sbZhlXn}8vxHbosRkdPrb<bq|>us8,bar8box6keTtiLj
+kTcfPmx*x|HpfJhwHhh4b~l.bgd(|zJdiX}sDuhDb~iZku0vg,|kBbez@if>zkBe,bdqDjkNHolHer2vfP|j.vbTePbsvVbwi4|rRbcePjs.e~Lkn:bbxJgv
+6j{.xq(co.bejDdpFea:sfLhp.il,bb>vn*yd,cghJve@l}Reh*mjDulBd~0en0qoPhuPs{Zhc0pxLbga.bhhHbl(fa,bjhVnyHth<gTejHom@d~*bku>bu<
+kiXbgcPcajRgqXb6gh<bip8bo~Jcf8fxHLcj4d~@lvLyi8bwd.qm0dl4gu@bv<mgLus2f},hrHblHf}Hnc8cy4bv~2d|<fvPcu,lbHrdDky00bxf.giD,brL
+8lgHhhXeoDhtPfp<b}0b4hT{y*cbPei<,bk4jeTex<ga@dwPcm<dh8b}g2hf0s0gXnhXiwHcuX,chLfzDdo@oo(bhdJbyTbrL,baHo{@h8hxDcp,hoT~Xb|y
+.ca0dnHoj8ld0dePjb8pjHbrgFit8ldTcl4cxPdg<jmThtDbzyRxmTw}<ckHij,yaRi~(jkDml.db0epX,hs0g(i~*gk8faT{Dcm<bLzTcge>bmuLbdcJc{2
+bkk4besNbdn@sc0HcePvqFwcDchmN@b}@biw,ciLcvPbed2bgi4epHvqFg0cDt}2|v8}qTbtjRp,bmn8bh@x<bjoZvwXrlJm~Pub@bzzBfdTfh8i|,bgs0bt
+LbmmNgl<ou,czDnj*cpDya,dyX,ccc6cb}Pbfx.yp8wzJoqPdm<gi@gc0wnFw~TdkD-*bnDeyZe~0bDpwNbkmJbkyXb}@hfLbf{R|b4btr:cgoHbVdm:hv.,
+uwBcz<urBnc8kn(mbNxXco(giHcjThz0h}8cx4hr(eo.fzFkfH,|r*oaTbha2vf,beaVlwPbie0hhZkl:blTcp,kpTrpXuiNbnyFj{Hkc.k|Pcg@ip0,bcw4
+bxy.|c8n{8bok6hr8lo<br(~mTbgqN{~Hpn0ef,euNpb2ds4lnD-*040dh:bll>q~0do.bb{4zvBef0ywJdlDhz8un2r{8cz0e},ewHjr,ssNje4vj8oH,gg
+Hb}e.{aTdTug8fd(~vVisDebBbed0uo>sw8dgTbpsRglPtpTvzXbrfBbri8blmJtvLvoXi@h>j0bldBda(zt2ciF@y~Lwv*fZpn,sdJph<cdPucM*ek@blqV
+c0bjHhmTqsXta(~wBdg4ub.bax,bai2soXs(vdTyPe~0e4bt2btq.kwNc{:bb,ms0gLmlVuo<lv4e{@bgzJh,jiXlgT~zToz<eiFbze2bzkLdoJbrl6bt0gu
+(bgo8b|4gm:pu@lsJbyDbyd2bqbDbox6mjPlw6boqHr~4civBni8miZd~Htz4tp6cmHhoLcg4hm0,bkLejNbhaHby~Feb<4hu0cjTblg@bvf*bii,lp4yw6w
+iHhz>kk4hb(c,ziNiLbazTcbm:zdPuq8j{:bjg.blbLznBi|(mh>oc@gxXlaNovZb8bzDbfk,icPbvaZeo,n~4dLbhuDbgoBbbu4ex0bfx>bcv4bux.dm2bk
+~HknHxmFsnP}{*tk:gt<bruDuhF{pXbxjBq{LjmZy8f|Hfs0zbX|t>gx(0wp0slFg~@ts,in6ffLbli.ewVp~Vni4djTneHiv:ia@zzPqs>0i{>qw*iw6u|4
+ee6e~(t|(ne@bzaBek,fsX}rDv{.wb4gk0iaHdqXbxy6byaLbgv6~c0fsTjh:,dq(lcHceb*sNzdDyy6mi(du:klTPgo8fo4{bHth*bmTqh0iyLbwo>btxPf
+}Zjl6~}Ze@{uLbk{Nb}HcnDgdPrgXb{6bi({l.bqn(fu4g~(gnL<ooZbqaBq~Xdc8ep4}4bnLbdu<bczNb@jxPegDbrp:gkHhpX<qTf@bcsXlq.ut<byr:j,
+em8uyPqw2njVbeh(bbLefTmeBiw*lg,ej2ir4ukLboxFdg0faLev4x|Hml:bxPfhDfd*syT{}Rvj,fvHev0c~Lcam2k4ws8ikNirTc}<yk*zy4el4bqVkbTh
+e4brLyrFbgh8eeNijNj|0hq8ccrBr@r}TifPbxXhoVtv,blx2bia8bg~Rf}Vzu<sdPsqXbe~Zrb@seHc0b}kZjkXjk*pr,bg}LlyFbey>enTbex8shDcx,b{
+oZhy2bg~XifTwnJou@eLbjzVfq(ftHceTb|Vcp<scDnwBhc<gxDt~Dfh@bdp>vhFvpXioPiz(yj.rpLbhdRqhPjwVgjXbb{Pbbv.h}TeHns8boHbbe<caq2i
+b@g~Te,gl(rmXi~Xq{*fePpe8dyPyb*{{DqrJ,qsHdh8gd2feLc}Bxq>yi@foZbndFiy<huTba|Jot(eqTnt4tbXbznNxTe(qj8xr,bdfVjx@XlsPb~4{q(v
+rRum:wa,<de@so0bjd.w{LiHksLezPb<ePcXh(bzt:bc}8}zLba0b~rBbw~,hg0b0bunFugL,z~X}h6bbiZb}qPbtx6jo@dv,fxTmvXbx0ujF,imTpf4bm}6
+cc<eo<bgp@,e{Td{@ejPbcp6cu@ma(bXwz8yoVb{@ey0rs,b}j*ba~,keLefDoz@{cFvq6btb<cgaBjq(txTbcy:gv0bihLboJkkJzo@gt2ptDbtf2mi*|m,
+bcq,b~xBet8pePdPiuNbkn8bsm2c@y{XvmP}v6j{,bfrB{b@vmF{g0lv0lj2t{,il8ht,Tbql*cn4gtNc(ca0otDbfmZbptHo}TbufVg~:mvHzxTwm,bok2w
+~<gt4szBbdqT,ckPb{lZwmXfs8js4ntLbgy.kk*u|LecPclPqlLxyF~s,|bNbfb*bz,cr@ikDm|Dg{>nu*fo2inTurTir(dvPqzPjbPdm:vr6gXvl:cTbbh(
+baDco>cx(ka<w,qRoj*bs8bd8bhVwjRbfjDbV0bfTb|lRibXd~>xg(bhX|e@xXbehJwi,boi:boh(v{*vx6bxrDVbxgNu{PqnPblb.}tXolXof<2b}zRrsPh
+r4e|>rxHbniRbdc4bbzNik(qyXjoPhm8b}XgwRzg(buf6biqDbtdZcbXcmXsnPok*bt@ij@esPfq8mb0b}4l|TzyZd<omDbeuNbu(nlLgdLp~Pbfl>p~,m},
+eg,cmLdc,teJolTiz4k{Pcea.bge<w{2w|Lrc0bj|>buqTbnb:ptLiv,bgh:d{:ht:s|Pbvh,bxsBbo{<bzi.miDjd0ja6bsgHbfs*|u:bkdPccPh8bXl0bo
+xVbpb0,lb@btuJw~@bc<ed*hbTcoTbsTvf4sr2i|PjoPbxjBn}(oaRtfDc{Diw6gzHzzTrV~b>bw4bnVbg|4hr.cm8fcXbdRosR,oqXbirJhrXhrFhzV,blk
+Pqg,cfs.eeDbr8pZl,b<b~c<bf|2dc2qvLch0,u},ckb:bbbLeeLm{Pqo4bhy.e~(ed4ne,kvLhl<bl8bifRjp.pq4yi4ej0b~|:dwF~o<yzFmjPejXme0b~
+Dfk0bb~*byyL}sJ~v4cgg*ep(bm,h4d~(bqxPbioRfbNbjkDl}0byq:b~k8bvbZb4ex,vb0u{Jm}DdxPbdo6mi,bd{8bqd>Db}a0qu:bou.ccs<q(~{*}g(b
+rw2uZbqiHblv>rpZduLb~Pd{4lq@,0bbPmr6ha8bk0yeXqbXb{hZ}y(q,b8}Hbr(cnJfc0w4fk4cLteZv|8exLLbrnJb~(c|,qp<dt0pz0l|LdzPbwpZkiPe
+fDe}LfnDza4go0daDbfwNbj@benXblk>vhTdhLyPxu>r}Hmj,xrZfl<xsDwr>}c.dwNbzn@c{(cjuFcju8cc{Vb0vrXfx8{nJcw,bhnHox(ccqZbpzXh~0br
+oNbld,vs@cfsFcx.h{4bsa<n|<cgnVbju8cPzt@tn*bqj*bul0dc0fjX,b|v>cnLsl(b0eiBkg0j|6nb0k|,bgcFbeiPvw>jxDmbTcePbid.b}XcmTor88eg
+DdwLwu(bezRb4gv@cs,ov8birVo{4n~@u}<cbPixLjqJddHyt*xcZbpj@yqZqi*btt(uqFvs@bo{*,wh:bjx<y|Biv8qm:cn<or0qyBbeb@p|,bttVtp0bac
+Ljy4caqZh~Dip8f{RjHbr,nc,cc,nl4bki.bcTwq0vi(zlFbhbPbblN}d0yd.kdXriDkyRyrFwrL}v*kpLogBjc@ph(,zy.wp8bj}NbxnLcaTbt}2s~(bc{,
+gm8bzz6ozTfmXstHq}<qt*kh0i}0cgh.bs0er0itNqx@hp.cr(n}(ft>bix(uiRip,bosVbbuXbbtRbmzXbmzJs~PneLk|HijLk~VhkTz<blfNdi<bktLbic
+Nev0cf<cn0g}8oq0lo*sq8d~@inBip@blj.lfFzdX~n*csTr{(gjBk|<iz8rz@d|.g}Fng@d|<giNrjVgn4sd0inHbeLbr~FljJbxvLbytVgd(my*bqjDbra
+NbvdPbgzJbsv8bloZl{DbT|u(j~NlzLc}(dxZcmH,biXru>binVpqLhzPhqFe8v}<dDbhTjn@yxJos.kZmjZfdPcwLcnTjcDds,ks8pz<ben6gp4rnDb0bdz
+6ou<bckPsu>srHmm>j8wi0bxqJos,{|0cr0Dbnj.}qDoa.|mXb~mBbsbPmxDbb}*nvVfdPji<nn>bLqbN{DveHh|4zx:ke8kuLbby0bp|6jz<b4yc(ub*jl4
+dzDbdfBeg<eeHbxPe>k|DevHoy0phRbmH{p,w,zqFcmXm|,jzRujHga(tg>keZjxHn0bhs2taHg~J}}De(quRpp8bp}*bnnDkTbDl|R*mk4cm<breFvlHjj,
+cnLmePkj,bok6dc4eiDhnD~q@bgvBcxHbl@tkT0wpLbbtNbfHbcs0ycZc}XmsB|dH,cj({Vf|(uJcfrV|mXbuXcjLyw(oy.ebTks4bnfVo|(oy:buuPrmFbj
+f:lo@fbLso*,bhxPp~Hbv}RhlX~<nyF~w0k@bcrJlo@}gXfnFt{<zuVvv@tRfdBbcvZev0vhXbqPlaDfjTlhP,bcgVzrHbweVr}0c|,bia<bwy2cr(nl4}o0
+ba{Jsd8b8j}D,k~,k}BsmFfm<bok6yy8boxHb{lZl|@guJpo,jaTq}JtyDml<ly2tbZrs>sbD{bVbhx4oz:d<ox:o}@zlDbjfVbaFz{4o<{j>psLbTyo<,bh
+|.bjsPboy6fh(fd@bcxDbo{2qr<erPd(cb(tmHzwFx~Lwt<chiRkwDoyDyrH}|.ps(im0fmRbmoZesXp,h,fkTsaLj<we0bc{6jaLt|Hu|X}xFij@bei6ddT
+hm@z|4f,kxXhcXcca>bjrHbn{6ii4ie,butLbdq>gh(|k@|RbqqRnn@cr<ks*gXot8clVci<go@ji@bsc>enXr{<g{@yrZd4bje@c:bme6beoPko6zcFbbsH
+bblJmk8s|Tf0djTepLbiv>nk8cHlpD0<bfvNzt@xbZxiHbo|,cg|6bbc8zd:be(jdF~4bcHxc4u{:j}<leXorDqNdh4cm<xh@bhqNjcL}c8blnVbjb,ej:*w
+s:~kHc4*}Xcbi>cs@c|He8fcP,ltHda0baPjz,dfNbaf>frHofLjt<wcJms(bs<cm(wr@rnFwk(wfBsfLis4ihBzoFbbwBjTb}dTbn}.iu(wi:pvHbl|Pbpy
+:d}0tg@wz6li(bed4bpjZewTb>bkvDb~f6ob0h(lp8luX}h,rzRrwXcag2bbg4beaBpmPbr~Hbl}JirDbcbBbnc8yv6nzXykLbtcJrd,d}T{n,bhbFcl,ybH
+mbPi~0bcy*ogXbz0msXcdc.iqPgs:ng0bl}8bw~2rq8~rPbeeZhdTqvBqz,g:yv:badHw~BbzDh~Dfi*so@cs@Xks(kqV,cu4csNztDdx.bd~VusFut4nq(j
+a.feXb}2br,pdPuo6xrXkhTmx2qf4b}sRgoDmpPmkTxxLburFfc@8cv4,er(ymPrk0ysJea0vi8cafFchu(cgc2viDin@bcnBbcnLt~>bnvThPb}hNsDiu@b
+vBssHhi(i|@s|XbjnFn~0ka8hbFdr6hhXsxLsx*s}>ylXbrb*y~(cxHdcHk,beeLPsu>mg,b~kNhaDoy<bsjXcboFbxu@bqXb}t*ecLq}@os<yn*oe4pkHql
+,voZhyHbp8l{(e|@cuNkHo4c(bh:uxVq|6ro0fa:kbHrH}vRrbJbstLbnt2gqDeeXctDu(t{,jrPneVihTbmyFi{Thu(eo@fc4mw8bzPzhFxo(kjHbwuJb|T
+bcH~fDv|Fbui8bsc*qy8pzXho,ug2{l(bqfVgzPbjaXzvZbga0blvFbia<bmj:bnh0gsZcb8bw{VkuXuaTkf0inFbho6em,bdcD8ro>bhr8fx4bzb6bir4sn
+2~nJcw4d|Xc~Tc|8dsD|q<|q2v~DbaDfcXikXhz4yoJyr0dp(ce}N-*kg,bv8glTopDefHss0bg}:hr(py,ghNqi>eoXct<lwLbc|Jo}TgXgkPcp4mc8ctVf
+}LfcNih<eq8{}Zc4idPxz(c,mkJbtHtg,cet:mnTbjw0x2cq(bda>fjXvu:qm(bi~4bir:}a@ux6mqTldFviLbqbVmnDerThw0edDpf0cd0inP,bgzBre2}w
+<fw8bl|Vbx<ijX|q4upJfg8ucPbke*cw:bia4cg4hnXbrxJbtj@gfDbfo6bge4dx0blr*fDi}4bez8fHb|rJbyLcrXnyXes:l@ho(ov4~BgdX,{p>hXgzDbf
+vXsaFbis:fbDovHbis0bneBgi4ru8gb8io0h~(|k>|j,qkJcwXek0ejLerD~v.~}Tcjl*no(fd>ga0wm,bfsZog8yf4bibFojThj2bfpHei:|i,bi}VbjjD~
+p>rj<bvx>p|TmpZsiLbbvLbf}2jc(o~Pni0kc6wa>bb|Hjs@b}}Fbwo,boxF{uDbf{6b~dXb6yHchb*bvjHbhmZ{g(uq>b0mr@caLbdjFsnXuu4elDgz(on(
+cuLbtqBbfoLbq}6bvzDb~z6cku8ckb*ckT8gi8qp<<wxVsq0kfRwfHbi(bcD}j(bymVcm@,bdn,bn}RupDhdLqzJsy<}l<bgy>h{Hqd4ciLpfNcp4begNbhc
+DufLbqNbeaNbhuDh}Jg{Hb}cZi|HbuDpvD~gXexPok.bu@mv<bsLfj4cg|Vf~Di~<itHbarTbs{Zb|c<x~Vd|T}xBci<jeDu,xpTbqj6bpr8br<btyNga4ye
+,bbvRzv@cj<d@mj,mp@nx<DcDn{Zmo*jz*ey:bdd(ma2c|Tbmk:ifReh0ei0bsfDbsa:wiLl}T}p>gq8of,}cFb|(bv<ber@ekLbaj6cl0slLfl0iy(ov<bf
+{Rd{4rm(dsPtuZch,baj.bmy<edTbie*yz,xuHbmL~j2~jLPbw~6qtFnd@baPnoBcj<bae<bch2b|HjDht,gkLma*gyPcs0r4cg@dw(lDeq,o{8Leq@PbofV
+gk<lz(ci4duHv(c|0cvXbn4DjgXdiL<rsLb|{NqoHemXjq(baPi}(c|<ix@bxsZsfTen<ctTcwHgvDPca@TcbLcnX},cj,bfeNjdDso,bpDd|@ec4kj:~<d}
+DbuDcjDhi<cpX8fi0d|8bpc6odLs,bkHyh4btzJor,vjHq}TnrBcsP~8kr(bl0befFbf{Hs~RruLfLcd}.mi(p{Pbc{Znp(p(deLcoHss2b0bmp4yjXcgwJb
+{g8{X<bks.bikH{yRfhHjpPqv>vsPhv6cxXmb(bttZmjX4bo{0czH{~6bal,tHi~6i~<bkjBvl@bvg6itTbovLbswJcm(htPxgXxh<dLdr<b{rNdi0bjt,cf
+XtTbi~JvlHlz,ne<cagZbbLsXgpPbi}(br,bssRih@bd@dqHoxDid(lkPdb@ci8brbBpoLtd8cp<cl0ujLmt>k{Hbod6ul@hyXb<bkHb(dmPld,byxZbbh(f
+|(iuLks4mrVfs,b8hsPqm.n|<peFrr,jqJbfkZ}rDoa2~|(dq<cfpBfLbh|Tcu4hh>bcoJmhDlHmeZbofXjkXdpZbvs*egLfx(ktHbbaP|wRnsTjlVb(fnTh
+hLbmqZq(be|8nfXfa,c@eo,bl@c,pg:mjTkiFfw,fg4cnHhhX0bxq6ie2qu@jjH|fZy0zpDd{Nl~<bftRi~Pc*v.ma,k|*gu(bho<bpe:Hbpc0bwpJ|aLjv,
+bjdJb,{l0ovFie8w{>bzf,b{nNZbzlLbskZem(bh<tyTh{,yoPbwdRbj(pPgq<de@g}8wjXcwPbnp>bms,bsaVfnD|nTjr4fr<xx>vz0caHxy:si6zh(besR
+s~<sbXux*bro0bvl*}iTytHbagJpzP{z*beb,hhLsxFlrTeg<duDchsBchsHcga:kf8glLef0trHno4ijT:bs{BgqVr(iPftLtgHstRsv0yl:R,gbLbnkPbu
+vZcx2eiHgfXbgk@gw@y|.becNbw*of4nvHfiXDlzLksLtkZbj(d{8fdFmlLbnoZbnp4{jBgh0mb@zHmyDxf.jrTbapRbue4bjiBrXsjZtXdbBbzg(bzfFbo}
+LxvVpx,wj*bop8bkh2b,p}2bnh(ncPdi2biz*bdw4|eVbbg0hf0byHboi:c|LszXcb4kzTbaTyiN|q8w~N{h@cbLbzJbo{*blx0nuRjp.}eX8,cgn>bpb8bp
+f2jfPfaNnf<nf*bat4~PhnT,cjHciZmo(b|0bvt.d~Doz<i~T~xVbfcPypHcbnNbt(bq~@hb0biz.f|HjfDbdNgsHllPhpRbmy.cm4oc@opHbcXk}Hkf>hbP
+ju8bcgZbggXbx{:sn4,jk<blt4zg>zj4bt{>tgJmk<mpXj4e}(vl0bas>lv4|u*,iq0bnTk~0wf(bm~:im(le4suXcm4e~0bpgRbb|XbgeNbrb@qd8bbTb~v
+ZThx(caXbga(bf{6ei@hmHs~4ve8bbc6}j<bblF|hZbfg0mj,ii(ciLcgNbpu>c,cw:rpH|l8um2ltHrg>{rJvmLelXhfXfp,esPbg8jw4bng.pdZbuoXbd~
+>beh0qu8bur>jn4enF~dP|}NwnNeiPdt8yyT}d>ol,x}HbgaJf}0baq8bd{Vuj<yg8fl@{cVbef6zv(hmTtn(bqfZbjd<xy*is8ch(ca(c|8iw4niHbcxVfn
+Lth(bq|VdzLtoTcp0gcPbcHly,ed<bel:rt@v}Nbko8byk2fnPej(bpc,ej,{u:beHyeLbgw*bgt<pn2t{.yw.gTid,frD}e(hvXbmkZbqr<hlXbelVeh6bh
+g(x}.xj4dgXbciNqyRz|DftLlfXbvi6n|HhbDej:qo8hn,fhDlqPch@bcXb~|Jd~Prh8pk@uvPboa:|uT<haZbdqFbcv4xe0i|2by0k{HsiRmjTt~Z<lb4rz
+Pcfa:dc4bovTbrd2itHpDdd(d0bkb<ej@bkc.i{(pg(jzJ}bZkd8ev@xxDfc8o4ea<mt6wuXb}u*gxDf|8bg(kjLqpRnxNl}<fo2b|4iaJebHd,ql<hdPct,
+daDdwPoe@ec0,br@bspVmnHep@ic0ca0et<etTbolZbmjDct0mb4burFkh(rx<xLmd,h{Tbsv>hy8zh0f{0jzDbol.ud(txXcs<fvZrx(cbdFyc0ysHeaNbn
+iVem@dfHck4cuTux4cuDb~(ldLydBcfXsc.|hDiwDbq|*ccDhy@cm@pb@huTccHbwDheTcs<gpPb{p>uhLfp<bDrxJxu@m{0eb*ehXbk8b}<ctTmgTbqu*2m
+o(bedTbedNib>ub:bhx0id>vr6t~<bajNbtLuyLxd8bpwJgf(fgXfLbelXqw6vtLrq:bb{HbnfJknP{}8es4q4ctXcy2bl4bvu*fn2cq<np*ed0bxz,umZnr
+@~(bewBbkqDxTb(uy6uvDdh8ej4tpVfiXsoBeh8vkDlt:m{0vjVbjt:4b~lPcV{c:nv*bp*qdJcsLieTozLeiJb<kxLbabTis2bmp6bvc4,~x*vhF,gjXo}D
+bgg0ch{Bgl@ucHtdVvhPle0wxJbfn@svJkx8ihDhv>wiLcc|B{f4bciZgtPgg0bscHbyd>jj(ox<|iPbte>fz8k|4rr6w~Hha6ycLnk0byd>f@pc,c,epDbe
+t8}tBfn<{i8bni>wxRsTeg8io8snHbz4biXxwHph*flLjj,p8eo(bxxZbynH2bnuJbuf8b|lVb|m0blxZts4mz,i~Jbg{Fbts@}uByx>bkv8mw<b}s:bxoHb
+gvBvs8cm0kl>xv,xrJm}Dke4jLxdV|hLuoNbi{:beZb}e<{jJ}tZbvuTdk@bgn*f|HepJ{f8zz6egJchTfqLh,fu4okHbw@da>r}V}hXb{x6bdHgr4rz4el>
+zXfoXjLbz0b|Xbbg(eeTqqNeD}Li~8cnNfgHc{Ze@gpXqpVoz>bapJfi@bk|4wcJdbTqe4c|Do|.bafFmd,wi4by<bgd*en@xx<ir(te*bf~8cx6ks*yrZbf
+a(ugFkj,bXbli6,dvFfP||<~{:i~@fsTbs,fu@zn0bn{.cdTbueDbzuZqdPDnp:jrTd~0oeTy~DbtsNgeJbwm@lyLgkFbjs2,pzVci0,j|L,jtBbdx<s~2bb
+~,bd8,oqBsaDbmzVp}Vb~t<egFbs|:cf8f|Fb(cbl,bxdBke,d@hiPbcxX<bjy>oa>bhb8~gBbjh44bDjmXbcfRx|.,ej4bz~4brgVn|*k(i@ejTvi<ctLbb
+}DhwFbmr:bpt,bwn*bul4b~h24<izTdz8vw8zb(cLzx6ci4csL~x>faL*l~@bcl@boe:bep(bafV|b0tkFyq8hpLrqFbllFbtHgtT}p0mh4ji0yjJkw*fdNl
+wBbdqTs}Vgy(cvXmc8cq0koVxx<st>qmVooXumTbkcFbfx@pwBbfcZky@d|8~u0bkxF,knLmq(yv:mc,ezHhd0f|,lcDhz(XkiLbbd>ud@w@by~Vgn@gqHmc
+,dh<fyTbc0w{<bz.gw<fa:bfx*begLgq4bfuZ~iL|hNzlLs}NbgoNc{,clPehTcr(jlPbcFfdDuiLbof2cg{<capZb|PcpLXohPmbTx~JkwTu|@c|,tc0bw8
+cw*bmLbutV}vXbilVbaxPnkLbmaVbhdDbbe>m{Zy6bwBgpHb{Dcs4dh<chDegXek,ruPbk}>n}4|bTm~0bxcFbci8nrZeuTnz(dg@bmfZcdmLcyZelPb}8bw
+@ckeRklTbwVvkTglLwf8ee>bqw2th8el6|yDboc:by{Lgc6brlVte0s}Bbw2yz,bgi(bgg>bgePchjRraLgXnm(bak@bvm2cj<ol(d}ZegZr{0sy<bb~JceH
+n{Xr~H<by}Bbe~@pk(cu8bghJjhPbbp(bf|>enD|f@hu0d}0bcoR|aXbsHb{lBbqoXik(f|NbysVec0ju@,pw0xj<fcJkwTbnl:bnjTj}6fXbmsJdsXbc~<b
+k~Nb{XpmLmrZjxHbkeHbfzRho0,qr8z8ioDbeiVbqlD|~:fxHtl,y|*{a<cdc6cev0b{k2inXlb4geBya,ieNba|ZLgb<kv(ktR}uXpbHbcw.ta,naD:uTbb
+l.lgFn}Dj~Hbbe>fj(mj(ovHxhJbecXbly*deXcu4ckHjaPns<r}.jf8bbd,bd<zcJcj4b(nmRyrPdn8d|Dc{@g<brTcbc>bk(u|HbatLbe{.be|Tbve>qr4
+el<kz<d|,up@pn*jnFeg0h}(bn0mkDez>e{Hdl2dDfsHbln.bk|TuHep<sj6b6bmv6hiV,ihPdHbtiDt4b~uJiqHiiPbszHyp2wh@byo*btnTsfZu~FVbo}X
+fgPvmJis8py2bdwBfDjv0bguLbiy.sp(li(ja,bfm6ja4go8oz:eXjn@fp0{zFmxLswNbvhTbmzFfyPbl}PgmN}iVk{<{dPgv:bow><h|8lr8ys8frLbtsBm
+i8jdL~y0faDbk}Fmy8|hPvoZbdw6bjoTfb@u8enDfc2kz.|qBhl2bgh<pj8it:zeVviHie0ejDbws6kcTe(blsHzt:sq(bqlRyk4veFkdXqeZzi4zdZelDba
+a<iqHukZ~tP}sJse2bv{DbcfNuvJbgw8bjt:bjgPgt<fkTq<fh@mv2ht8e~,f8crXg{8ft:b}}6cm0gdJecHqx(g:un>gg,ccPie4i{(ban,besNes8b~8cs
+Xmc,cw4o}LbitRna<wDdb8ehDuz6pv8}@jh0fyPpb2jj4e{PdvXgqXze*up<eu,dhJdj<ebTcij.mp@lw2f4zaXyy*bx}Deq4c:b|{>okHeh(jiLfkXzo0bb
+{Rkr2bgd,yw.eNovTzq<bgq>c0ks4cTh|HyqBh*oj,poHie8mpJbuq>bpx8rt(z|:|z<|y6{d0diNoh.bpe6s~@sf:bzpHekNbgcVbt{,,ceu*blh4elJew0
+bok.ei8gpPdn0cj,tn8ebDyH{fTccpR{bHi|Tp~0uvVvsFndTnuDhz<bkHisHes(qkFhe<sDcxLfhFcpDepXht0zHeq.dh8bn,c}*by@bl00bbr6bb{Dcij6
+qyTbic0kj(ba@lgJkkHbti6fkFbpePbxoRbkoDrrJyu*n~HlaPoyVdy@g@ck,bi}0bli.cq(cy8bgaHbef.|y@{d>k,zz<pr(bpi:oh2blb4sq(b~q>zy8hf
+,pb(pmLbbp2{h>v,bzHbi~DkvFdhHhmLfaTkeNbqy:b|cTk0iz@htBd<fd<ca{>b~p0fcHeyBbow:tc:mw@bp,ck,tmLpzZwfPcaTyaRjlNb<boyPtzVov*q
+o,hzPioHlBpv4xg.cb,zw2xxLmg4gzD~8eg>cyVg~0de,cr6b{wVjjTw@jjTnp(fw6oc,dq8roRsnZjh.ym0fcT{Pkk<dxDot>je(bkvFgj.hiXq|Hbbh(ex
+PvmNuk*bsv(g|>~vJvq*oiDkq.r{(@br(i~Djm6bj.,f~BtnDjr0brzJPkg@bkl8cwTui:ezJbyXfvZ~a<hnHHbyeRj{Lxk:emXfNcj8ht8lcHggFlr<mc4h
+gPrqRbj8jy8tu4nh6cz8fr(dd@czVcad.sdDrg<jv(iqVbb~(ceb>jj<l{Dtz4bkoZ}iTj~@biw.yv4g~*hdXl{To<vn4trR~n6~o,0~nVbnj0bniNntNnlL
+mdFboq4bggRcoPooDedNqe<h|8ch4{aBuj(f|TmbHbdTjwNrm@cc|*z{0bb}FinPic<iw8eiVhcDcv8mbHtwDstNhi(lmLcaxBh|4{lX8wh*xa4bcrNu}<iq
+Jj{VtdPgr8ncTbee6bq{4jc4brDcdbRTej2jjXbrLzDyLcj@iu4owZkpPjz,ocPkyXbiv>em@o}Tiy@bjg*~0ek@vk@faTfl<ooXbvr.,gvHoaLtbPidDc}D
+h2hhHfeRfqHdbTj<g<dLcb}R0cp*bxy0Bb{cV@byi(bsx2cawTbndFuu(bqgZo@bvi8bewNHip,bi|8bnf2uiBecTmi@,in@ieFe(bd}<zeBrn,@cd,ei(oa
+Dck(yZw>cejJgs(eo4n{H,fc@bazT,drXiq6u}.,bcpT|t>jr4bmi2bq{HdbHheLbl~Fne<}|XRcT,blv.bni8blDbz<en:ekDeeBee@bzq.fh>er(dw>mr,
+eHmkRnh8bo{Tce.bdTbp{>doDtoBbk{Xil(~uJn{@jbXijJvzJ~i,z4bd~2uoX~g,bwk.bus8buH,4czD}u.rq8hjRn~2bdb:yHbmkPlb4kuLce|JioTbrfX
+|h2tmDc(bwLosXbin:ef@buZye8e(p}8ccuF,ke(nxBdy(ja4cn0jaPelFqfHppZbgmTt~.}u4dTbfzNs~6mw<xtTbp~VdXvq0uwFpm(ihPwxNog4l,bsuDb
+}dFekNhr8btqTtc*if40cjDiq(cm8c*brwJbnp0r|JTbmdVbay8ng6na2v|PerLxjPbuuFbk~<bqw2egXdzFnq4cn*bv(im:gy<s|@kt6bsLem0cwDgy<j}8
+cyLnx.cq4vxDuxBbs8beZni,ciPdr(yTb{y2bw0bzhDb0foXcpPbje:dmHkrVk0cpTbsDeu4x0nxXlr*coXbbs(ceX}eVxjNbx0cs<qv<ce@d@rv:ib>skDq
+oLbd~RcTbyl0celZld,eTb8lj*bycPbFcad.fgLb{~Hb|q:c(ej8bbnHquPnwBpd4btcJba|Djv@bclBux@lw8djDcfXcf:ezLek4p{Ntx4|m:ga.soXbew:
+rxLqzTbqy>bje0om>lcRhx2kzBjd,qhPt~,l|BydBewDmpNbzjTbs8br{.bt.mwXvl,,qc.tq8xo@up*bjDi}<bueJbzc4uuBcXuq,cp0e(cexZd4b{:yt<b
+ejTbs|6fw>j~LcqLfnFxzTxhL}aJrwLc~Xpw2rnBf~Ndu8bdjXblaVbok4ho8brt.fiVhu<f,}mLbj~BeaXhyPfqZv~PmaTh|2qrXvnNb4~wHbvm*qxHberD
+fi<vzVsNbi*bhd*rnXub8lv.hoRbgfToPhl:bqgR{b@lu2c4ujZc~4rpDmb*xr8~a0p~FbkjVov@cfT~}LjrPh{.bgkRjaLrdLcmLhmFkeDbcv.gwFk~Tbge
+Xbl|Vez:Ddk6g{RgvLbqlHbqh:bnbTqn4bmZbkw*bkw(bqcRb~@bs6jnL{m.ch{({kVbes.ch,eb>eq,dcLkzHoaXbioNkdLzy4vsTbve6b}<qzLem8ru4bt
+Phf@bfdJ~r0c|4kw>{.fzTcjXch(cmHgjLe|@gNd0cf,|8ztNbn~NdHqlXd<npPjj:ybDzuRq,ju*br}Hgj4ccz>DqyPbnc,bifBx~XeoJbbwNnwPyv:tp0x
+oHnaTv{Jv~HbwxZdz,hv0m8lkThwTjeTbd~Rkm4bbxXrdFgiXcz(bd|>bjy<bcu2lL|q4bcqJfy>oi,ez,heDjuLbpHrcXb{d*j{LjuBnpThtHtfXpt8bzx.
+gk8bmqTbsq.mb8euDbb{Hfd@4brpN{q<fn0o|Hej4irRbss2bgsXqy,bj,buv2f6f<nj0pt(bcz.bljLwcL~}:jrHk{,un:bdm>bqlXciHfkLdcHdbVe|4bx
+a>b|u4y{Jxu:}h4rwDb|z2bkj4|cVx}HbgzVbkk4bki.bD{@bcp8beyJcbmXbkfNey.kv:ce(nxDjz8ly.~{(sfZft8mmTej(myRipJldJndVbac8bdzJxxD
+bcaBbcdL~qHbZpPcjHcm2bk|Viq:iz@cv0zoPbk8e(bhrVc,rpXtz,qvFp{PbghJbgkTd8bzxZog@{<fnBdyZcf,bhiPzb<bu.cbn2io({cPydV{nDbeiR|@
+dDbrnDg8Xbro>fvRmi(npXji*x~<ckFbcf*Hv}4v|R<b4i}Vu0dyPdy<ipXml8hoZx~(enZrmTfs,cy@bptBl{8betZgDyz0cl@hFs}Rbu8byrP{tB{r0ceq
+*czXkr<vv@h|8}xBnhVqs,bjdHbjyVeq@ukNp<viL}~XbqvRj~Xcf@j(bitHcxPbllReq@ovTcq8mp8crDbiwZ,xwDcl:cmTbbiJry0gi2Vi|H,bfh8e|Lch
+a6bs*eh4u|DruHgmNtd8bynRbyo,bt~6vqLem>giHopXde4kp>v8ncXhhPbec6r{(}aVdo0qrPbgd<cbe>bto0srZsr(bcyNkmBfx8~b@bwPsmNpb,mjBchR
+bgw@cddRjy4ei0vgLdpL|~2bi|Lbhh2qy6bctLrv*si0~q2baNbmf0d}2z|Zeq@ld@piXd,hj8,hf:ewVzmRk}<oq4vvPbdx>}kTgl<rlVk~8bzfZvmDbf|L
+b{c.bgoPbncNdu4ec*et4kdLcf@ioLbgfDbac:nw8tmJmu(ct2nb2bks@bke.qbDww>bvf4cJchoJcelTZbnj*ujBiXd0kxHcmHl{8qs6cl<bq(zDhtXenDe
+l,pd<llPbfe6jqTgy,hu0ko0cqPupRckLsm8fx0bwXbmD{Pcd~:bsp8tdFcDtfHe6z|R{bHjp4bD~uRben<bkb.8leTpr2gb0r~0n}RftDlhDbrl:b}uPbwd
+Vbbt<isBn~0}k6jj8emZsa@ff6yf8bgxZiqDkf,ga2fn,f4hs0ky0mmRif4byeBgi4bwiPbx8bim2ydDgeJ||@cfv6bis@jf<bouZbdlHdeHbmh*buk<}z*n
+bDcHlb4bpiNbhiPifHbjeNt|,ft8kcVyb(lj>icByu(e}>mtTiiDbnlBeXnz<nm>dPob<rl,ba8erHb(eb*cm2bidRbo},cNyeRck<gg(ld2~fFbu:cbqTbu
+f2~0pdJ2{z4hs4bctVdLgt0og(ws:~}<zyPb|pReo<ffLbb8dtTrv8co@db@keTio<cl(dm(cfTemL|sFbmd.ejPeg@fvXpxXjcVyb@niHukRuiPbbh:ej.b
+cz@~~BctXn~Xo|(bruRgb8ls<|xTbcd2tp<msHx}2ee@ec8i{4enRwqXbbv6bce:bgvTbih.ic0dw>ve@zhBu}0yb0bkqBhq,ck8lm4ehBgm8nkTeg(cbDhx
+<oa:b~PenLdl@cy(kj<c|>c}Hbxu:fx<j~2ek4f}TutLgjVgrTbfnFb|vXbuf.qb,gh,{h4{cN,{m<b||Fjj@fq@elDl{RfwDdfFbtc@ou*iDgb0bswJxs@z
+yFrp8ttLloDbeiNnn4bDbat@x<}|Vpm@da@cd8bjrNfv0jm8ldPcl8i|PbbjNeoHen<tt@lp.dbTlh8bodBvx(ysLciDbbl:bgxDcg<ma6y}>qm>ijTxl8sw
+.ey@oxXps<btrZiaDbey@bchJ8io2gaXga.bkxXjh.bbpBisLjnDvwJriDf}Dbd{<vzVng2br2coDxgJvs4bx,cLcn,cm*bax0ur6kuHbpjZcd*bxxXbdbVg
+sP{p(dz8blu*clPcuLheDv{*dw@wh4boDwb,bguFjlTgrXgf8ca@b~8guXgj.j|8zXfh,bolZ*ieXu~>Bpd@xy8ff4}zRck2nlJemPof4f{NzwHx(ol<bzy*
+bv~0buxNfq@efNol8jXnmLbn,sqHqt.igTbpaJbi:gn0h~Ttf4udHbtyNcjJsg<q}2bc2|x,beo4buaVgwH,b0ij8blHfj0cx0ga@bkbVqk4e|(dl,pxDwh(
+cfgFycHdf0en@dx@c|0di(d~XbiwJp<xyDte(bhk*g|Dja4h{4g|@mjHhx0cp0|gVfa,mdPug6clHfu8cf0bgHbobZbqeLfi,e0d}@bmtNemLioXpnPjgTdf
+<g{4bkHbf@cc|RbnaPpxPbzcJdjLfi4jn@zf:boz(mqDw|*b{@ck4xvTcc0bjDbcq*prJbhe,b|e2kyPDcoVcq<og@fs8za8crHtm:klXb<c|Df~Dhx(cex2
+zt@jcX~}Trk:inPjuHkuBktHbntBuwFvL4hn0{tTbdtJqnPviBdgPoTbiXco,skPyw>ee8gwLfa@er(ek(hsPmcDqtPca~*c(ocHgm8lv,cj(jyLi|4bqTby
+q.d}HefTfy<gjL8esPes0w<edL8bo,il@e8lt(bv}6ei4}x(bkXTd~Hcc,8cu@bLbrd.bdDbp<sa8liPph8db4da0hmPb|~Vdx,h{<ckLi|DbbqLjf@brl::
+ea<hs8i|,fx48cf@bow.bo~0}sBd|@ou(hz4o~8gcDcen:}tXedDzr@eeXceb>kr<pqDfv,{b8bxj>bwHkr8bv(deDTenLbs(sHbz8ri@tsPbpkZgb(co(bx
+HhXzTbg8,oDk|(bpxJ6bbzHcr@dsLjr8Xs~DpHccq>mjDbck8ea8{@bl8bdsV~cDdf8bhg:nm4~~Pfj(0fi6bk~Vce0bnj@cf|Nd0dy,cd6p,xF{(nx4h}*i
+bDipDut*cjP,hrTgv(eJelTcy(qvLlb(bja>eo4iy4m{,e},br,u|.fpLig@ljHblt*bvg,cb}6cex8blLbtj:mkPvFy{<kz,bpp>bpq<bpDbm|:hq:lsPb~
+,mj>bgvPbcHxh6j{(blhZjfHbm<dt0lp<qsHbh{.d|8y4boT,g|,lwXkt8viFjfPcp0mc@mv,}z.fuDbfeDb|q>ciXzs8clThx<dv4{Dbd,feXmr:qj0by<d
+a<ceoZbcsXvePb>tBblkVba{8lz6opNbkg<ba}2swZ,rp4jeRil2cp8exDts,wmXbaqNczBcn0zuDbwk>wtLhm0g}6b,ftDbjDnhZnl0cxXonLbklFcl(hmT
+|dDry0{,bmuBjfLow4kdHhfLcayZ}y<btLcnPx|Le~<dw,bpnRi|4z0|g@{nVpr<pxTb}sRjy0lz0bbu@bPjhPvkVmiLd|,bm4bl2diXbk(dd.bsn>eiTb,k
+a@jt6tj(sf(v*fsXxh2ln.mu@q~LbfyNnbVbb|XbkaFbas8juPberVfsLof(ioHbcsTgq.chPcp>bwFdw,chTcp8brcNncFei4bzTbluXbai.ef>x}(faPfv
+4ntBbm|Jno0nmLxhFci8cwDhe,lp8caLuzXv@bryRqLcq4dzDf|(g}@nf0g}<dz@ua8bjbBb4pfXgb<tn.ly@bdDn,bfTdfXdcHcd@co@etPuXbgwRpt0keT
+qq8frVc.g~,|zF@um.moPmc,gq8bca>ny0pbDbg|FjePegPuw(nh0pd6iiDcwFhnBlxVnyZleDbqJqy>ceLcRoxLcf<bcpTb|s.uz@gv0cv<oo(s{.nvDnkZ
+bbrTbeyFbe~Ho(bbvFbFbi{XtgBbbr>ga2bbr4bd<{b>m{:q~Lbf~Db|o:cx(bc|<~}>gqHolXgdFlr<ia(gjBcm8c{<bdD|nNphDdm8{n4ei4bmh*|(jfDc
+oXyb(w(fjH|c:be(if4cxBba<{oTnaFbrz*t~Lbb}DhkLcc*cb(bt8cjf2rvL}lLbqh.cu4,p{Xez6,cqHDlr0ejNd,khP0~l6koLeTbiu0ywFyv,bv~:bpl
+,xz>u|Xq{<}nFm,wg8hlVho0b(bDyTliJbob:bt(tiTenPebZbdwHqeF4bbx6bczDn}0bbwRbc{,p|*bko*<cs<0daLg,mgD{e(cx:h|<bm<qa4<cgiRfbPk
+bTbhfHdpPbugBoq,gsXbbh<ci*dqFdt8drXbag*j|Pbbd@cj{Fck@zvXvvNlDbh<rPcs<cqTlm<e~0kuBz,q0kd8n{Pbmw2~}(bq0brHbp@ba@ur4jl8b}rJ
+ie<ekLem4fhTgvTcb0t4|Lk(fLn8bw,dz<bj,lx4po>fpLc}PbbPs|ZvvXco0beXh|HbbfVce4jk0djFpfPcxTbheBbbp0hh,q8z,be(bspRjfPjp,h|0hXo
+yT0hxHda2b{uRbrh8mn,bqdJyd,kaXem(bim>f}(bjiPvcRwc,b}s*btyXlmBnk<ZbuxFmk>ed0l<ya(sf4pl,bd}Nv~>miHov6jnTgd6snTc|<qq8xt6Jwa
+XmhHmjHbgyVno<st<dj<f:bce6|xRbw(ej0bc4fgPezLenLc~0bc,lt2dg<gb4cnTmc(doHms:ei,ckPeXc{4ewPgq(enXddPcc0bz8bj,s<cfx:boiPban>
+bvkXbdhFbavLsjVbkhFtjPeg6etPth0tpDbrz:ewDmy0yg8bx|>mjPjj<elVbi0t|,pe4pdFpp8gDbxvJzyHbcb:gnLg{@,brm4btw.ijBbulHcbHbqnVq~,
+b4cXjg(z}0hoHbt{6c}Pjr0e}@heXceHktLbzbJbnXkTbazTp@bbPzDr(qmHbaPbqy*ft,euDjbHlm@bd8xj*gq<gl@otHc{4eh(deXp(bgPbu,bel*ee@j~
+(vxLd@0|k2hcLic0ca<fzH}@jdTdwP~tVc8uv8g|<bjLTy@iw>b|@ddDz}*~kLuxN{|Jxp0nuHbdlJrd4bgsFb|~Tb{xNbfm@lgRm{<vnBx~(etPfy<mxNps
+XuwJ{vLfj*k|.hbVizLi~4b}b6btcXok,bqp:mhHhhJydPi|4irTdkL~k*ve8d~8cby>bw*bpsPdq4fdHvwRozBe}@zwPfeFxx2nj8ihRn~.oc@o}4ym0bjk
+6fvToeDj{Jcu<ceLbevVbkp8}dBje8c}@}lHdg<ddPbt0bm(Lbkb2nyLbcv.bh(bj@fo8ek@bqs0yrNqn>bbv8jiDcbhJbzLbs0f(cd0gjTbtPdk(en<nzLc
+ePbhp:vqTttHmsP{y:0bfd@cfe:ec:b}iTb}g:q}Xv4rn6h0gm4st<ox@bjp.by}0byoFfu@cvHclL,djPld<bfg(bjqRhdHosXci0hhFce@h|(gb<bb,dlH
+hv(b~p*}lTblLfpHiwXyr>zhLqb*bed4b}|2gs>uzHfv.boPka4maHb}<kz2baXcp4iXeq8qeFbezTbepNowVpe<okBz{TihTwyXbglZeh0bbn>gaT,ptLle
+Tuw4bjpZg@db(FgaXcn<prPon0|c>bg0,bdv8bat.ds<gq00bcTcl0cf8fk(bw0dg@2dm4cbyV,j{(bolDbeh*lyPbhb>gj,,krPbm}PxxNbcdPcfdNmj0eo
+,hlJbjuLbbhZbmc(d|BdxZbesZbmj(bj|Vtg<q{0niZvb<deJcbfZdPdy2cHqm0hzNib8b4ce0cdPf0ow<q<vwDbrsBbaaPrR~mJbcv<bcuVbjdLir@o~.bm
+dNbftLd|PjbDm|:{v.dvRg~Pbd|Tq|Zj{D~a:na,cbPti0fq6dPzdRw~Hfi@bktBbibPnn>el:gcLbayDbbtVd}8{k,v|.begJdwPlpLbkv8<bkjFbvpHbus
+2pa.bjDd4bv}8braVeuNbxcLbsmBug,udRbzf8bt{6qgZgwTxqDjv,xwF{x,naZc|P}g>zjDze2bio(yu0cfe6o{@bcg<xb*krNhu<bnvTPbtfRbdxPpr8if
+Vbzl>ii@mgVc~0nt,bny4bq<bnnBcs,dJx{0ux0buv6}}Ded,bmv:ca@tg4tl,dx,}PkpLbnr6etXvhLq|4,waJvbLcuDjTbb|2vk@dq,jwLba0dv.f>cmXp
+tJgpLbvaVbjr,bpcVex8bn}4brh6bes4xiPbxbNbcxHyvZjv<xaFbvjPbow2b{8crPbpmDekLblnRzq<ig8u{>dxHd}Dlg4bnHmPbjh>er(vqLblcFl{8hz2
+,b|xHbklFbhmLycRqa2irLbbo4blyNgb@x|@hi,h}LbekZtn8hb0ba}:cPjj,in8cNgsBiiL8xr8bbzRbbzXvmFrjFej*mc(jf,vc*kPptH}0yr0bkx:bjjH
+fsXbbH{RcajBmoPza<|~NxmPve*cn8,evPj~(,wq(srZrx2x~TeTbnhNTbg6{Xbr{Dfc@uqJ@wqX~~6jkPnn4pgJwjHbzsNc~Zy{0bda4ik*iw>q}DbbiZbb
+s(rlRceVlo<mk8g<bvoNtaHor,x|Jkf(ljDcr8g|6ek,,fx,e|Dbqh>n|8ba{Xbt8bqjVbzDgy>bnfHbhaJ,bne0blwRed,eaPbdz4kcTbjd>gpXvvPfvTbi
+n6bcv0c}DvjZsf6eqHbz@htDcv@l~0bxLlj<btgBsn@jz8bfqJvn0q}4hdDmeVym@b|vJbjyLbjy2cw<ip40|o,lh2bklLb{s2,bzf@cgf>qpHrmPc{0m|4e
+j,bclRqrHtfZsbLvtNbiw@{tVjbJesXqdL|z(nLb*bym>gpHfr0jc@gdHbjlFbm8xz@ob8lh4bimZbwnLbm~*x(basDb(*ztJg{NbddHbtw.bj}Tbo}J,bpp
+,|rBps.cib<ch|:k4sg4tl4c{Pbbu.jt,i~(c|XcjXgpTqn8bzmZbje8bepBj~PbkrDbgc.ig(woNbddLbc4rj,r4bskRvk4u|:ouPcn@jqDpy.gmZ,nr6kp
+@toPgy.evPmaHyyRlf(lo8fpPhyHoq@|j:c0beHlnTlmBz~<cdiVci0en,fp4xp8cc4oj4bfkRx|Hml>hkXpHzsXbeNbc@bqfRm}Fmq<bqpXnTbtpVer8vzN
+ei<cPeh8bm(pc8bHeg:yaDkkLburRbg}Pz}L~v6kf4coZd0fb@ep@,q8bn@x8tw.b,}u6ni8u|(wkPbl(u0cahBed>mmDir0{oHbk4jz:nbNbke0cffV~nXh
+p,fHqkPhaDcaiFu|Hrm@ey<0dd(qu8b|eFepXja(bdx<gcLfeT,cduBqt4d(llLms(jiBbbh(}x*bmPnjRge@kdHdg0ipT|{>gfTy<~k4fq<uk2bm|NmiPqr
+:caxDbzuJek(c,jz8im<if2bjyP}n.dh@r<wh4b|xRb|u@huDdVdh>bv~:bo{Pbze*bhm0gr*~pNbkrDv{Rbqu8zg2cvHvq*fd,zb0bvfZbid0ryLezHi{.n
+c4cwBcbb>b~FsHd(hz4}c,bfc6di4boy@bewVlw>mg,yoDbqBbr<jvXbpNno0b~gJj<cq,ca.gp@bpjDbts>butD|LbxfNb}Lzq8pl<be|RhsBvp(vnPkhHb
+pr:hh>D<0<b(ge4bazDbaw*cvDlp,puTbd0c}LbeDqp0|aRqr2fz.la4ep(bdt,bmhRx{(gf:bc4h}XbmT|l.bc}4dm@fc8d|Red.m4b|b>r~<q,bgBeg4f<
+rj,baf:ejBkqHcjPceB|2hcBb~4cbiDti*q}>xe(d{<bsb:srDmaHb}0bps.bfx0bqDrPnd0btoVik<moL||4bgsVbnsXbreVij0nuD}~Lfy0b{u.m|(,jdP
+mc8e~Xu~PdnNbyf:lyDbl{4bd}Fbdc4{Hbmk:nl.os(ei:beu8bmh:mtZdaXbsj@bov.b|Pfv,ed@o|TvrHf}HbsbVbwzLccrRbc~0qo:gp4pu(giPbo}:br
+p(t4brw6oiPbkp(jx:ob>edTuf2qe>0q}DixDhi2bcl4ber>coHcTqTis4hr<pfDbcXbvaVbnd,bnt20jhDgaPeq@p}0fhHutJls,eaTpoVkdXdd0ny4q{Le
+uZeu(c(cfm:bsu<bki:ih6bspDbty>vcDpvTiu4olT|k6f8riHkeXge<gdJgbLiLqo2fi>srPbcuJbu@fe8fDreHljVoyLfa4di0bm}Rzd:bya(|}ZklNe,c
+jLip4|k<bij>l|Hcd<hn(u{*cm0jg,em:bdxPwp2huHis@lkPb}6bbuFbq(cn,bgv,bdx*bgLfqPsu,ha0bjDcjn>buk(bet6zxLi~Db,fzP}v>bDnuHfz,k
+tVkz0i|TlaPkBhHboxVmvP{vB{yLcu:up(bus>{m8|yB|},4,xwZcm4b|(quLeh.hgHouLb~Hki,bycNb|f(kq0b{dZ8rgPq{6bayLni:baiNbasDzdXmfBz
+}NfpPlj:bd(lrFb|X{Jpy8b|0uh.bar<iz(df(bcsVHeiDbdnDg~<oxHcgrZej(ff,cs4bfpXvxB{aXtkV~|HceXq{>s{D@b{nVbaBmq,icRf,eZerLf*j|X
+ba,xi4dk4drHec,ceqJbvk4lcVbhhBbsk4hsBbmg.mb8byr0cfq:0wPboh8bbdNoyRdi>bm|@pe4bviZbmz@bqmV{nDiy:it@blLfsHgmPbyPkn<wq*ck@s~
+LbclFbdqThvDb|rNmfTmj,ha(q<inPmdHbfuBvjXto(bkoRl{Tbf(fe8huLklLl{2klTftHchD~lN}b2jp0gy4r{8bigVcz@eoXcNh},jeDcfNojVhc,hnDo
+eNxzDbehFx(bLn0Phi,ejDfu:bv4blk0bowJrp4bkfXx~BzvBllTbcqTxq*fdXdu<hkLpyR}{Xbxc>br0fbZjgHbllHbrPb~2bo4b|vBgXenLhu<bqa4cc*b
+{iVm@mqDhxFelLdoHgyXyb4jg8btx.ojPbjn(yx:yrTj8bk,cw4btkBn}P4epNew8zlVme@eTbod<bstBbyv8cgmBtr(xu(zqBis<eg*hi4ilT~q@bha.~dL
+}qF}pDdt(ehPd@bua.}h8kt.bbl6k{Hek,qv<dHba{.}V~<mm4cl4quFijXb0nkHbeb,uiVtPlhJhv4mdTLh}6~p8cf~*sy,scRcgx0ccoNelPem<bxu<chy
+Neu0gl2beyLbef>gh4hw8basDvwRqh6qhXbj.bdbDbchRbj}@zl.r}8vuRpkDbh~.dzN}g(bc.{ePz~Nh|<cTXbgaRhuPjt6br}LqwDcb{BbviPbni6bxzDb
+wk6bcoTf4bfw2bqiXzn6eg({g.doBcj8ds<lp,em*opHnTca0poHeu8hj4bux6bnLbho<bzsJj(dk0dd,kd0ntL{pP}mJ~y@c.cp8b|rVbgXcq<byLbwp0bo
+a:si0fl.foLxo@xlBroVbduTg~8wxNxmHnHbnm.nzJbcrLog:wg,nv<bwb:qqHobVemPgh:bd8brwHqw.|z4baLbge.ov<bco:o@mn:bjyP|i2xtHrnLzrNx
+gRbe{@jq,e4qv>yg,boe.bg|Xbn}Zb~8s0bmw,bvgVegTcm@bvp,b~g6rs4{j,lg8la<va>}a.k4c(bTer<qv,ke,ms8oyR,bcyNbty<csPbh}BbddLbrHbq
+pZcqLbnp@r<di@de.bp|2~rP}b6ga*ka*elPhpHnyFeh0zuD{oPnr6bfx:qvLocP}f0ce}Fgh(bvJhi4ro@{m@nh>yrZul0|r(cauNg~2c{@iy4dp4tdTds@
+ff(fcJki@na8cm,bvbJbflLbjkBlkLbng@bp<b~aVmcHba{DiaHu4ia,bszNdwDcf,0ycLpfP{yBbblLrgNiy8fr(bzf6bvm0b0bgb*x~@ru<b{{>bjrDb4b
+fmJry4y}({h.zr@ipLid6boaNhn2um<snVj~8lh0q}0uvHbyt2fxTba|@ltF}w>d}Df{@ls4lj0ee8hm@|hBtzHeg<fhDnhVdz0vm8zcFuy@ek@eb:frTbzm
+Vd<bXbdnPvo(b4blwZb(Hnz0jm(jmBws,bxnZmuPmgNb~HckT,ieLkv<bx6cvDoiPee@pvXmo2gcXglDcqDtuJbp8pt<bd|>sm,hlPbqDhw4b{Fbx<blHeHb
+xnRcjHbntPbwuRnr,nzT{TqL}{*}}<do4jm<ky<bHi~8cdiFtj@fzNooD|cNdnLqm(cbDz{>czZcqHbss8bsi.bj(j|0k}@bbiTbfoZob8cyXhfPgg@dzTbl
+eBcf@nvXvsLdn(dqRqh@b~uRgsFokLmo.de4bdgPqyDbyr6rj4ie6n|Dj|8po6bdw<tf>d0f}Dnc0ca4c}Pbuk>bq|8ckXlzXbxd*ei4jh@fm,bfXbh0efPs
+wTy~Zez<byV|.~bVhpNgp,ehPdl,k~8js(c|4us4jaHb|~Rep4cx0bpc@hiFo{8cd~2bmBbyaHkk:bj|2jc:bwdTbeyJhe,sn>bp~<bpv*bnw(mu.bcr:d{*
+cyHtTx(0egLqoTnxZhm(br,s@jl,drHfm0pTq~0d{DdiTb~h*ob8Jco@mtP8}z6qrXehLia8c{Dis(cvHvoHbyt2lj<tm(dXfn<ly4blaNcp<{|4bsP{DbnL
+cw4cvPfm0ccl>zd,bjgHt4blpRgkP~iXykNdsXgr,rk0bag6y|,br,heHtc:rtLbemR{n4ju@cjt*gt0bqo@yx:vcXdt(brzZxkHgvPgp*yxH{m:wuDsj,bs
+gZrb@fcDbem*zq4syLwy.biyL@gfZgrLgr>wtFwt8b|tJdHba(bup@bp}Jbw|Xck@ixJba{Jro0osB}zXe,b|{Ziz0in,brz8bymNol0th.b}m@yPlVb{wZb
+lVcc}P*cdhVvmPrzLbhTbkjBbla<cHwwBxsTxr.ctBqiVzc@wo4brk:y|PwiTbrdZoh,ksLvg8bujRepPbxTej,pnDlnDkeLdkXbof>bsn(bw{JerPbpLjl(
+c<re,bb~>gxHdbPg@k|4qwTwtVt@fqLyzVbcr0g|Zp|(fgDjg(bhbRb(hjHgkH0nr>nrP<nkDmo,dz@bflBbfkPdr4bizZjtDbbxPcjc2oh4uj(~x*hn(r{X
+{nHbhb6{dLm|:bkTea@~Pcw(xd0xc:raLexHcu0ccs6z~8{d.l6dgPg~<lp0bbm<b{b.bzn(bs{*bps8nlTdDcR|<che2}gTbeq4bsaJbdhPjfXfqHbxgFbn
+dDbhbVbsv,bkp2bps8mzVbwpBby2cbXbipDny@bylRbpsLbneRbuHcoLqtToa6id,bx@elXcvLct8uy:biTkgDbkv8bak.f{Xg@kbHveZbbn,hmLdpVcdq*e
+o4bid4qb6un2bzuPoiBrgJxlHnbXb~q2soTnw.nxDbfsTbld6icVgpFci(hvLcj<iu0et@lr.|4b(iz8q|0mj4ctX{xZtHllXbooJbrdPoxPbj<bhn:voDer
+Hbe~6b}(jd4~oTc0bm|FcnDyaXgq4oi<c,bsLdeVbdxFyqTex*utXcgnB|wTmz6qfH~lDccc.nrTqmDvfLbg{*gmJpoTeo*bnLyeXlg<puJjf*gw@gl0dwXb
+m0no<jw:pbFcbHwv4dfLbld6saBhj2fd(kaDjx>bij(bj~Vfp(fv<Xgv,hePoxDyt<bpbZgH{pPsgTuh.mu4bwxNsmLbl~<cinBd4dz4booTbnm6cnHhn,fg
+@yHe|Tku*ny<qt(klDbwc.btPka8clTiu8vwXho4bts6eyTqm0taXpt<bsy>dm0hu<ua4ioHbp}Rkb@c}>qv@m{HbfcVycT~m@bxp2lc@jo@xf2e6cwTbl4q
+~PedTjv@woBel(gy8csTorXbkmNccpDbps2p{0bbDhdPcb4x@qsPzbRhxHisXfsHmfNin8ew<b0dx4bkaJbhz4bdTbiXb,ciyVzs(bpaPbomNy{2eh4{n@om
+Tcb4u|R|p6fPnz0cx4-*nq8|uJ4klHebLioDc4ts8bdmZdd0b{,dgHbiXglJv{Tbu,}w:hcPpw4{r6qu,sk<vj4bwcN,ihDi~(bag0benNgp4rrLuw(}tFun
+XbxdZccp8qb2ouTevJi(eo8bj,~iJtx<hqTv{J,bkeRbeTbkmXm{,bztRzDqq@mbNbz~Pg}N,xXmz6}a>ja8dz4soRdt0cnLrq<xa0lzJb}8dr4ho(fiLdj8
+cfgNzZbuHee4dwBqgXlw@tf,bahZmd:cjTvaDPsgLtXbsvVpf0if>@mz@euXen2~eTkv*c|8yy8qoFbpo2ce4mtTnqPeaHmhXt~J|tNbmRbjxPqwPb{l>b{j
+,bxbNbqvDbei.bqn<ceuJzgXli0Liu*}e6b{v<bl0c>btz2s|TcbVi|>bhe@bswJbasPbd4bfr.qm(rd8{j,bnf2}i4ht@bih:loHj{Pra*cv<eb*sm<j|(b
+km.co(bxn0beeVddDvm8}|Nbg{Lbx}>vsPhaLcn@~lPbqnRwi@bp0pPc}4bwXbm~R|hXbl,zj(bz@brx.m*mf4dr2bcc4biuRbej0b0bkh*ci8dw@l{Lem*t
+bTff,blaJcdVbrkTbobZcPbjx<tr.lrNbfbDbrbNkb<cgLd4in<wrP}i*ixTcvHsmXdi(bnwVdi.dn8igPlh8nmDnm(bfuVcf4gw0wv4jz(bssBvxDb|(siB
+loDmtLhyPfn0no,by|Znv0bdv4nyBtlLcfd>emHb0geZndDbg@kxXma2pd@qv0czPid0xfZxk8ibN,fLr~4bvsNjqP,HbfZggDxfLbte2vlPyyJbvgH{a:ur
+*u|Loy,ekDhcDbhgFc,nzTqxHidTbjvJgc(rc(bbqRjw4lkTn},tTbgXsu(b|pNkkT,brDfb<gn@yv4b{Djx<cbxVek0mkHbdu4bpfBea@e}Te8elLcqHerH
+gcHnn,ovLbznRdz8ehDi{XbhXdh8c0dg<qeTfe@laDbduNcnLg|DijX,ra8b|~:}u@cnLebPhxD}{:de@r~X}Hfd0faDbuxRb}gPbb4bu|ZbucDcd@jq:kwT
+bwkJrcXdt<pyRhuDgp4giFbnsPbhmZbhy(cbs.jwPoyL{l0bdi:}xTn(me,bej2ts6odDex@{p8bfoRx|@bewZ~xHfrTLpv8ve>brTlc4ff4bfHbw|*diXvT
+q|Hn}Ptj8g(~d.ve<gk0yXinD}|>buLomHeiPz,e{(bdy>bgs@|sJckVcfTwiJft2et6besDbeqRca0fmZmhDipTeTcs4ns2gv8hd0xkN,goHdn(ciXiw8gy
+0biXv~DbgkR4i|LcsTvmPzzZgdPkqRbn}HbsiFje0bjbXtcNtlHbccRpgZc@zw8bgdVfyLk|Tbe{0bjc>cn,kjDlv<ltZ{gTbqoJlj<eaFbmq@b{xBtaDfeL
+benPb{ZwyBopHjhHeo@cuRpe2bvcVi4ftDkx<iyHcs,b~2ljJbfoDbf0bjv:e,bam4gqLeeRyzBm}Bh}@fb0nfLbcu*bjPda0cbTb~@ckXciLbe8li4be|Lh
+v(}Tbry*gt,cvXoqPkj4daDbvu6tnTdo8hyPHf|(efXtmBcqDuj<suRcpHbk0Vwc,ey8cyL|~JkeTnvLiv6kz<fb6g|8cfa>cflHbiPbybJd,nz(sa.ji8,l
+j:bny0bjmNbiw@wnFovXinP}z.iaNcpPi{Hel>lk<ns2bjn,zxNhk8bhc6f,b4x}4|e(buv6bqm4wq*{y,bhyFi{0cl4gvDrl8czPinNme(bxeVbtuDb{aJn
+t0e~Nbbl4bfuBgcDov0f~0jc0ur4buiRo}PshRb|(qs0mi,br4p(ff@c~,bgoNofHoh<cgDnDcwHj~.euHmvLpcPblqRlp,bs8sqXcq8uc:bxDd{,,guDzu*
+bbi<d|Ddx0hk2bpc2bsfDox6oyPf{8bi@Lbtm*vHo|Nbps4b:jrPbmp.jg@Dbbk0cc(fd(ee8ckz>bv{,bsuVb0bt0b~w8cej*c}8se,kl<l}8bgg*}mHbcl
+(bquZyb<bkh6ei4gf:chLeaLca<z{(bj<sc(hqXb{pFbdoTbfmFgo4,hd(br(jpHig0cy<ms4bunZcm(|d<ekDrlPbXm~LcgbRw~Tob4ub0bws6qx@kbDeo8
+dtTkcLctLbr0ooHcbx>pePeqDei8flPv{(bkwVrs(t8ciTcl(u8il8dlThyPbieFtg(miDgzHjg2ewLfr(fj8pq2hmLej4baw*vm8hs4fx,bhX|uFsiPmo*c
+y4jw(jjP|uF{uDsbFbuy*ed8d{FecDbfy4bgiVhrPcu(lTgn4ej,iu(bd~2t(bvjXgi,byiNffLfsXp{X{oTbji:pkLxDehPb~PdjTksXbwzRco,jt,iq@g}
+PwfXb}HbrkBqj4etHbff@bycZcc@fxTyHf~TPb~P~x<bvPbdgBua<bh8cu0md,bwqNmc@jfLgc,dgHcb0qa,nz@b{h6k{HepDtj@b~(gxXbhgBex<x{@hu@e
+pDl}Nda,fwJfn*qv0ebXik<ggVgiXd(gv.0b~n>kdXndBjfDvu@eyVwt(bba6k(bsz0bxfVdhH.bly@bqbNb{zLcu2br}*gLszXlzXq|Ld~<b{jNb{jT,s~V
+cLbve*bj{PbdeFby4fsLcj0n|:hqTbev4qj(b{n6cgXep@h}<gbHeToh0fi,f}(bskNbhh<sXesTe@fk,mXbueFjoP0ca<bpPbe<f>en0cfPer8kfX}{Jhq4
+qo@mc(rTbmfVbbfXhkXfu8oDdhX~{Bg}4<kc8Tjm8dpHbtDcxPg}Dl@eeHpHbqmRrcHowDow0ceuF|Hri(rc0}oDb~qRrc(eoDogDfh4drT|mJgf8ry<urXb
+vDbxr.roLdy,ec,x|0bk@biuRnpTgc8tqPtn6ol,fb@Ltl>ts@cb6cfq>xbDjo2kmBdn>ix,id2idTh~*qk4LiqTfc0jl:dr,bc8fqDn}Tlc,btb>diTpkDh
+f0lk>qp8em0hg0bsoZ~m0xv<yiVnt8cq0mcXbwr:bwvXbi,guJe0gnPmh2vp,ccfZhr,cfXbkm4bwa6jx4bauXls(bkw:~lDnbHbmmRbceXbo@ni8bkxR{cD
+bp0eq8h{Xbs4ff6ejDb8etXd0bfn>bcpZlkThk:|ePmb0ya*bejPe|8b|mJil@ev,fd@c|8bbl0ewLbfyVfLkv4kaFxiBcex@bny.lkNdg(jt,u{Zbfu(|oL
+za*g{2}j0|m6qjBd,ppTd{0bbrJcd<ca<ifDej(er,ra8ck(dw<lz4bzy>ea8tl@gxDbkHlrLbajVpg4sy@pz,cetB,gp8t4bkm(gmBbmg2,oDig,isRoH:q
+o,bgLmb(zvBb{Hh|0ir@o~<bjqRuo,}k(bnHfdXbzdVidHco<fqL}xHbo{2eh@mi<qwPfyDTjqHni(bvfZf~TeiXPer<hvDdyPkd4g<c{,gw0hz(bt{FgfDn
+i8cfT}rXbjh.ozLeq,fgPcvDhy4btoNbqpLg~<bye.lgDz{0Ve4bkvJpv8pbZblp<8m~@bkt>x|Fp0ek@hb8bjPo(ddXfg>8uc8ny4mi6,j(ck4qt8bu~Zn~
+,bdk0bpHbft2gr.ouPjlXqzXsjZvuTnt4x(p|Fjg(ekZbduZvu.bo~H8bf{*cHcqHod@bbhXh}Xvr>b~@,xiVgyPtqTgd4bw~>ei4bmgDsr8b{tZchDb,dr,
+lu4qoDoq2os<da0k}2bj0~e8blXx4~sJkfHgs8eg8im(de6di8HbrzBxnDz|8cjvFd0oeXckPnl4kc@xrXbq|VcsDiwDfhDbkLii@pk,blb*iz8ny0bhoVqe
+Dhq8clHox<jx@bwaNqs<ca0beoTd|4fpDcclZbj8lh<ec@c(ee.bw0deX0kjXme4t~Pbli2lu4dfTbiZpk8hu:lbDbmo:is,bHjn4bjdHcdh2i,hfTfn<bed
+XtzVgj8sb(8bgv*Tsu@nt>c}0}t<btx.cHnl0h{@bam4bvp:gf8pd@vfJdyTu|TqtDgvLbtDbyPfbJbci:noXx|DgwF|n.sb,bmi6d},bgs8ti.jhThrDcm4
+|t@|t.obLg{0bzp:mgTd(}kD}k>bt{,btpJezTbna,e(cgoFbV,c@jaLtw8cw<niHsq8wyFrk(dePcjXb~o6qc8lq@nh8bjvF}jPet(ql2bHukRqk8ehPsbN
+o(pc4jlRbm0cm(ba~8bmy.lz,,cj0iv@bok(ykZbkyRcdiLcf(zXbf:bns6ehVc}DhpBht2chXcf<geNrk,bgp<b}n*n~0o{Hl}8btLbfxN,g{Jbca4bdaFg
+k8hxDgt8ix@hs@ozT{q.dk,lgXev8e,ovXbmyVejLDgxXbe4bq,ea@fs8e},g{4s~*qLdyTiaHxs*gk4ltHzy0|-*bjf.jp4cj8f{,cHcm*tpXj0el0bk~Fb
+etP4er4ba~ZflHjjDrhPbkbRbcbPbgo2w4boaTfvVep0cawNblmDms8ci(b{h:kk@ecXufVum,uf6qf4d0uyPhg0bm}Ro4szLd,ogJkaL4eo(ek0e@h~<bcX
+pyThsPbpj*gjDlrTgv8bXccDjq0co<b}@bif64bzLrt(bef2bkx(x~Ve|T}~Tcq(t|*beHc}Dil0da(0caPk}.yk4c~PbkwRviLkv@g{4cd~.cfzX~qNno4q
+cPshVtq(ckd6but,nk8cbj*kx<maXenLxoXbwu6b~0sqTesPfj4nfL}(boi2bv,lj(meD{a4fv@brmBqbXrsPftTepHbfa6cy(cnPtb<cpThi(e{4}@b|z*q
+t@eiTewDyhR,yr,VldHbc8heTff8bsDp@oDc<bvwN0btg<g{XfcT~hRbdLli,bx4klT0bk|6jj4nr,r{2|j(jb@bbzJqsDic4dg0ehTdL,d8PbqvFfzJphHm
+|,lu.lz6mtFtkXbu{@cihFbz}X,bci2jp(pz@bnvJyb@ixPfk<ekLbetRhqZbaw,tx(bpz.b{tLjPstVbusFlcDkmNdeLiz,|q(bcuZbipDbooNco(bstXgy
+4btqFdqTnwTha(gu,xs4blr>ja<o|(bpaJb|p0gv*l{<cehZc},b8fr(mg,bfjHPbxbVwr0f|>0gb4cy0qy0idHbsp.{l0faXua(bpzNhh,i{@jxTevLve,b
+yrFklDb~8b2lt(baeNx8vt,k<{pLbowZof<hlDehTjg@mrLbrp*dxLnkDem(bxTcnDpn(dm4daLqb8besRdvNxq.q~HqdJb{,o|,g~@mtXht,bmf.v~4nmL}
+cVyiDbkxBztDvtHbk|Jbds<sk*be<w{0bz8r~,behNdjXdjJiv4vf@epPp{Jbm{Vnb4uhRhiDbhzHbhz2oh<iaHndTc|Deg*ds6nkDlc,caaN0ewXfm4l}To
+}4uwLbrq:{vPjoDbqu6byi,bpn2gbTi|0nh:qlXjrL0r|<ffNfgLbg~*cxPqvB8fsDmt6zt8o{,bkoZbg~Xil4tjJtoTbgbVfx8ejD,le8jv,fl(ztVrc@gq
+<bx<mHlg6faT~HfsPboi2bhv4de<yd@bdXbh6blD4x4t<eh:dt(cjh>j:deXei4b:dq<ouLbgd(bgcVsb8bkmVbez<zsDbng.bnf0cboBliHc}<ekTjgDcoH
+bbjLbrj6qaLrkHdm@b>bobFgkZllHk4nj.y~@rs,na4bzl*blPllXkHs~@e{4}s*b,mg@f<en(ri(m}Dgq0~xRey4yj,ca{.ru,bc,rz<yiTbyoFxaTvc0cv
+Thu(iqZir,chJchTbl}Fhp(fHbb|8v|.0oz6gi<|b:f(oaHngVht@fyHioPfbXbemTtu.|~JpzL4bj(ba@gqPbcu*e8ck8fwXeh<ek0bfjTbjl6joLmdDcjD
+id@l4et<ctPreNeb0bpTeq4,ehDfy@bsLblTfg2b<fs8b|gFd~Fsm,yxJ~vTi|*df4tkFd~Tq{0ct8gxFcu0b|@th0lj0{~Nzn0byb6bid@o}<cqZceHbc<f
+r<bhw*fDbltHdb4c,nb>neTbzwVbz}PurVv{0efRca{Vi~Xlw0zyJrrLsd<ko,xsVlD8p~Pbbn(xk:ds>boHko@bgiFbvhTbqdJb(tsFim8m{Zm|0bi{(btj
+Vgy<cp8dd<LPcj(b,ix0bbh4bhg.eo(ek8qsXnc8b|l6e4b,bg(s<bedT~s>bLhy8ce<wfLdcHfu@bq@tvBvkLc~88ji<ksVfg(bc0bsv:eyTwgXfcLfgDbp
+c2jThzPbnqPkb<b{wFh~@cp4jf<kcTbdXug0hj@bzhJbpr0g~LkmJod>p|,cv,bls6bod(bjzNjiLu|<boqFmf,cDheNbn{DbzjFknX,h}Fj<wi,{r@bexFi
+p0lo2hk8en@fuL0nyT||Bog8buTcj<fhXhr4cu0bt{*qk4gsXyjLbgn*fu4bwXclPcu4{nHh4jDcwHjDbc4byeBcs(sh<gx(loTc@kiLdjLclTbs<bqa>jeB
+l,6}pLu{4maDbwnJdtHnk4qDbc0cqPbeh0,cboRjuLhi(,x~,TrjVoj@qcTk|R,bid*bln,cmX,nfTcev.c{Lxh8fl<p{Hjf0b4ban.vmDbhiJcl4crHmgPb
+hs4boz>ll(be{Xqv:b{,fkTbvsFf@id@iuXcyDow0lf>bfy8scJbqw6byj0cgLbZiiPhxZkv2bpy6w8ih@fo>kd8}qLno0~{F~tTpaZbk~FfiTeeDlsBch4s
+h8jcDke4vaPbfrJik4c(f}0boTgq,iuLwqFf},vfPcfTbsg6bbeDrg8bdf.km@v8bj{*ccDcr(b|DqkLqdJbql,c{<kb.bs(}f*mk,lv,fDmiXwnRbuN,qy@
+hx,c0idDcf@jp6hg(ck0DcesZdtZbb~DznBemLfqTirDbbhHei4c{<y@b~v6orHi{<ct<babRuq<kzHfg(|iN|y@c<Dkc(bra*ckLcaeLbxmJfiDnm(br.bh
+e(dc48btl:}v8}sRbvm@cicRLez@jo(jeFbc~Tyo@e,rf:8bprNen0g}PlyLdb0|wJ|{4|x4balRbaoH|tR|x(sy6zr<beg6ls(bje:|u0f<bzNwzTtz<ck{
+Nz{Pba~XbrlBmjHufFblLs~Lg(mhJfyXbg8fjHepTba}<bih>bwDbkXb~DlDvu<cmXbq|Rej8j|DgzTepTntLzb>hbH~h8h4jvPmxFfuHbepJbpx0gdVcRij
+8cinJckm<cdlJepD4dc8orZchDgl8kx,e}4ioHdvDgx<byHbofVbcg@dlX,bq4bfdRqmPg,xdX{@ex84@o{Xbzw*ekTbbTesTiuHeo<ce,vtDbaXcr4hd,,b
+nh.,juT8omDbDcn@bc~Fuf8bDy@jgPnr@dw,bns.ufLbb@,0fmHcoX,rnPdt,bh{:wyTsa*ko,mbXhv,buz:lw,el2b0uu0dj@rrP,ce<bi>zTbm8Hx4|k2d
+cDc}@bw,qp4bh0bge*bia<cjo6q,le<HbpqDbwoZbTqm0kj<c}(kz4bjzNbr~<bb(bsyF,ed,jt,v}0u{Rb}<ot8eeTXlnLizDbgh*{m<bg|ZkpTf<lo:lrP
+kcDu}<bvtNu|@c}<fz8kuXbkhBdy4{yLn~Fcr0ba,{k4bqdBdg,nq(eu4,jgHksD}d6b|HpuH~xFjuXqt,{hBjw,ucDbD0o{4jb>hp0ugD|xJpoBoq,jk8bd
+Nj|J0eHvzR}zD~lNbhqPdb4buuZeoVm<kaDcc8k{DblVlg0ucVbugHdcN}w2|eXr~Fbns6df8giDfxHld:becPtl@bmaNccHisTksFf@k{TmbTwwRbdbHbc~
+Nfb8scTcfDsxXuzRqa@rk.wc<l~>tj,gu:wh:he4bn~Niq<~xLynJusPvsLbpd2bmq0bvtFqf,fm@bae4cs@8cjLbvvJbzj0bzg*e~XkcXgk4mfXx}0~nJxl
+X,sb2mz(x(fg0cavVbb0u}<x|(b4j|FbabBbkn8bon6bvfTbqu*d{Lz(fcXbquTbjoRbLx~4no>rTw0bg,glDlxHgt:mnLcsHz(bvb.bpnHbmt*bul@cfa.b
+vh8bkk*be0yzLxvDbgz>r{DjoTnz<cec6qvDcDbod<iLy~Bet4keHcnPbq}NopDhqPbazB>LhrXb|,qsHbbm,bmeVwd,,ln0biw:myHxy(whX~uJchHfwXce
+@lpRq{,hr,fiLrzJnl<,elD,bjDsz6uq@cf{Fcl<j~,ny,wPgaRr~Hsb2xdHww.os0ie8brmFbuiDfL,ghDoLbw|.gd<d},gp,eh8oh@r{DbgiJctHl,gxLo
+fDia@cwL4bopNtHc|@k}Pg,hkDeDvr2qpTlp(h}8bq8gq0fqVcrPvwJq~@j~Dbf*iv@dj,da:rDbtlJv|8sh<khVbof>drFgxD,by@h}0ip4bgd@cax6ldTj
+g8el0twXlj<bcjJilXma0xXm~PblcNncLjn4bhpFnbLbh|DfrHbteZ}@tx<|}<bkr>ba}Dec0fsHdt0cai6n|,xdDt|@g{<db0bwrBcg8hDum0no<etLgkBc
+b4k}<bj|*ew2eyLpuH}}@b}a>ir,bqo<bqo>brh0@breRur(xlLccv6li(dcPceLi(od*bzoHbebRxyDko@0bk}Rbh|Hbp}.ih0bkl@ei@eaFbupFouTqb(u
+d8bbj2,oyTtb2xzPmfPkcH@bljBbhdH4bg}Fbi~<ceuBbktLrmRq<rh<bhy>gl<kr@vg<ezHh},d{2leJHle8}}JviFcjJbov<bog*h@n~0bakLbhzVge>kt
+Dj|@gPgp2siL{cJcd8ciHlz<qv@fx@xvZp}Lif<iyDbya*bhdHbay.bdiXsnPhjH~gRvu0mHuuJvcXcapJx0b|rHin2pgXbzq.coPl~<qt,li4bjtJbit<mp
+8bs,buHbz{Zea*gkPfx<{bLb4bhx2ydLfrTfxXfoLba{Roi,<oj8b(mfDdrHb}n6cn8d~,rf(j|Pzt(bqvBjs:ni0bsiHbvt>cpLZjg0fzHpnTbda:hjLbmw
+Pqv.sxXcbk.myPsn(qk:bcj8bnmNbso0bsmZPbshHjy:boz:,kfXceDipDue*mw,}eH}cNqDumDkwVtt8bngZlz00db0bu<kf<k|DPloVxx4bckVvsLbiaJv
+g@bcoLbrfFefTgiXhgHb}DklHgnTk},uv6ui(gwRcpDfjLfhBeuXh8ki4b{n:@f|6ca(rj0efZxz(e(bi}:caTdn@j|<goTrn0crFdc8bbcVznDyg>yh@bek
+BbdsHi~8i{:sn8bbq6xjFyd<naTbgpFzb<n2bb|Hh|Pbpj>bauTbyqFcvXc|<tPdhPojHbk4XbayLbzu>brj(g}Pgl(e{4gq6bwc6yh(~vVm4l|,jfDej2ca
+0c|TeyN{fLxmJelB*e}0bBbqa<gjVr}6hb(biyZbtw,bttRnw4ch8wuL}r6kl2kwJpbThc0lg0c{(xw8bqqZuh8c,fy,kt8q}>l}2ub2q|<ufVb4deXhzXbk
+i8ndTb|y.ed8kLXfkPbon4bj}*elTrrDgz:bczRbgtXid4br,fjHq}JbjXixLddHcr@bl}FdsPw{8{c,bprBbczLisPee0elLdjJqDmd:oz<sg6em@nyDh,s
+mBokLb}<d8cg~Bcw,qg8bh(wu,yu0blu2obPcbHp|6tm0jtDjh*oj*pe<uv(bfx6ebXnb8od>ohLukPb~n2ecXn|0tsTbbmBhl(bc(tm4koVftLkf4e8foLf
+sBk~8ij<cey:bd{4}u2bmh@noZk|0vaPJcf}>,bkZb}Ttj@sz6bhrDsmDkdJdj4gtDigHid6ip(sqNflLgtRhzVtiPorVm}>~y2Ldo<enHbcNemDbqv0bad6
+d~,b4zmXbxl*ke@qeLbw(bcr4bwxZhcXou2hx0ug<,sj8ytZbbnTyyRy{HhdHbj~JicDyw*cf(bcLf,ij*8pi4bm}0ex>b}d20sv<uhNbvk4bmx2qk<hHitF
+ncDpk4khLbul*cb0caHfy4r}Pcl0xj4bce:doHif8cdDwo2nwTosXeu(tHc{HbbTg{Zj|@bfu6bbxDnpJqp,jlTbgRvVbz(b{y2ci(b|m8bqcVbj{<obZoc0
+gqXbj|:ff.hq@ec6mjXg.hg8bozZlF|l<{wVb~q8b~oBswDi8bit,bwwZbsZfa<boz(bp}>chPggLxfH,h{HDfgBbln2i@gu0bqnPtiR4hv0xxNpr,bg,py0
+bivNnr(4cvPgu8gh@d|D4tm6fq@t}HebLxy:c}Dbga6oc0hkDixDePfwDjt0d4pnBc}2bk~Lcb|Rgh>mj<ku@bpfD,cfzZij(d|XeLnbBp~DbhXqsHfrL,bm
+m*nj(rDd0btmDb~eFdp<v,b{XduTeDj}4|Peh8o0{oXbv{:jx,hDcgDcpPbuXcjDcfHcrLb<DcuXebDkcLikPebDb{w*nyDe{84ek4epPb(bgLemHcpPcpDc
+xHcfDbl,bmeFihTcf4mt8haPxk<ceDb|zRvcXgmPf(8b8lqPfuLcf0eo,k~4b}cNbDd{84rn,gcDb.cp4iaPblqFj|,dpXeo0csPdDgjP-*ilPdn,ba8gw00
+ki,bfeJfn@fn(bJohLdxL,g,e4nnJbtTujHgh,pnZff4cg(brqJia,jhTrHuzDkqDei:ghJspXud6tfXrs:jlXca~*b|m4bog6~r(hrD|,bleVmq4ka.ZpaP
+tkTb4egPdkLbbm*eh*ewPx~(olPjdRhgTcl<fg@dpNbm(bTotZqt8bxBbomVeq<fsTrd.botTbxjNbwv8l|JdHmbT,bri*p~DliJba|({o6dxT}f8bofB}tD
+esTlbHddFfv,w{RzsFca}4bciBucXbvtRbHmt@fgB}|DyaXb~o*j{,g8utTfcPbjtZea,ka4tqTtg.gp@ck(qxHql@qz6rxHc}Lbzn.qqDuiHb~<,jw8biq2
+ll4nuHnl,bqeFvkT~LgmPs4yk,b(befBxn,benRlh,liXih<wf,bw}.tv0}|@q|Bqi,bu<yo.bfeJbyv(bblJbco<bu~Zbin8xjFddNhb@f{8barTsrRpe6p
+f4bo{RbtuHbvuJb~nLbbvBd@beqP}zRobTsf0cdqRc|B~z,~sZkyPjqThjPcaPsyZq~8b|,y@~~Hzy:}@fyXcg@bi}6baa0z{DbmlN~Plt4gv0ga8mf,uwRu
+bXt}Nfd8f(mx@ml,te*it8drDcs,cm>jv(efVdj<hv6cbn>@hXetH}uPyu*y6|h4}n*jy(zxHbdr2bvp,g,bxf:o~He|4{{FykTgn.na,inRbvXyy,rTbqj2
+pPp|Lbhk8bxh>bjpXbgb:hrLci<cXirFddHfrL{fP0gl<bsu*sePcq(bap<bqwJbgxTbgv:j{<cmHnwDi|8bcvNvj0ov4bkr:pc(wt0pDhj@ntTuHbov.bdv
+PwtJk{JbJbobTbn|Jw|Hi|Lcj,rePch{>b<ioXbgz0brj2}d(ys>vsDe,oz4bn8qe2czDh{0|hZca(0j}Rb<cp4kn8hsLg}Pc0ln0bkk6jtTbrPpj@kjXds,
+c0ma(bvaRgj(owHc8ewHqe6jb,ux4jhTbocJgeTbe@cq<lsDdj@iyHxf8bdlBrxH0dc(ca4ek4ifXbg~VbetDbeqVbs8jr<ck,hx0bDulX@b8e*oq*lx.bfe
+6ubL,xx6qnHujZedXqhDbn{@caaNfs0@cv8mu@owHhj4t|,b}r6mm0hbLbyTzy4xgZ<clD@ccHim<m~(bljVw{(by(dy0bkk2<seLdi0ljPqa@bssVhy@cbH
+cq4moH|}8de,r}2dd4ut8bal6btXkc0b(q}TbxDcbrFbcxDik0bz4vhZek.bl}4b~g6DbnbPpz<j@bldBxl8wiRfbVrp8{i6ojDzf<fxTbcs*ny4nuTsgD,b
+~l.ja@eXsm<b,erNnrBsqTe}Fso@bme:bcy4bj{Vbr(d{>scTcmDerHmf8bcy>d~JrvXnhJbp{(bpu6bp|4bp{Jsc<fk(bdgXbnn6,}q8bc|:mf({z6sDd~8
+io4mqHy}6|x8,nq8bjLb4yp0xv.i}<le0fw6hd(bm{Jbm}Xgi.im4icFeq,c{(dm.svBynFt{XnpZmv8c~:zl>bHtzLjkLjgBsm(jg8bxn6vh0faTskP,irP
+jz:hrVcXsnHdDjtDde2cc{BdvF,lh0jjBgv<bblXbjt2obXkmLd~Zp}TpxFpjXdd(fuTnz:n|F}k<frHhnLb|jVbxe4c}Lbz(bxp.bwx,h~DduVbw}:f~@ei
+Dbjb@l~*dc@mpPdsTlr*js<esLbzw2fh,w}T{wLni>nn*i{Lq},chjBcaoLbv}*e{Dbjw0bsuBml,{ePbec.eg*hPeaHe4qpXok(eh@dy4bk,|q*lcLpg<mi
+(,hn<b}mFbj}@i~8bsvZ,f~4clDjhLe{4e{,ovPbu@banJeqDbt4wyXdq@bzLybV@bjXms8x{:mr<li,vl@d<pcBowL,Dcgm>}e0nj:ctXicZj{<dcLd}Lb}
+Trv(nd8hjVhlTxeF|lR,g~@bgtTbek>qn(v~Xt}B{kRssXbauLbau2}o(~yFr|0p|Hbum.fu,e~4~b@e|Zbw8k{L~lBbbw,z<bfjB}d*dxHhl(tyTjeLd~Tv
+8bkl*ej@bp4xy4|a4b{lNci<b{Pc8co<hj,g}Pbfo(blnNlpXec,kfTpvXcz,~w2f|4vDba8ln:i|<cqPbs<ewLna,caa6PbjePle<bdsBwuLsa<bnbFelXc
+xDseLr|LfbHb{f2bo~Pgq4jpTblcVqeTnf>i{X~x8cibFbjx@tc0bqfRfqNfvHbls<y<bhfVbg4c~(erTqpTkv>bdlFuv,glFbgdDgy,~DbjvZet<kqZbpnD
+bszRbhk4rhPed>edLbnuFk}NbkpDjt,caa:cFf0gk4bys8bu|>krDubZbys@lzRgcXbv4wmNeTbfsTuj6tcXfsBml(ceaFgzPbbz(kt:bajPcauFbj4bv}4b
+nxZnh,oqHqc0,uaFjd,k}HsqVci<de0dg(deDbgf*bvg0dq0bpiNin,}lD6e|PcfaVbbyDtr0bis:idPpe4ea8b{@jj@c{Lbyv6<e|Db~kDboi>boc0bssJb
+niHfp0cq4bqiZbqfPrg2ro0dx*bnPb<da0cdiZev@dsPbfrDo|8bbvBxx*beh,hz@dn@j}(q{Bbou:by0bzk<bqmZk}<bhx4byq*bmz<bhTjsDhh@bo~Bbpb
+HbrvVmp:b|z(btuZplHbv2cu4mc4ex(cpPmkVX|v<bqc>baw@il@fpPbbc6bdb@cem.brc8bfw*bm}Lb{lFcay0bygRspPbbm(bgLbtc6bgkPpzLzyNxg<t6
+bbeBbbsTc(jHbldVq{@w~0bjd:qp6sv0l{>efDbpTntFboo<bgb>fvXk~(ts,ez:dq<begVbec0bjlBbpf@ciTbscVmbDdjLnl,bi8kkBtmXtx@bnh:bbl@l
+|(pd.4ek4bmx2dhTez(i{4vo0b~@nbHbkyFpo0zl,b|fNb{bXb{aNb~(cb@bbdHhw@rjHbmc*xc,fc(m(k}VswPe}HsTgPcfp2nlXbcm@e{XbqzZeiHbna(b
+tu2tgHj}Tbaf.buf8bbhFbbq@olRcoPrr4kXxoNosRtiBm{0maHyt.dgTk{0kq4txLbk{6kv0e}Pf|8x}PbmlJquHl0ej@cx@}dNpv8T|@iz<me,4qr0bv~J
+cvXbi(lb4gf4nx@k~8bfzZnoTyoTba|2erTbDgz@rDgd,ca<dw,maH|vBgm(dtLzjPbbjJmpTcDf{.zy@yuRceRge0bobBbaiPbi2ot4qaXb{g6bt{(<ix*p
+m,zfJsk*tq*ks,bdTc<oa0tx0wt@sb2ex<bqsRcjHb}Tpk8b{Hbn2xb,kw4g{DgzRfn@b2ruVbpe*d>ct@xmPi|Zbaz0by<bw*yk6hmZck8vv@lh4bvvBbvf
+Lbfw:jf2dhTblt<bdvBbau0bqzJcd@b|XfyHHci(cn(i}(cu0op4,lnRl|,bo}Fbg~Pcm8bl0gl<kd0bm}*uuXpp@c,faFmiDfn<wo*g{0ojNms0bDe~DvtR
+f8yqJ{lXsb:emXma0rd(biwBrmLg~Flt<da8lrBix<p|BlmRpcHiyH|w(bwz:bxfPgt4~uBb8tdFkzDik*crHixPmb0ge2ye(|c2c~Ppg8hDxn.n}TsdF,bg
+aPwo.k~DnfXcp,bf,wkFcLsmLhb:bd@ncXcagFdsJec0voHzp2en@vpDip<bem>bnp@bnp:cbqXb{yZw|0qm0{~FjgXoqHdhLml>gs<gbTbjr*btu<brb*cv
+XgaTbpdXbn}*bfmLxpFteXbki6dePk~@c<ogXsu*gPdd4gv,ob8d(boj*inTbfDdk4do@bd~8naTbmb*etPbjkLcaq>vo0dN~{0binFef8gn(co4rl4sbLLb
+jd*yv6bruD0bvbZyz@bbdTbzt2mb8bnPqn(gg*{|PL@fd@TbrzVec8l|8mqXvpVbic@da<burZvl(ttHva<bilRbd{Pdg2byc.dxZrJcbBcbPboHbsaHbg~:
+kv4ul.j~Tk|8ruP,h}@lLcc4h}DbcpFi6wu(wu:wrXbnhBk{0bvcDckv6tjHpdFvhXut>ih4mpHse6oaDenHjwHff<cw(bz,xu2psH4gl,XbmlZbceLdlTpH
+gn<glXl|8bka:oxXolFwg<|~>bq,ti@doLsbZobTma0qb8bluFbotDi<b<{oV}aXvt:bbj>qbJij<zmPzh:ia:bPblvTpfLbur24sxDqsTksDbbl*ci@fy4k
+kTjuPeiDbsvV{o0ekXvwPbup*kj0bqr(bywNfxXlmL|s8bbvZva<bmhNbjqXbrXgj(fvXk4f:bq|Fp|,t~ZbaZqn4mv:,fyHd}HioTdXo}PvaDbqqNccX}h@
+bkiFka0cjDeaPeq0jv<bc4tfPwpRfcXb}8jv,xpBzb@dc,be@cu(lhXl|:j}Zc~Tgi>q{4bqyZc0cfP}iLijHbuq2beTdf@fu@4mt(dd0y~HblzVbt80dy(e
+ePcXem0ssLl~@uHbryJe}8c~Dcx(bsPjcPfzHq(qt<cbLfv4cbt.bnLm}Ddn@b.ehPo@il,ccPm(dz4<t@cr(cdThqH,bcThx,jhLcgwVktLb~0ge(guTgoT
+pi4hc,jtDbyq*cv8e{Diu8kgHbi4dqTmrPbb8dwTcl,bx}2ti(gXfrLj~(hj0t8baDgxDbptFcy,cl0lfPh~(dw<c}H2hc0ct@bbHeeTbkj:{@inPbg|Pc|,
+cewBnc(ho4nyXbu0kb0bmwRdx8ga,co<bfhTbak*ir,ta4pw<barRqy(meDbXb(keRnn<ieVhkVbus>bu2niDbil4bf}VmgZmpHii2ir,edHbPqj6dwRek@m
+gXiuPeg6ti:peTp{Hlc.}eHrbNsrPrdD4btc.l}(}f@mnNknH~vBzHbaz0wf*ed0qx0gy2bsz*na(}kTkx6~,rnNbsrLe4lxZlrXeLs}BbsdB}z(xh@bq|Fq
+o8d(hi4sa:wq4pgXdg4bdq6izTei*bjn,ehFjeZbmwBeb(bqz8bw|2m{PhqDlaLc0ee(iu,bng*ck,oiHr~,bei2juHfa,,b{T}cHfx@buiVbnc@dbPnb*oc
+4mc<bqoNbhp8tv:tw@de0c{*gyJbmyNbqf,b0odTkvBdd>b(kjNbmyVftHbx~8ww6rm,drVh(fs,bfcRetPl4bahTbdpFep4tmLvxHto6f|TnoPbec:lrP}y
+:b}(8be:ep<yr@wr<b~l.m~LogPuxHb|kRbekTbd~>jj8wyDziJbbh8bjeVb|t8btf:dxLej(c{(oj8x{4bwwNbxf<gmH{}Vvu@znNehNneJivXgoDgy0beo
+VcgVbtvHbatRn{6vm(b~LxqDp|Re{PxpJcpHufHjk0wn.m|(djZel(,lf,bd{.jhXbg~0bnbFlp@hbT}eTbknNmbL~jRbb}@hf,bvbZd}PveL{iHxjZcv,yk
+(blpJdnDc2it,jb@v|Hk|<ccs6bef<of(cw@{NjoRmo(e|Jcb0gj4|yZsfDps0c|Nmh:boaBbqxHb*mo2bakJuh(m}Jz~Llj.d{X}hL{xZbjw:eh8d,fz(~|
+8big>cr(pc,ug(dh(jhBlq8l|Tbhp>tt,bifZbue,ff:fl8tj.baw*bckXbawXb}sRbfbTygX{g*c(<{d<bg{2bgkTbjr*v:fg>b~@seDixTpr<bsxVbgk(c
+t,cm*jbPh~.bqt2geDbtw(bhgB0wpHjn4vx6bdy0btiVbdh(lwDda4ccNy@bh(bjHpzBbdrZbolDbwrZw~8whFhp8gxJjqXjm8vwVic4qj,v~V,kkDblfDbx
+wVbrv@bepJly0u}Hnr8cfx.djRp}@e~8h4qmTbgxJbjx@s~Jet0tj<~qZynL}qJbnoLbjjZbbuL,cyTfbHdgRmt,ro>fo@bqmZbvaTb|lBze<fqD,l~HkcTb
+si.hu@iqHfXmzH,ba<wqHb{w2ulLo|0u~0bqzB|6ih0bk<db(io@pq<kh(bw0d~(bjx.bz@hmLrTdnDx@jzLd4teRjh8ca@psFes<qtDo}8dlFdu,mcRif.}
+hHchoRbvr,bezBefHhh2ga8bfzTboo6vs<jPbj8f|<cp4hd(br8ebHo|NvLix(nb<zy>|p,xq*yu8doHcct*bdm0vaL}rJbb~BqlPw}X|w@bur6dlXwXsw4v
+iP{|*tfTdy(bjy.j}2yd,ucTbv@bb8bfq2bkuPcf0fuPh}:,nuFm}Dbpk6cLbtgHcbq>glPb~PeeDbv<lr8drPiz8rs(bhbNcv,i}Xo|,j{<hr0pbFqd(b~X
+bw8cjcJckiHjt*berJir6jyDi{8bgy.tTqpXdzBid<wlPkhTbksVni8rpDkjJvdRy,bst,hzRug2HbjPesP{oZbra<fDcam>q,iq(ffTp8ph0wb0bkg>fp(l
+l<caXbzJfuDye0bvdVen<<ftPnfHdyXiiXqaXbthZibXuw@fjL~o.um@xxXbog*pb4jiTyjJbkq0p|>ukPgsT}LbdcRiw:ij.xj<w~Vp<cpTeo.cx@y4fa8|
+nHbiz6geDbid0x|RugRbis4bnw:}bTdb8nhDfhTkmXpe.hy8b|~:sgTrqBcs2bvi4{fJbbkDbfr6j~(oa@gxHvo.ey@bpDvx0sl>ib(bqLbw4cyPbbzJ{fDj
+wPbftVeo<yy<{Plw@bt0blTbj{:enNb(bnk0cpPt~BlnRmtVmu(jr6jrTjmRi~,hx4hgRgkDl|0xcVfp4ji.tz0fv8mf0b|c:sc4hy6dk<f}8tz0budR@k}P
+gl<zd8prNbfe,bcpJwrLwp>xaJvqPblm0beaZbb{.dnDm{0pw4be|.cTHcx8bhcDbdfBn{8er(trTim(cy<irXb{u.naPdhTebTeo@bkHbaTbb<boXbnRdwP
+4b|(do<cv4bgm>{m0ndPca,ba4bbTdp@urZt|Xgj(z~6dwDtoRbgbLfx8z{Jxe8g|LirNbwm2iv4guPuw<vw<{sNbfrJnh,lsX|p:qhDegLk8ej,ee*pnH|t
+H|q:mbPbmxZhfHlb,fiXb}>yj.evLkq<glXtoHbpwF{kP{k,fi4bwhF,ecTiiHehTbFg}Tjl.s@cc@jqLmc@iaNcb8ei0wsJdj4ej*Xsi(uDouDb4g{0bbh2
+lf8ujNsDg(ioTei:}}8hyHhyDbj~Zvi4kyP4u|Z~i,~f6bgnJbew<uvNbhqPhe0fk:iwPfvVfRfzLdf,bm~6sjRorHqs<}z2bbu4zsRzzHil.n*dn8e}Xdd@
+j~,bp}RboeTfrPqn:sb0e~T}c*rv@bcBdg@ekXcbaBet(gyPypHyp*db2cb8brn8zmFedDia0toLbbaZdr,qh4c}Voe<dzPlyBbpfFbpePrm>r|LR|qZxc:c
+gTyg4maTctHbo|*bwl(bfoFukLzwDzp2o{(dkFceTlxXb|~JbczX}{NbcuLnd(ssZos,e2ck.brkRfb@tm4n},ks0ofVbew>ghDenPelFn4ml@x|@xxJx~0s
+~Bm}Dkm,c<|gVq}Hbbt*,we@PweNurXbpZi|VccFdcJnv.u(y~8wnVgbTfj<l@k~Xda@l~,th:m}8yf(ucNgl,fi08jp2r{Lbph2bquTmw2l~Tjy:cDkm<kc
+(or6fd0uwJdx,gj2bet6dhHfp8diN0qp,exXox@kmBd{@rs(rm.bhkNcTipTvu,gaLvp0mp*cz8bq<bsuZbdm({|6b}<}yPli@cs(eaLn~LcgaVdtRekHjb0
+~mTe|0tsXbdn6dv<bcu2{z4td(bpvFd}Xxs0hiHwo>mb2bp~(re.bc|LsuVpmBbge0dsVbwgBbzj@bzt>lmXbjs8b|u:enPboxXbjh:vbLhf4vbZvhHc{0fw
+Tpx6pg0t4cn8icH{d:scTbsz:tmD|pDpz:ryTej*blm.gz.h,d|2dh4cgoXcdeZbggL}p:n|HkyDs4cs@fn4ygJgHzx4,f4in0lg0tm:bglFjyRpf(bnXhrD
+zs4kaPbrg>nrFlqXnxPzjJbjc4,xjNjx4elD|wVkcLlbDjdD}jPccq2bb{8kn<kz(dxXdqD}qZjc0qfXbm~*f4rs8ja8oh,|i6nk6bigTvLjmTd{@i,b~{Fc
+anLcfe:mp4eg8wk,bhT|dFqc:qp<cTbqrPb}u2bxa,}@{x.lyHoyTeyL|oN~v>oc8yeXPbdlVsx<bbt<bon2bduPbk}Nl}Png8mmR{j0fe,fqPNbvxJqlXnu
+2kxZbvi@bmy.ba}T|n*blyTcv6sr<ckb>bzePbyr2beqPbajNbktPkbVm},bb}VpnFbxa,bfx>he2cy(g~Vbti0blgZnsLfj(bap:bjjHziBsdD|q<bs|:ec
+Xjf(hf:q~Jbbs4r|8xd>pd@}aVblh<b>b|mZut(bca(qwVbaz.d{FcicLyhNcrTbtLbm(rw>p|Hbm|2keDc}.yLjkPbek@g{NwmNzfLeb0byz.cam0bdy2kc
+*hj6,icLbs{TbmkNbadTbvhVq|(eq0kjXehTn{Dnr4q{Zbsh>ycDf~,fpNj4bj{Xb{sNmmVb8bmq8ilDbefNhmFinHpuTfj@iqR<bakFosLnxBma4ir<gh6z
+cTv,s{VkwPhsDfoHbaq2spLdj(biTtc,<qyNjmDepPbw}*cac4bzpRdxPc}<dcDnpHryDom4}~2gmPpyXcv,e}>0bxq*,e|Tqs00uh.p,bdrXw~0wv2bbg,v
+|Z4t|>bchLnRfl:bdaNea4~a,hqTigFiy0bp|RbhqHbbxZjjNbm|HbanVex8bhuHbfj*hq,ew(bjx>~jDr|@dd,bufZij,dnTob4,nr@nl6ijXw{TbeiZmdH
+xoTbch.vjLic<bzqBbg<bqjLbm}:ga<pv,~hPbdtRr~,<nn4flHpxJie4ht0ea(ceuJcy(q}(udFt}(gkHw}JbtlLbq{B|hH,{i0ceXb}c2bnoPbei6f|Tjb
+Pvc>g|Xbjc4iz4epHbf~>rt0ibFbg|*bjm4lcTdq,dy<bf(byt2vx@ys0biq2vhTpn>b~Bb~NbrnDbrmB{cLuo<z0bznJitHr8bjwPzrJzzZbfb(f|2rh0bt
+4mn*lePblpNbdl8~yZkwT,ba}(feXe~FbpwBbex,{k:~@ztTb4ftTba,dd,ga<bqaVcj0bkl<~d*vg6zs(kp6ybHpc,jvFde6btZvq(bsr:bsf,ofRsw2d<|
+|Np<|uDsyDes8frBd{LyxRqx@ub4pv.,bbu:brl8ch~:ch~@ch~2er8bqpH~hN{~(ciLygV}o.tn@sx2im,q{4eoLbajPbk}6lq@oj8noDjgZjd<btPgb,bz
+FbwDcw0cjqJb|4ble@b}Xzg(b~kFjtRlr@bj@sg4nu8noBli<bh|>b{4cc0wa@md(pfPb|l.ep@cay0heFhqXcdvRdb,m}LerBhsNlnProZcm@jp8lk@bek0
+botJqt4bq0bbuJcfcXca|Vj}DnzHcx<lq*mt8tf(k{(bkx>|dHxwRbfy4bj~Riq8d{BlbXbf{Vbrj0biwNmjPet@dkXbs4wmTbwnVoh@cj<teLzbHboa6,ww
+Tr|NlwPtdDji<bj~*opDk.lzHkv@Pel0cfc2q{8en@qjBmgLel@baxPbwh*hs<b|XcqPn|,bbo4b|o6hv@dh4gtXcw@lp4l}Pz~JoaLghLfz<cc<ne4bvhVh
+vTguHdXpbPbk4ceDbc|VLtdPi{@cy<lqDbuXs|NywPbm@bne:lt80ekNgDet4lz6btbXcer.nn<{Hbub<bvw2bnf4v|Zbao8}bV~x4ceg6ix0itZpq@ewLba
+mDqp4chiBbmnDql,b|nVbtg<f}@btm6rh@pvXf}<fqDegPdm8b|z*{h<qjPTbdq>n0bdtDl{Lbfx.puLzzRkoHbijHbigVybThl@c,nkHnj2bwv:smLorDbe
+d.uvHi0bB}a,wqRz|2vq(myHbdvPbe6bg<ckfRinL~tXxi2cfDxqTmv@bbzJct<ob0bhbRscLnx8zhRcNycDiyHhw0bqv*bah@nv.jbLydPgfTcrNgf(b~dB
+ek<bkv<fk4bgd2dm,ev@ub,zg<sg:qaBmuVy0iyTri<zkZdDbcn8by:bij:bxzD,od**bbq:po:,gbDk|(oyTbbn*befDme8j~Nlw8qwFnmXbp8of,bvmRrr
+8fn<rl>ru*cdn4jmBbmx2e8{dPbivNwDbib@ky8buoNybHvlFgcJgiLkeHerPc8vr8ry4bnpR|~PnoHbgvZp}Dus8ee8dtJkkTb|qV0ml0mv4bev6|zL~@bb
+pJ4boi(Tb<bhz:fiBuy@bekPbgjZso@rcHll:~Dbj~*sq<wnBbxiL~y6zqZbbt8{}DbVek2ow4bsx*bhLbe>me6b|Lbgp,z{>ccXjnHhaLkgTzzBbcw4lxNu
+pNbnp0bkL}fNbffFu{Log,vi4bfd*rhPchPtcZdo8deFbljTbldVtiHiTk{0b<bq4hr@bn8cheZoh0ba{8loBtc4eiVbq}NbanXetDThwZlz6lzXdpPek@yu
+6qvTxxVg|Dbrv8b~i.qv(r|8zb@b}o6l{<ly:cPb0m.p4msXnsJkPmdDkz0ueXtoJfo<k|HcbHbip2mgLdyJbpTdPbdy,lz6eg(ctPkhDgzNbgkZ,btw8up2
+h|,bl,|RtrJthNddFdmDbsbLblcVbk{,ltLb~h6ct*ehTie>bnt,dtTpzXb{r*ijLgjPex<{nDbofB|p(rwDbbmBc(bboHbbiZb,d|,pr,fiLguD,{qZouLe
+@u~Xsw.sxPv.bjeJws0jcDhl<i8bj8ry.brc.cgu,bfaJbfrZb{pTbgr:bcaLble.,je,kr6cq(fn<lq4ts<pw0gkPcc~6mq8qrHjjTbfcRp}4s|FteT~wPb
+x<brtFlzTx|(ckHkb>|~LczXq~6q~LcoRcc~VbbaDbfqBbxnXbws.il8bz~Pcc{Jiq,rH|eDucXgo@b{t:qu4bpmHck|*4s<mt,b|t@bd|JbcvNj~Hw,bz|T
+ckoVpDdx,mkLqt2w8ctPbk4qvHbaq8miHcbzRii<eg04ci(cxH,bjXf(naTcdDre(bcd2hg0fv4b@ka8lhHvHcf(v~Vqo,dn@bmPbsjVckTbv(qLdoDbeyH~
+DemTbys*cm<h|Du~XdyPmrDsTd}<cuHb@fv(tsJhn<gvPbua.bsd4ck0f6fk0b}a6dz,rt(yr(0l~0pcFdjLek0rsFsw@hiBbug6bhp4ben>it(kj0gvLjt4
+|uP|g*|y0bqjZep8o}<bkoNda,c,bcpXbagJzp4i}(r<soJc|(fDfmPpq<neDzrBcm<gr.vb,|qVmPx~,tkXoLc2,gz*b}n:i,tNedPbHb<hqLi|6br,bkqT
+bcu*ktHJsm,dw>cJd{(sn4beHus6bc{*wdLxa,u{Z8wzDb~V8bah>u~LboaNbrx4gLd,ec.|b:bqxHcajJbrsHpc.bcoVg~(pd8f,fXzb(ct@bkfVbyDcl00
+ja(lh>cmT}u4wwBbixLcf<pu2dlLbgqJcqPjm8bkzHbpi6ut(rtRlsPthLsvFd-*sx0qhRvw.p0bksDbkpZgvBdpDlmPg}Bx~<qx.iePrs>s~(ge,d}@he0{
+g2jnXyy0cdLy0cdiZblp<xvRkcTnzXhc>y~0bwe*bge0bn{2s4bgt8qqDbwaJefPbbePjs0pk6gg<ni2tv<bndVoz,cm*gc2dhRb|mTt|Jbdz*gvZ{mP}m.d
+b(mj(it8ozDhuVza.bcq(bcpNzh<su(ve.}{Xkl4bjkJtuJcuDbm|TbygFPsd,l{>Pbgb<ndHbgyRjhTx@nfPv(erDbmoFzy,wk,bifJu}@fk4k~DbvqJo~@
+mbJhc8qhLbv>c<eh2sc8cvHbz>8ymLbm~Nbg}Pu,u6v4bmk:~@jb4fr(fl6vs<mX{gFldFtaDbadRnt8bex8cy0bgqRbkp(b{u>ed,bxbTgy@cdx:gm0,tq(
+od<px@brjBinDes0ba<t~8wmLbam.qiPbqLrf>ew,hyTkp8knRdm(bePgi,ehPy,cfDbjfJbje<,carBoa,bjzPblp2nn0vjVfj,qiRby}Lbyw>ec8ehPbat
+,{Xln8bmx2me,dvXgl(gj@b{Pbaj>cp4u{Lby(bcHqnNhi(n~Xfn,bnuNuaH~n4fe.dwDbt(tdNod0fLrm>bfnLcbTbqs6{}TuxTbgRlDchk.bcrLd},~uLb
+wo:bng@bqm*yv,bam6bamDyt2blsXDbmwVq|0y~(bkr*blkTldLdcDbp~Jbm}L}jRyyFrzPekF|k8b{DjuFbmoRtaTxp@riZin@iaNrf0g~FhdT}cZb<gs<l
+dPit4grH,vo.bb{(zn2{bRpb(bouTcg~>yc(tcBbpyPbtrVgn,h{,ll8d<cy2e}Tro4chTca8blXnrTb}~*jjHdm(bd|4c2i,gp,cbe6@lqH,d|,{dDbJvw8
+ccqRbudHbqqB}}4}dRdx(lcDbl|TblqBfyDe},jd2c~8fx4bg@n}Du|:bhc(xfZxiLbez*cjHdsLzy0pmR{uXbm.|j>y}2zrTle8smVcLbdh.zl4twBbgpTx
+k>rbZbbhPbbh*l@bug<blnJtt(lf0be{Vou,yn8gxHp|2rmJcv(xs*yzXnrFfxLxq0bjrBdn4qyDd0maZbwkLcalJ,tr4dxLpxHwsFejLelDcs4{t@wpB,lp
+4br<lg(bjg.gwDpzLpi4bgZPbbvNi|HpbPi|Dbcq2bnh<br{.qyJcgjTbbg6|t*~Pbnn8bp}Nvp8cx,v{0ptHb}nNi{XbtgHbteNv{PgqPvb<bmdJhcRlu4p
+j,bXnx.oa8c|,bjkVbjm(j~Pbj|F,emBeq8ep4yt6btTclTj|8gu(qt(slHblr2cpL}fHbceJ<{~Djl4biyNbut@bmlVs|0fwXcsPdtDil<bus.tn(b<ieJi
+l@zpD~~>euXbbp@ug*u{Til(ugNuaBly4js4r~4b8cez.cn@bhn@jj,d,braJbq}H0bniBt|Xh~Nbh}HberFls(lJrhNewHnfTkvDpt>hy,u~DbaaVbay,ku
+ZbbuJooXt}BdHbgm8bpoJbsp4iqZilH|b2mfBng,0kq4qXHcm2plXphZbfn@,jqJc.bntVbntTbjjJew@ruXbjn.b}wHst:ssPbj}.lw@mhPmfJba~0cb{>b
+}b0h2bvu2bzjPbziZbzd4blpZmqXbciXhP~nNfk8uv8dlTbjaBwbBh{LlrHelRsk<iaDvcFbbz0kiD,buw:bpgLb}dZbvlHeXgpHbtkZnl,tHuiZbzcPbmsJ
+x}8bfp*ne(ya4dm8n}<br{6bpaPbm}Rv{HqfTpgJbhq*bcy<pt2ltJie8ixHctHcsHmeDcm,gp>jd<gaT}(dt8df<bap:bdbLbz0bjT}yRrdZbkoPhm@|hVb
+cs.bdkXbji.bisLfe,bpXXbp*br8u~6bgz4b~x6d~TbzyLbgl:mb0fw(bpcF<gw,mi<kd<nz<bfpZns@xgHbqoJckl4ckkJih4ge(gl<gkRwoLidXnfLid@h
+sRrmV{x<bxt>hb,4yc4imZir@xsBpf4bes:,bsu,bvfVb0bvh8bvfFleXHbkLd|<xoLbah<cbs>mcTjg@kg(c{0mkHhm8bf8bzbF|nDds8cTjv,bmTef(bdu
+Vim@zjPrbNca8dhLgjHmn48lXbe0rtVfqDmh8xmNosLryJbfsJbpDyxLc{4qx(pq>epXwTb{@pxDkyXb|~Jbs2bv<ks4k~(maLjpPbfc2bgr0e0bgm2qpZux
+,bfmPty.feJbaiHqlJbgnFbsg8b{iFmf@iv<x|TnnHbcl6lzTlu(dp*mfPjyBbrdZbplXut8cbp.dyLhXroHbkdLbrr:jgTrz,ca(be0nb4fxVfxHd{Tbmn2
+r~PbnlFb{nDbd,bitBqr2xu0t~Nea(rgHom(fjPfl2jd(bdzFegLbfn8ln0bzgNez(f@nk2blcTbbm.mt2zj<co@}iDbe|VyjLh|2fLjg*bhm,dTbiTb{lFc
+wJmi@k}0ii8gj,qt(bkrZx|(,fqNgf<,wr2eeNya<ic2liXk|4|kJc~Pn~HkdDe@by{Bpc@pc6dm<kwDkfRbxdLbktVbe}0m{ZbloZbykLbp}6wg4ed4fePf
+o8jkLxv.ee4bj>zy<bevRbeuTc4bdkJej6u}Tbj8~dF{y<vy2jgTkb(~~6la8dcXut@f<qvN{uLbnnZ{m(cc4bvHbcoZb4cjPfxHLjaTm|>iq8bTDgtHcq0o
+yPjiFls8k|XssNhx(,bk4oq4}4bzw:ci<ri4bab<bbt2ps:ia4}~XbrhFifTdpNfr>byhTbaw.bnb(baoVbc}XcksRkrDif*csLef@eHbgg0x{2juHja0fj0
+ih48|oJk{,d}Dlm,bqt:esHbw0ka(es4b0m{Hqg,bpnVbf}DevTn@ca,d,r<dcDcfDwxVu0dpTrnPbl(kh0oeJ}c.yrPca4br<dl<grHbf(cr8j~>eH|sNbb
+hTbLdlHbn<bpTcs6ul2bqy2eh4qq,kl,wi.,{lTbr0bciFbe}8ddPt8e{Tlf:pi*qp<txDbwsFbez@nhZyp<}|Vmj*beb@s8|}Jp|JbxHl~@piHphLta:icD
+,izTdXqeFcyNofVbsXle0kl.je6vx4utRbvsTbjgFxdXd4seDh}8wd*b,xpVov<begBeg@b|qHbfVbtl>xv,olHlk0bzk6<bzl,b|i.ca6od0iqHik*io8d@
+||@buuFbxr8kz6bkjNdHhqLzlPgj4i{L{qBiiP~hRd}Ddd(zu4pvR~f@by@bfm>jeXgi,}Hee(cyBqk8bk@enRbe,ti<wbZweTbe.camJim>neXl{PfkRbDc
+mBfl:ltRbqv<sqV,ehT|zBqt8hg8cdVtl(leRtcDbni.blLbba,bkx>esXjw8p}2y~LbacPbyj6byiDb|<bzz6bjqTmk0bhi2bhhHnbHd(rk*rs,nPcgbVbz
+j0q{.pfDcwTbzhBb}bTblb*bn8|i0{kFfvHelXpmXf{.gcLtjBfn<,}xBb,qsLbexHbuz2bi}H}{>jpNxl0jo0nv(bs(xHrhNb8qs>bfu(h|Lmv2e~0eiPbj
+mR,xzLllHsv2ciHlhPo{(jqZjo@ckDd}Reu0b4p}**bpq*jeLev<fqPbiy4ceyFbhz@s:8va,Pbzn>o~@fs4dy6k|JpnHikFlsJmgPqoFq{,bTqzRq|Tbfq@
+sa6saHbej>rbRrh0bdnXh(flTbbkV|aDcmLzhVvx<gc8|yJv}Fsb(ys@eqXzh*es(n{@chXlsXbuaNbif(b2<bqf*c~R{kXmi(lo@Vjj:jl<gv>ha4lw<lv>
+k{4bBb|s>bjXfc,~zDbfvVbit,mpPouBc(bgl>b,h}(zvLpx,beeBggLcqDdi<zTf}Xr6le(gnTcVfbJvnNvn,npDbaoBjj<iLbm|VbuwLbuvBbi4gzLbTht
+(sbBbhg(qe4d8ffTf6ii6lhBu|(capV~dLbmDff,dzDlhHk|XpwRnc0bkb6rg@tqF}h<xs.jpLfr<bj0t{0bpxJmfFex,bgl,bld2gp(fDek(,de(bqvXcas
+*bmsHbihVih0xfTbfj.n|(gxT}aLdsF,rx8b|xBbduXbfiNbma@bmx>qvHbh@qaBrgX{g(hp*~r>geFgjPgcJzz,kuVs|<reTbziNry<qr@s<ey4ocPbdlBb
+e|<b4kpNma4b@bfzV<ck6qnLvc(djFflPtbFg8c.Xci*ck0w}Bblt8bts:c|6iPeaTkyDbdtPpgNkPsi0hj4bBbjDchfVeq0mi(}|<fm8bfkFblk0jt8b|y>
+jo*bj}HyfDb|r>emL@dl(gqPiy,m~4bHvpVyf8behNwtXcnPdo(d(lo>joXcg8bmPgmTf{40svFxlTgh>by4kbXy@v>w<f@x,dHgtRbpu:nnNqfLcf.gXcgP
+dHqlB|w@lb*ww(fy0fr6j<sq4tw*un*nh<bccJ~w,fb@ea0b8gg6hw4r}Hr{2bnFmrJbm~HcfwF}oTvaPbw{Fbw|8l4lcHyjNieLqiDeiTsjVbon2d6ob@kd
+PxuN}|,ix<d,baiJrhXti,b.epL,bkoJqy@doDz{HfXgo0}uFqk,h~TLb|{*dz4rx<tn0up,bbqBt{(mlD,bokJxy:zg<fuPcrTglH{fPbpuNddLxqJfPcg<
+8ko<ifXx}Pe|>fm8crHfk<c>euRbal6mj6mi,cPrrXumXbugNek*0bq>dhPla(ceLiw,gxVnxPbbpNcuDbej4bl8{gZb~TldXl{8hv<htJbLhw4bil>km,ul
+Pib<bax2xe<bhyRid8vkHofFnz4jqFbcsT:dl:xeBo{LrdFbdhXb{zJef4fl<dkXdq<rf8t|TnyFn~PbrlZop<yaP~<fqFw~ReDvjLtj6,ot:gj(paLejVx|
+XccRemHbjXjq<pf.s<~{6o,btgHwfZojPgy>twDzoBbmmVyeTrg0md4b.bvyF0,b~|0bg@cbd:bp(vb,zeZitPbydLbe8blaBx}(bc~Rjd0itVbdcLbdcNbd
+mTbi~Rbjo48bel*fj(ezBhHvn@bs0bamXb,blbNteVik,hgV~jXvo2joHb{@co4piPfg@buyR}a0rr*xVosPmeTqlJvwNdHd@zbHtxDwv(cgz:bns0bng*kw
+(o{<d{TpwTb|*elPtl@u}2nbDxgJqoTz}*n~0sdFdxFn{Be~,jo(jk*bb8idHruXbeH{fPkk.poFln(r}D8d<bzaRkgLxqV~~0mzHn~Lyf:sp@ck,bsdBjzP
+ba}Lh{@c{LydRfoHcjTnt,ez4ju8omZ,ioLbpuJn~(nnNrr<uwTbxRcy@bf|.{fToy6bjHu<xe*8benDjHwbPlpBlpHnuVlvNbkwBb,bcPem(i{Xk8}f88{k
+:crHbeqPcrHi,mw.wm2betPm(broRklFbaDbi|0bdnFcb<chTdp4cnHenLii<ib>nh(ffHsv0bctNerPwkLujFbdvJoh0sqXbccNbisLrXcfXbcP4bifZPjz
+8le@bpFeePovXcm0mu>gkXbcPbt8bsLLqgRj~Xzq,tg2gjPbuxFziTgrZbkpLbjHfeJbgjFbgn@fkDbha*lcVljHnw<ePni.e~4jo8eXbf.icRja*bgdHw{Z
+uu(|e.kpP|y.ju.qmLomZlxLdqNgqFbfhHbgcJdfTDhxXgr0yb8bam*lDgzXhaHrnXteZpu<woHbpdJct4d(gk(cqT8je,b{@8dzHe0maBfjFjm4d~(ghLkk
+,r~Nsn4ff(f4cfk>rBovTey2ba8dy4D},ld8fm8p}6lp@dLe8yr4bv4,batRs}2bnkTtiBemNf}Xn}RbgvThh*zb4cgk*cgk0ck|BexH{|@bjgDbdoRbceNu
+v4yqNnx(kuFceb0b}k>jxHvdTu0hk4{gJex0bbm0fk@cblJbpLsu,ob<fl,gtPk},bxrRcPhjTe{(jg@im4wLej<r}0~o>rv,byPbxRcc(c4on<bm(fc6iqX
+baDbahBpfZbqc<ckp.gw4eh@oi4ywZi,bl@g|PblHkrDer,Xk|<|v<x<bnq>c2ixXuz.qs8f4raPu|DzvNen,plLub2my,bpbRbhiPkhLfb,<fv@xT}cZbe|
+JbpnHtiVng6bn}Tb}u:reH,bd8hiTzw@ld0be~>x({~,bvs*vzPbihXuiJov(maV}b6bpt,ba4ri:xzVyl,nu0x>qb.tf>eh>eu,uw.bxq4besZhkDbal,b{
+hN{d0hqJbep0bbg2lnJcn@jh4HfxXdz8jr>eh0eb:jnPedDomLecHho.lhTbhqZlg,mzVjg6cg,j}.rb(tbDbhr.ca{TduRcpDbd8}gNbdc*bsdDbwg.bwfL
+osFbdj*lsTbrtHbtsZciLi}Pot0bNcw8w~@cb:f(by@lTbu{VzDhv*bhpTbjz.{b4isJkg0bavDqu.bbx2d}Jbva4b}tRhuLem<g4i{<d|H{mLbjdZ}l@dTn
+b(eg(y|.fw@ejTivHcaDet(qV0bm,cbdR8cz6er8}~<qi:}z@}w.e}Lya@iiBbdoZbibDkk.beg:oi4js2uvHny0nw2fn(bfwHcf~VgHbdLbilPDywLytNb,
+,bsTsn(f,cc<ci0cduZmbXciDd}8blu0bwpVqq8u}2tmXbh2eXu<|t(}}N*py.mgDsb@omTnf(dyNdx8cebZgc4rg4ve:bnh4vf@u|NmoRy}Luk*q4k>nv>y
+b<TblgVfwJbajLwwZbnj<{fBrr0rk:j(flLiwT~pVlc,ctTphPge4kwLitPcdzVbijXlz@baTbqy>ca<,cbXfx8lkPLqdDzjDcgw.blDmq0haXvk8hf0de(c
+o(bkx:ha@DeoDTioXk|8jzXcg4fi<bnzJcyDiyLjj(ch6nlPcr(hmBry(caHbiPb~Ncbv*eh<d>mo<f,x{PbojNbdfH}zFbgq0ye.xlTff4hq@pi*hyDhuFc
+j,ypDy0bugZqvZtt4oiFbfbPisBqiRbn{(bxjZvbLgsNlsLcXso8chRlqH<LcPcTdlZ~rBvyTrgJzx.cpTbgt8dhPbrfNd~@u}Piq,lf(,st>hu<f~LfvDra
+RbrJbeyPw.vdFuyDe}:e~(d(~oRl}PugLbghZbhr<bLcf{Flo4ybLbdHpw(bozFet<mgD,e{Lfq8bcHuzDth>ouDbuTbnuBru4bd}0bijNb8gfXcoXfl8d~(
+plHub.v<eaHv}FwcDi}<cf4hlHeDctPbckRct4ylXbyb>bc{LbtPk4e4h|DbghNui@ugJbfg4smXbqcFm}(bdfPblk>x}TrPeXbab2uy0xs0xlNuo2evHqd8
+nHus0iwLbycBgoL0lzRmd8ue>bk<jo4boHimXenHtv(bdz*xs<m~8bctJlw@ek:bge<gk@bvmFp4|wXewFbgrFodDcpDeiDkg*drP|gTwb4nqJbla:blr8el
+@gx,lz.lxTlfJmn@bnk>bix0kq(cfwRb{v@ce:bxo:n2cfd@ce{.v8bhBbdr<bbz,cbp.DbttXbtg*,bz,wfHsd(brcRci<btt8bzq:io(cnL,ojXfo4oiTf
+r(rmRu4ca<vqX~,jc,trZdj(p|R|iDi0cy0es>bw@eu<,po*oq4bqg2ok0|xLb|b:b}}LcbgBhnHff4bx|0cf|Zg}4fiHbor<b{v.bkqLkn(fx,b{qNbPclP
+b{8cpDxxLbb|2lm@ur(jdDdu,qaXcdcNct@dtThrDco,phTcwHqz0dcHfqPbzm2b~(el8di4g0ldH{rT0cm8btHba0boyVeq4bDep8jd8mg4cn,foLe{P4bz
+b.brf<k{(iyDfgRi(v(cd@cadBbk}4dwHbkTiv(dk,k}.gdXhtLbm~Vbjj4|fRmr*bnl8bjHpo.qzDjgJjmPclBbtaNbtnXcjXcfqJb,fLch8b}@h~<gxDsf
+Fve<bby4|LbxnBbxlPbym.mfTqoHg~Bva2nhD0ox0i2bblTbkmVexZkoNz|Xlw,ik,|mFbei<oo:or,cccRbouHbhtBwsDft8c4~w:d6cbXcaPfu,uj,zz,b
+|q2qf<lt8}}Hb~e*bfu4|iFga0h~2ia8ei@lt@pi(raPdsLbea*bc0mgLrlX}lNqp@c(hp8b}(fgPcz8sjZdZso,chyJb}Pqw0o@bdyLzz6ku2pbZb{P,gk0
+bh<nv0dwD*baw,bnn:lfXcqDo~<jy<uu*gnXnHgf<gs*kaX,ou4hiFhj@bk<|TbwyJf4}e(ey@kxTbvaVd8bkz8bns2emTfh8js>bDem(c{R8heBhePb{v8b
+zl:RfyHhuNek8duLcoPjeLbd}Xbw.fm0wy2|yXs|N{e6blVs8hy0bfo,b~}Rtm4de*oDey8bikPbfi2ucT}}Jbgj0ivHid.qq2z~<cftNeLdgFbmq8bhzZef
+.bk}Pel@p,bdcBbh(bb|Lwv(b~|Vj{*lb,j{TdnDls>uz(sgLbmyJbgn,mu*knTcnLb0wbDqmFfdZpx8,}kJscHmk@bam>bd~<fe6fj8bhdJzyZb{qHcag:f
+n8gj*ei8cgHbvo,ble>bnz(tp2qu@}l*szVfr<ir<eeNv|Lcb@hxXbpx.b}4|t8raFd,bjbPbyLfq4bn>ejP|8cb|2gl0olPrlLbfaZgmTbqm@f}<|g6wm,c
+by6hrXij@eHziXw|RbgRneXxt@ms(hv.hv4cin>bkuDbkt.blZbm0js0ob,bfw(bj|Rv~Lcb@bkiNcc{H}m.dfPhf4fsHow6zwXxVef.e{Hbl@l|6bwaZg{@
+-*bbzLrbJbat,hz0bmwBdhXgv0|l@}{NbehXxPrn6jjPcnNbyqBnyH4neFcgLca4elDbonLd2dxBdz,bw>gzPbfq.brj,clb.g@oc8b{w@ckg2btrDbqeFv8
+d|0hsNeg,ej0quXdZkx(vmNpu<}f0busBjnPgiTyo<iw(brkNrmHjm8r8vnXbsvVdx:cbLxt0bgx0|h2wa(bj|NbcHbdg@lr@qsBpzLz8cj}6q0dmXdjHbs4
+gfNigHow@{o(eqLbzuNj}Ted<kwLfbTbduDb~l>eiDcr8baXbdPbbHcgPed,keXsoDdy4cw0bpx6f}4e{<dXj}({Xcc,i~Lh{0cePc~(xgNd{@fs@hhHbroN
+bjxHd{0cmDdb@,b~<bnyZkmHcdP~pHcy@ccDgn8hXu8bbd*bbh>|u4jkP{l:br8,bfdThvDgpPbwp.bs({t0yl@dgPbwv2,bit@hl4ix>|kV~cPp|(cjg2na
+0mq:b||,b|sJsr@qiPh{8~z.bbhDu0,daPjwHb{~.pp8bk~Db{hBbg}TsiPboq*hr(cq@bpqHjdVbi}JbauPer4~DbgrB~{4ms<bihJblgT}mNiq8esTodHh
+o:n|0ckm6Jn@nu,lbBlwH}vPbxTgnTbvmZlDcZldTcj0nhZc,cwTbiXcm@heTctXedHv}4cdTgx<ffHb{k6eb@Xg|XdaLe4faHbhPc|Lbu4eJdb(imLdq@et
+DgxHnbLceeNhx@eh(,z<hp(eo4ePfp,bx8jj,niDbypZd}4cgThw4ch@c@ecHb@co<b}4b,ig(pv,cm@bs}*edH0hsDco0ha@ii(cxXgrTf80hr4bn4,bw@0
+e|DdlXj,bszJgeT~Hb}@ckPchPck(ltDh{DdbDc}(bd<~HbsXb}mBck@bn,lzHln<d~8cnPblPdk0p8cy8{Dy(hbTDbqTn{<ccgFgoPdsXjc0k|(koPeyLnw
+TchDcdbJohPckLeq@bv,c{Tb{<8edXnjXfh4hyXiv(<w@cgiNdg4oTbi8b~Xb,chXdu4bHehHee0dl(cVbvDc8eb4bk,cq@dxHdo,elDbiiRimLbeXc~@x0f
+n(b4m|@8bt,df,dd@dmDmvTbc|NugXf{@s8swZ4f}X8fsHi}<euLbm(,bwbJl}DysL,fbH8gt(qtZmpTifDLccb.jvTbtg,dh@cPuy>cvPtiDraRbtpRbwwL
+xlVksVx}DwfH}}NbjzZhjPc}RnLi|(dt8ee8nxVcas(bqgRbql4caqVc~Hlw(bpt@ip6it0b~wBcadTib6bag6~wBdsPhoPho:|j4n{(g|*kdXbkxNejT,oi
+TerDyHhHc{Lpc(wq>bmtTcga*jk,ijRg@gL||0}rP}mBny<boc*du4bssHbzqBbuzXvXbvrJbapTbapJbzq0{0brf>ib,sh0benRybDpp2ibLbdyXhnHblbN
+hh,fy8mc8bgd.bamLsLbch,kP,cf~2o(j0l,en>qlPct0ccHqd2vl4wcTtvRm|@znVbloHbla:bkk(}h6~e(bklRbk~Tb~~Feu0b~.fb,bur@bv~>vi<tf:i
+t2exLqj@bt{0btzVmf:io0bkePb|bJvfXbl}Tbnf*bg8hs,xl*cBuz@{hHboy.qy(tj<vj24x|4k~HhePccwNwlXqc2bay,xs0bubN,gg8bx0,hl4bwDw{4f
+bTg{Hb|~2mj8bxHnq@bb0yr0bk}>qmDbfHduPty(ev(dz0bip:barTccXdaPdkXci|Jng8ev.ee>eoDmhHdiHmdXo|LbpzNqy0vq<crPfhRjfPrl(k|6{|Rs
+|6HbcfLbgb2bz<ctHxwLuh(byuV|w,cw0gi<bgjJggPkg4bev@dc0bybNee@eb(eq0bj8ckHdHmxLmqVb}<clDjh8b<yy(Xb~Lfe<iXbvz20zp0,i}0rp@wy
+Blb(,hgXhqHdm.Bp~>i~LgwDds0chc6kjP{TfnDed0jqDzv2qq(x|LkyJdhT4gvTbnfJij4cnPo{8ei2yd@vf4b{Hiv*ee(ew<bi>bba>nd0hqPmvRhzRmg(
+lqJng8feRrd>vrLltPbbr2bhtHvf>{~Fjh0pcDjtVmqDfc*z>{yLps2ht0cakRogPeo<ol*kd(kxPmjJb|<blmLmpLblyJlk:n}VepHvsP~n0bdz>seLbaD|
+t4b~mZvu4hm*fe4ciLhiBrx<nxLbmjReyTnqTvjJof<lcXe{<qv<b|kFbopLc,cq8daHyyJehHzwXsLjgLbob:in0zz4bvTif<kyNjb0pz>ro(th*ivTkrXb
+muVtuRqp8vdZei<bxw,mlVqn:nq0}zBidTuvHunNvdXv,cg4nbHbccZv}8l~>wcDfa4bk{FhdDbjm<bxg*byg<cgk*e,i|DmvZfD~{TjqDbffBbzPcl,bo0b
+d(jr,i{8v}4bra6bbnDt|Lwg:of@bsmBbxkTet(jZfu>rx(b~kJbge<qoJpcZma2zz(cu,ma@bmfFedTgpXdmDk|0dHcpLHzi,g{Tbek*ea,na4cjXq|Rgt(
+zz>rn0ka0ua<k4diHbuyNgaHwzHw|*}e@zg(}@ck}>bvw@,bjw6cd8geDfu4dc(qq8bgaRc@{j<{e>y|8y|>vlL{PebXvp8dsPjLbta>,ouPtaDbh}FkjPeg
+0qhLnfXp{Zct<cfLh}HbxJqtXplZmz<b{~.tlDbkcH<bzjBbbd,bcxVgaLlg,bpx(b{}*ejNcb@ci@b{n<bcrNbcvLcau.ih,iqPzp.ci4goHhtBbf,bsDka
+(bgc8bsr2cyDns<q~,w~<bppNdoLbb<bg8enTfBepHDfd,on<le(be}NtwTorXe}XbekVw~Tbh}6ee<bcnXbnDboe>btf(kz4yy*rzJblrTei<cfm2cdbXbk
+@baDn8f4bhp*bg|@chq.cbvDgc4b|fB0b|fTbtgFbpwPdv0o*cftJb{{4bv}FbmaHuw.zhBeh@e|T,vm<bal:fr,jjLy|Hf}LoiPcd|B|w,xp4bqzBcb<loH
+jv<eP,gv@zzTh8caiVux<er(fXtj,vj8cdtRd|TmjXbhmHbrt2bmy@lk(dr<bifVLcNb8wy0bsXcz@jjLbpvBbrr0czNb}uZdx(betPjd(doPeo(gmLbrz2>
+ji(}dPhmHdi(bki*zv@cxZbvPe~(gu0{Ldi@x{>qp6bheHbhe2ysLe@exPexJyx*fs.gq4{cDbbpRri*LbysLb0cav2gr,b}8icPin<bhm4b~8bnq.dc,mHu
+o0bm~Rha,|dLoLir8ng0ctDbz~RcbPh|4w{Tcf,jq(lo8DbhoFc{8lj*cs4pg8dgHwc,rt6f{0ps(khJjx8c{@b}u.bywXbc0bd|:bezXcaz>ct6ei,o@{bL
+laNzv(bh|2smXunJbr(faHq}8b},xXt{@@blz:bfHbg8b4olDtkTfv@hpXu6ltLbmz6iwT|lVbs}8bj<bwoZsj<hoXpa,fdPbpuZrd<zzTtuTgzNhtXbe>bv
+4b{z2n~Rod(jiFb~u(pxJfz0|x:bbz<dm,cnDbpZbpLbnn6bfePf|<zs.sgLutBvfBk|Peq<,vj(mp@bh}6yc@obVteXbtf6v{0rv,bgcBbicPbhw2ta@eb0
+rg>bdbTld@bl{*e0,rv8bc{Pbxn.dbLhm0xwHhv>bbeBdx*ei(h|0iv8bgFtb<i}Zcs4ba}DjoJdpHqXfjTbvhNzq,wp6bh,hqLbcy0b(cn@cdgRcv@vvLic
+Hzd0bu}Ng}<ft<f{0qq,np*cvTde0wr:4fx,bawHnbDbmmNbc0cdTgz4ei<dhXql:bcaDdq(dtPio@ef.dtNg|@ez6grTciv>i4gt,em<jj:tb8hm4dsJigX
+hdHbi|Vbyf@bj}6gwPcs8xu@poLv,cbnRmx@cpLzq<koZtf.gPgtPuvXjk4}y.es(ek*fa4toNbdw<f}FxcVbg,bayHxu*un.efXeeLbbo,e{(bggRq}Pbav
+DbroBk{Tim0cv@zyBmi8rsTfsPlHlxHf~8bgsNi|Pp8iq0h|LhaRipTi}Hip4y0b}q:f|P}c@r}P}DfxXbgjBbfx8cbz6dw8fLilDxdTkz(pu<bou*in8ee(
+lp@fa,pt8ibRstNhyPtd<c<c0b<beyJwf0weBlfXgXbj~*bkgXcs@vrVc.tlD0bosNgf@ovLes<td0dXs|Fb}0rn4cc<q}Nh}Ljf8bi{Fbbe<hzXvh2,bXbt
+8vkXbp(bq4z~*tp0mhHbla.jjL<vk(vi2<zy(bafVpt0c(eh6jk2bbgLbfj:blp(cL,bpg:bp|0buc.njDerPbu@dy@z|8buz>bbXuh(oaJp|0z}6kmPx{Lb
+hz>b{m8clJhj0bgc6p}>zsXwjBjnHbH|cHpa@ckz2hhHgzTlmD,DusVicPig(bgeLbpyFosT{hPgiH~sRzwVbex@bb}:bvq<bdfZ|zLnfJkj0s|8ig*hmLbr
+sFfb8ugJ,PTbkpTbj|6eePqsPc(bbf@bfj.juLoe(b@qw:ht4wq0jcHtqRdeXpd2euJpg4cf,rl(bl8pm:ra0ba.cizFdy4dpFbTis0elXbh8c<feD|Xds,g
+~<baoRc,j4qg8maFebLuyXbmXnqFrx(bcqPbjbFcqDmt@bepRdq(co(lo(zsVvk4jl,bft<m~.bxh2bo@djJdaTnf,qdJle0fi8bosXbyhZem<jn(gkZpsDf
+hDjw(lh@bwo2peLbdbDbg~B,b0yo4bgh6quDizT|tDbq~NcoPvhP~g,cxPb|oZz@doXoxTbev(lP8bvh6soPwuXqq8jq6vcVs}4fc8h<ht4hr2da(er@waNu
+v,ci{Fb~xTvw>belNn|<isPqp*xp<e|<}b6bizHbmw6mh@i{<m0kpXbbwHbuuNjwVxfXbbzFeh(mj@bj~Poe6hd(bof2bid4bHgvTmfDe8bvv*gn>|p,pfRq
+cNy~Xu{>u~Htt<tiRehXg~<ip0cm@kzZlf0fxHbghJcf>g}*iaXbsq0cfyFzcPr|4bjlBrg4xkPbne6qi<iuHqrBdkPeyXiwLcn(gw(nl:vp(ymZpn@qeVjh
+Lbmd4bhzBmc8rtDid8bpx.sw2bcsH{eBds*PbzgTb~y>fj<trL|pNem@ccLb|TfyDci8dLiuXtr8koXe~4,briZh~HeTeoHch4rh8Tfk(c~:e,b~Tvi*rv<t
+yHd.,byqBf|>cdz(cdrVeJgb@ms4bfo(eo:bouJDn~@bhh8blkReq4uzVhuDcl<ukPfkXbfn2bgDcxLdl8nuHeDezLzx4bphRboqL~j*nn(nkRcXio4ky8kz
+@~w:bbqXbr(fq4bc|6fsTluHlh<bin.gpX{p6drJTky<~dXbbi>meLhmHcvHnw<d8tlNqpNca,ouL{kPbvc2e(krDj~0lk@cl<kbXbe|JbjHcg<bf<pk8bey
+(bpm*ccDgz0cu,bsDffLfiHy0bvLd(qo(csP,cd~>cfcHcexZqqHrqXfc<lb0ctDie0kTbm{>{v<mn<hcDbisZtoXpn4|(bztFt},tnTplXbntRpq:egRvf@
+ujVeg8ya0ee(kq,b~XbldFbviHboq6blp(bq}2ef8q{Tcp0yT|Lpe,qxZgx8m{Xbda:nsH{0ky(fzDb~Lz0bduRp}0kd,htTcrXl}LceLriRbj<n{DilFkh<
+sqBmiLcgLfgHczVqsJe~Tcj4me<omVciTbhzZlt,vc6bdg,}w*bl@k|Bgr,dn(fg.tc0wc,vj.zrXbjf:fuNudX}yFdd0wn@pa4~sJ|HfjT}fPnuFiz,wvJb
+pz<belBcwTbbs0cmTxc.bca*jqRed(mg@q{,{w2b~0fyPex8b0bwLtgTcq0xnJb~Ljr4ciDl}TgHnh>by0be,e~XDo|P}6ee<b4dn@bwg.kzBeiX4fdDftLc
+}({e,j|PjvRg{*s{<}aNbbtDma.bzXev<fzXiLgd2c|Xbgb.ri,sj6guDsvFmm8chLenD~a4bboBhm<bs<nwTiu4ctJcuTlgLen2em(dHcdxZpyTfiN{i8lx
+Jcw,nxXp|(uxBie0,qx*~qH~mRbakP}pJjo0vz<Tbr@bkDb4stBlzX<lx2lz4is@io:b}r*bxXka@chPme2bit4dcFsm:vz0ggJdTd<xfPbwa*qnPt|Zvc8t
+n4|}Rf8bpo@bbk6|t.bxwDbrTkr@b~mZ-*of,zi:cLcc@cil,cki.n|,beh8cq6bnp>cifH}oF|zN4g{Du~8|yVbd0ezPb|,yb(coXhjPpaNh~LdhLdvH|wV
+big(b|pNfv0fhTosHv~@bfs>Xbhf8}{.nl(bgrFvg0blt8tqZkuHix@cby6dlBfi<{.ekTie4xwPcu4ly>idDbcx*wdTo~4owRjlD|{,t0bxzFxoPqf(,ssB
+cmTie4nfDb{f*vbLh|(jl.ir@fgPbjg2n<k,iq4lyLbgkPb{o:il4hzPee0dd8hhX0lv>otDkiH{b8cku:bbTbi(bewPbi@dvLh}8bkrZb@0mj8jb,ny4ba@
+gy8fi8gx,bh{FbfqTek<b}vFLekDc(b(doHd2ch@evXec8f4gf0cyHig0cm4piPbqcBec4t8cf<cTbs0f|,byTmz<brPbzXcz,fu@i}LbilFhqXdbPnq6saD
+bxLey0bnPb|DjrXclDcf(bivVqwHcv,dx@d~,bow>bjbLgw4ds(bfkRh}HumHof@bp>o8bqd:twTip<tg8h(c(bo4cjmZmE*kg<{<bba@}cTioRcbfZcHbga
+8pf<bpj*fa@kr>cmP2deXgtHft@roTzyFit0bh|(bzxFjhTlqPjn8bv8mxXbckFbaq0hpLod2veXei@gu8cdv2brd8bk|Zdv,b8de(btw,vi*wf8oPbjjJbd
+rPb|{:bgg@beh.ftPbanP,tdPuzV}hVe{HkwPgl,uc<b{cRkwHcj<l}8joXj}4neLeu(bzyBd0gv<x@gTix8ci4b({d0isPbzqVPbXb<d}0bf(cuDirH,b0g
+}TcsHds4oHu{Hhn,uLdp0bwxBjgDcmHcb<dwTekXey<cs0fo0bu4ez8bvPexPbxj*cl4efLoo,cpTfi<cgTZfv0e(b~Hb,bpHfnDc}8bwq:juLls4j|TjoHm
+dLix,bkaZbyDhh<pq4|Ddr4cp4buDg{L<cgb2|w0jnHihPPvo@bfd>cpTb0fiLqi4ilTb|4bbyZbh@{},bkwFbip0jkFdg(ehHbgoVblr<wD{w*}a(bk4bo{
+>bpa4bh4ovJkv<,bhwBldXju6mtJ}l,r|VbjjHbqlZ,tqHb.biNyxRvjPvjJb{o@btzBeiJntRgdXcrLfk,ffVtv8fg,vq2wx@wu6cDbdfX,hf8ddDcm(bnp
+VbhaP4bb@pzFop8d~Hsn.sw<jDceH,bhy2px4}w2ci,b|uDb~|Nki(hw0le<bad4bju.scThjLskZcsP~n,~lV~n(cciJcbc(ce|.pBmuLto8bdpHb|jJpu(
+X9*TlfJgy8li8neHcg4tvX~v>h|Xcf<bn<rnXlzFja,daDb|tVbt{<ifXbkb>blmH@chuNg@bvhPbs}.cePsr@bbv0bgaZnvRwu0xr0btoJba8bx@bbn<kd8
+brHbp|Fcy,lb<i|0ec0ko,ed8yfPccxF,baXb}0b4rc00ea(0ihVb,x|Xjm8o|Fc8hxDb<rm8bm8booNtaDgw@btZfd0dnTnrTjvVbgf*bdgLin(ddXcDceo
+VbwiTwa.wiLd<co@buz2bex0behZmgDgmJbap,bh{NbmnHlv<cad.ii<ibPodPqf.vc0np,e4bocNbof,ne,ga2v4bij6vi4vbVjaPri8bhy>ql(,vq,fhBh
+w8e}8jl8jlZkw,cez.dr8<dg4cdHqo,o~Luq2zl4mk.bsLcrDk{.od(cpHdTok0ez(bqm:ll0lpTc0sx,betRgt(rk@tb*bbkXbfx.pv@cm4fz<riHcco>gp
+Hih4nuXbaz@f@bhc2viHbkeBbwwHbNdm0bhf.bkjP}w*ol,dnPij<hyHb~uZkwDbfh<bll6bmeTo4b{g2ob,dDblx(bls*}f<myLgiTd(bdxBdLlv8<{u,uq
+:kp<kmJko(gqLbmBph*phXdHpj2ba~Zyy@ble.qpDqf4xwHbnpVl|>ehPb{dLbx}6b~Pf|@llHbae4beo.qs.bz(kn0jg(~p4c{Dp|JkoB}fXb{Jhm,bxz.o
+u<bgiPcy4bj@bezR}kFmi4mg4bdrPb.dw8bmg2hsD|~*u{0ywJco4,scLobFhu(gi(ex(lb*lo<zbZn{HfDlgPi~Lp}8bn{NemHb{@br@bc~Tbc~.bjcXr~J
+bad@l}Bl{HbeeBmq<ms@bncRuy8bgb:<4,<c(b8@,48-*<,0-+P--4-*D-*<-,<-*08,<8bDL<b004cko8ckjZ,f00-,eL-/f<-+0-*0--f(-3g84-.f0-,d
+80--cX-*4-*d(-6c4,0,0,b8-,b,,D,8-*1*@80cip0cio.cio4cin25*85*@40b(0-*@Hb8@4-*8PL04P,HD-,8,X-*8@,1*Hch~(ch|Fb(@X-*b0,bDbL-
+*0,b4-,bP-,T--@-,P,@,0-*1*-*X@-*0-*0,b(,D-*X,b(0b(D-*b,c(,4c,4080b4H@d,,D<b,cgv,cguFT@cgt<cgrN,<-*<,D@-*T8<81*@P4,X,<0A*
+40cD-+c,-*f<-+0,1*-+cf|Lcfw>-.f0-6fH-/4--g0,0-*0-.0-/f@-01*,40,0-.d4b00-*0-+0--dX-6e@-.c@,08c(-+b@--b(-*P,X-*L8D,D,Hc4c8
+8@f(,1+,dDdH<-,cX-0eH-+e(0-1d<--d<-,c@-0bD-/X-+8-*L,8Db<@L@,X@=*,0b0L-*D,X--PT-*D8I*b@,0-*cL1*-+dH-*0-*0-.dT8-.dD0,040--
+0--f8-.e@-.0-4d,-*1*,0-.c<-.1+,c<4,bH,0,bH,cTT@,b,8D484D0<,@,P-+b4P-+bH-+X-.b0L,0,X-+@,A*,4D0E*PL08-+<@0,4-.4,8,H0,DH-*@
+-,b4,<,4-*<@81*,L-+b(-/bX-/d8-+0-,cP-*c<-7d<-6d@-2c,,0--bX,0-+0-*bX-10b<-.L0-*8-*@0H8L<A*P,8404b=*-*b(-+X--T,X--b(-/D-,X
+-+XHT-+b|kXb|jN-+L-*b4,T-/H-.P-,b,-,L-+H,b,-+b(-*D-+<8@bL0,D,4<D-+<,T-+@--<,D-*@-*<-*L,<8<H@8,0H0,@,5*D-+P,T-/H,b,--P-,@
+8-*H,4,404b{dTb{dF4<b@-,d8-.0-*e@-/0-,eT--1*-*4-*0-*dX,T-*f(0-40-3e<-.84-,d<-7e4-+0-/dD-.0--cD-*bL0-,b,<0-*8-*H,@b(,<-*1
+*-*<TD<,8P<,8,L0L-*bP-*e@-/f@,4,80,0f(,4-,0-,eP--gX,0,0@0,fL-4f<-/0-,0,4,eH,0P,0--e<-/0--cT0,0,b@,1*bP0-+4-+X,P,<-+P@,<,
+40-*04H,<L,dT--0-*@-,8-+L-*<-+D8,48H@,0,5*0<4,T,L0D8<,H-*L-*4D,Pb0,P--cH-*d(-1bT-1bL1*,c0--0-,bLdD<bQ*PeD,b8@0,<,8fD0,f@
+5*,i0,fLb4X0-*hL0,i<P-1h<-20,0-1gL-Bg8-*1*-5fL-,0-,0-2dH,0-,4-*cD-.c<,80-+b00,0-*0-*b4,P@-+XD,<0,8-*0,H--H0,H--P-*0D-*D,
+H,<-*8,0-*040,D,@,@<1*D-+D-*<TL0<-+D-+b(-*9*-*1+8,<4-*@4<-,bH<-,4P<-.L-+H-,0--P-,<,05+Tb0L-*0,<b0-+c4-*f<-2g@0-*0-+gP-,0
+-.gH-.0-/iL-30-*0-1j,--0-00-.h00-24-/hH0-/0-*g8-*1*,0-2e8-,0,0-*4-+cX-*1*-.c8--c00--bD-*0b4-.L,<-*@,D@L,b,,c<-,cX,0-,d(<
+0-+d4--0,d8-+40-*e@-,0-3cP-3c4,0-.d8-*0-+0c(-*4,b,X-*T0,P4,<bktDbksV,<4D0,1*9*0D,40b0,04D@,L-+T-,@-+D0-*0b(,H-*H-+<-,<-*
+1*-*D408c0-,bP0-/bH--b<-*0-+c@-/bX--b4-.X--b8--P-*H-*<8,4-+E*U*0,bP,0-,cD0--cP,0--c@1*-+d8-+4-,cT0,0-,c,-*bT-+0-+bL-,0,b
+<,0-*bT-+HL8,4,1+-,080,4,D,0,8-,8-,<-,@-.80--8-*@-+@--8,0,0-*8<-+L0,bL,c,b(,P,P,D,0<4-*840,404bhpTbhp:L,P-+b8--c(-4b,-0b
+P-+0-0c0-/bH-3b<0-1bL-.b0,b8--<-*<@,<5*,b@@D<,L-*PL804-*80,40-*<,0,0PD,P,bD=*,D0-*bgg8bgg*,D-,bX-1cD-.bH-/b<-20-.c0-+0-+
+c,-00-*b0-2b<,0-+bL-+1*,X-.b,-+<-*0,<41+8--P,4,40,@8X,c8-+cX-2c,-/c4-.cX-+0-*0-/c@-/cH-.bH-.bT-0b<-.Y*-*L-+0,@04b@-+bL-*
+b,,b(,0b,-*0-+bD-,T,8-,@<040,@b0H--b,-+0-*c(-+b40-,1+-,b4-1bT-3b4-.0-+b<0--0b,-.b,0@-.b(-.4,Hb,,0X-*H-.L-,T-+D,H-*P-*0,D
+-+0,4,0,080<,L,H-+0D,<0,D80,b0b@-*0,d4-0cD--8-,cT-*4<hT0-+1*-*04,0-*cH48-,d(-*0-+D,c0--0-,0-.b<-,0-*b4@-+0-*X-+H,T,0cL,b
+0-+b4,0-*P--X--b,0-,T-*b(-.@-*0-*@-*8480,0,4,bD-*b(c<,0-2b@cX-4b@,d8-1b4d(-/Pe@4,4-*0c(e(0--4-*4,c(cH-.b(cP-1cL,0-*bX-+0
+,@P-*0b,,40,@0-+<,4b,-+84,0b(4-*<,8-*L-*08,P-+@L,@0<,8,}jP}jFb,-*H-+@L0-,@4-*8,HT,b(-.L-+8-+H-,b,,X0<,1*L-*D-*8X8,8-,4D-
+*5*<b0,X,L<,T0-+L-*8,@-+@,@4|n,|mVDP,b<,cH-00-+dD0--d,-0cT-*0-0cP-+8-1d(--0-/bD-+0-+4-+b@,0-,bL--0,bP-+HL,@,0-,4D<X@{d,{
+c:0<04H,0DH-*4<-*b,X-+<-,T,<-/H-*@-*<-.8-*PL040-*4zsPzs>0L-*bL-,e<-,40-*f@-1gL0--0-1g4-+0-/0-.i@-/1*-+0--0,hX--0-.gL-/4-
++1*,gL-/0-/0--0--eD0-+0-.5*e@,0-10d0040--cH-*0-*cD,0,0-/c0-+H-,X,<,<-*0-*041+8-+H,8,4-,<841*8bT-*d,-*cT-1d(0--d(-0dX-4e0
+-2d8--0d4-10-+cX-,bX-/T-+b0-*L0-*H-*H<D0<-*b8P-*40,H-*c0-*d0-+0c,-.c4-+c<-/0-.c,,4-.bP0-+bD-.0,b4-.b,,D-+D<8,8,@,0,0,04,
+H@,H0D-+@,D,@,H-+D-*DH-,@8-*Hb0-*=*-,4-+4,5*-*8,D4H-*bT,cX-00-.b4dD-24-*eP-1bTcP-3eD-30-*bHd0-,e(,0,P,c4-/@c8-/c80-+b4--
+L0X,b<08,40805*8,4-,8--0-*40@D,T<-*<L0,0-+D-+D,T4,<9*,0-+8bP,cD-.c(-*Y*-*bX--0-*X,P-,4,L,XLHX4<D0,<D8,L,0,b(-+1*P0-,D-/T
+-*0,8-+0-1@0-+4-+0-*qc@qc.,@X-/c0-5c<--bH-/cH-*0-10bP-1b0-.bP,0,bT-*0P,D,HD,<A*D-,8-*T40,D1*8<-*P8bD-+@c(-+b(b8-,b<-+c,0
+,bX-,b4--T-.T-+L@-*8,4,0,U*<,1*,oiLogV,bT-,bD,bT-.c8,bL-,c4b0-+b,-+X-*b0,8<8Tb4-*b4-*bT-/bL-.b<--bD,b,-,b0-,b0-*@4b4,8,n
+a0m~B,b(-+L--b(--b4b,-+X--0,b,-+L@-*0T-+@,@P<b@c@eH0c(-*fL-+c@-+eT-*d8f<,0--c<,g8-*0,h4-,fX,0-,4b<,e00-.0f(-0X-*c,-/0c,-
+*0,0bD-*0,H-*Hb<4jz4jz*,04-*08b(,b@-+b<-*b(-.PT-+<b,0-,0bX-.@b@A*-*4jiPji:,@b@-,bD-*b(-,bD-.b@-.bL-*T-,0L-+<0,H,H-*40-*P
+4,L-*H-+80,4,b,<-*040<L,X<-.P-*b,-*T--D0-+L-,H,b(-*4H0@,1+X0,1+4-*0-*4,8-*0P-*L--b,--b(H-/L-.b4-.H--<-*<--<,4,8-*0-*5+-+
+@8H,D,@0,<040-,8-*5*0,5*,84T,b00b8,0--bH-+c,-/bD--0,b,-1b4--0-*P-+@--@-*H,8<,48-+@4-*@,4-,4-,@-.L0D,H8,8-*gqDgq2,<,D-*b,
+-+bD0-/bT,0-+bD-.bL-,b<04-*b8-*0b,-*b(-,4D-+8--8-*4f{Pf{:,0,b,P04L,bL-+0,c<-.c<-/Pb<-+Db@,4-+c40-,bL-.<b4-0b<-,L-*8-*b(,
+D1+PD-,@--4--8,<-+H80<1*8,041*4,T--T,L,H-+@-*4,L,@-+D,T-+0-*0D,L-*0L,ek4ejF@0,L,0-*0D-+8-*0,<@-*bX-+0,D,cD-1b0-*c48dH-1b
+,,cP,0-6e,,0-.b4-*bH-1L0c(-+0-.P,bD-.bD--T-*H4,040XL--c,,1*-/@c@-9d8,0--T,c0-/Pd<-+0-+b(c0-.0-*HcP--Pb<-.c@,0--bD,0,<L,<
+8T,bqPbqB0@,4<4-*<-*b8D04,@0-*<,<-*9*,4-,8-*0--@8,5*@1*,8-*0--0-*4,4,A*,8-+4,H-*@-*@,0-*0H@804P-*<-*0<D8L-*0=+,D,4-+Hv4u
+V0,uPu2=*,X-*X,DH,D-*D-,4-*0o,nV8,<n4mF,0,85*d}qV-b,xoJ-fz,e@-l|7ckx@-+ uL-+uRuX-,v.-f.P-. -*c4-LeVf(,eZ-1e<e6-*e4e.e4e.
+-4 -5`,
+  ],
+];
+
+export const libcTables: readonly RecordedTable[] = [
+  [
+    `
+en_US aa_DJ aa_ER aa_ET ab_GE af_ZA agr_PE ak_GH am_ET anp_IN ar_AE ar_BH ar_DZ ar_EG ar_IN ar_IQ ar_JO ar_KW ar_LB ar_L
+Y ar_MA ar_OM ar_QA ar_SA ar_SD ar_SS ar_SY ar_TN ar_YE as_IN ayc_PE bem_ZM bhb_IN bho_IN bho_NP bi_VU bn_BD bn_IN brx_I
+N byn_ER ce_RU chr_US de_AT de_BE de_CH de_DE de_IT de_LI de_LU doi_IN dv_MV el_CY el_GR en_AG en_AU en_BW en_DK en_GB e
+n_HK en_IE en_IL en_IN en_NG en_NZ en_PH en_SC en_SG en_ZA en_ZM en_ZW eu_ES eu_FR ff_SN fr_BE fr_CH fr_FR fr_LU fy_DE f
+y_NL ga_IE gd_GB gez_ER gez_ET gu_IN gv_GB hak_TW he_IL hi_IN hif_FJ hne_IN ht_HT hy_AM ia_FR id_ID it_CH it_IT ka_GE kn
+_IN kok_IN ks_IN kw_GB lb_LU lg_UG li_BE li_NL lij_IT lzh_TW mag_IN mai_IN mai_NP mfe_MU mg_MG mhr_RU miq_NI mjw_IN mk_M
+K mn_MN mni_IN mnw_MM ms_MY my_MM nan_TW nds_DE nds_NL ne_NP nhn_MX niu_NU niu_NZ nl_AW nl_BE nl_NL nr_ZA nso_ZA pa_IN p
+a_PK pap_AW pap_CW pt_BR pt_PT quz_PE raj_IN rif_MA ru_RU ru_UA rw_RW sa_IN sat_IN sd_IN sgs_LT shn_MM sid_ET sm_WS so_D
+J so_ET so_KE so_SO ss_ZA st_ZA sw_KE sw_TZ ta_IN ta_LK tcy_IN te_IN the_NP ti_ER ti_ET tig_ER tn_ZA to_TO tpi_PG ts_ZA 
+unm_US ur_IN ur_PK ve_ZA wa_BE wae_CH wal_ET wo_SN xh_ZA yue_HK yuw_PG zh_HK zh_SG zh_TW zu_ZA`,
+    "",
+    `
+,)bcp1,)qG,)+,< -r+4--<-.1*-;0-hH0-M4-.0-N0,4-*0-b*L-B@-,X-D0-eG0-b/4-bXb0-b.@-U4-60-C4f,-<0-/bP-d;0-/4,4-=0-.08-+4-04,4
+-+L<,0-,4-=@-*0--<,4-=0-.0,0,0,40-,<,4-*8H-+0H-7X-*0-00-*0-=0-.0,0-,4-10-*0-*4b4-+4-3I*-*0-/4,4-=0-.0,0-,4-04,4-*L,<,0-,
+4-9T,0--8-*0-+8,1*,8,8-*8-3<-,8-*0-+4Db0-<@-+0-/0-*0->0-78-/0-*0-+H,0-*@-+4-1L-30-/0-*0->0-10-,4-00-*0-+H,H0-+4-10,b0-*0
+-/0-*0-P4-/0-*0--<-74-A4,0-98-?0-004-.8<--1*-/D-14-*b(-b-<-DcX,04,04D-+0-.0-*1*4,0-40-*4-,1*--4-14-+cD-b;0-K<-N0-K0-60-4
+cX-dQ0@4-h40-+4-.1*-+4-P0-+4-H0-+4-.1*-+4-60-b,0-+4-b64-G8-AD-bI4--4-mT8-bLH-40-.X->P-;b(-40-*0,b(-bQ4-1D-1D-60-1D-bKL-R
+@-b9T-F0-3<-3<8-Q4-,X-S<-AD-28-b14-b40-D4-2D-1D-54-6f,-b?<-T8-c3L-b/8-68-b/e8-/L-N0,D-eM@-f>4--4-M4--4-/1,-F4-b(0-60-54-
+-0-:4-*0-00-bX0-34-B0-48-Fb<-Hb4-cK<-lZ0-Nc(-2bL-beS4-G4-I8-30-/c,-+b8-V0-V0-cS@-T0@4-b+H,b0-?P-.0-.0-.0-.0-.0-.0-.0-.0-
+bXeH-A0-bLb(-e-c,-3<-b30-bI4-bZ@-P8-bQ0-R@-Kb(-V0-e60-eWq|0-nn1h(-w<8-b*P-gKbH-dCL-d:0-/eX-b(<-1D-b+L-b9L-3D-E4-bGX-E8-b
+A0-2<-H0-b*P-54-14-bZbX-CT--4--4--P-.0-.0-b)T-c=4-1}uT-><-Xvu4-h)4-c)d(-.b(-,@-A0-,1*,0,0-c;b<-h(b8-b34-b)d0-54-AD-Z0-:0
+-+<-,0-cF40-dI8--4--4--4-*8-.0-.T-,4-30-A0-:0,0-64-5cL-c:@-*<-T8-bK0-3<dL-Uk,-D8-Xb4-C<-Kb(-B@-R@-E0-L<-5d8-d)4-1D-K<-K<
+-OL-[Xl0-fZP-=T-/lP--40-S0,84->0-b;L-0dP-:0,@-H8-B@f(-b+<-;4-Y0,@-/0-*0-B<-*<-0L-0H-b3cD-N<-3P-b)8-D4-B@-AH-+b(-.g4-b<e8
+-Zb,-ZH--|0-F~L-bA<-Eb4-b6b0-@H-1D-b(0-5b(-NP-bA4-70-;X-90-Sf,-.1*-+0-60-2D-b.@-1D-+0-/4,4-=0-.0,0-,4-04,4-*4D@-.4-.8-,k
+P-bM1*cL-b;L-1mT-b)4-McL-b8X-1D-4bD-b+L-1e4-A8-6<-7|0-bFb(beD-b,u8-00-T0-5T-D8-G4-=0-5ceP-rMhX-c.0-,X-dOhb@-uFklD-l2we0-
+kXH-F0-1<,h@-E4--T-b9T-10-.0-<@-:chP-b8X-Vb8-8f(bmcP,h{4-c*@-48-0H-14-/mv8-eMT-N4-dKbT-b9o<-bJP-9l(-bH0-b:0,5*,4-+0-31*-
+.0-b40-+4-/0-.0-C0-+0-,08-.0-gC4-fG4-nAb4-,0-6doL-.0-84-.0,0-,fe8-dP4-7d4-b>@-1<,db0-+0-B0,040-10-+1*D<1+-*0,041-,04-+0-
+.0-+0-+1*-10-8@-*0-,0-8e,,uT-S<-bWb(-64-60-60-LT-48-F0-b/<-b0e@-Db,-S<-0H,n@-sRb,-48-.P-c3b(-bHd<-3<-b+L-1D-OL-EhH-60-/L
+4-30-3<-6cH-9dHfq{P-k=cbwjDc<-bSjX-eGcsnt>(c@(cm8c@bi,)*cD0ciL(~D)*fPe((,jPj8D)*8jD(,l4)*4hL)U,)U,)U,)U,)ULiT)F,)F,)F,)F
+,)FLmH)*f((,(iPgi8)S,)S,)S4)Sz@1,8d01*,4deeT)W,)W4)W0)W,)WchhH,bl((}@)*tH,fx|>v0bg<,kj.( o,bz<bz:bz<jV(cf(-**(ch4bX~@bRb
+XjTbVbXbVlLjP(,bBb@i,bXbVkP<b4bFe4-Ud>-Ud>-Ud>-Ud>-U8n4h.,04,cHc>gDg6D-+0-.0-*1*8dP,dJ,dLh.,04,cHc>gDg6D-+0-.0-*1*8dP,dJ
+,dLh.,04,cHc>gDg6D-+0-.0-*1*8dP,dJ,dLh.,04,cHc>gDg6D-+0-.0-*1*8dP,dJ,dLh.,04,cHc>gDg6D-+0-.0-*1*8dP,dJ,8oPb,VX,*,n8gdD-S
+d6-Sd6-Sd6-Sba8)2debP-WdF-WdF-WdF-WdF-WchhT(bl0bX|8Nb(sH(fx{Zb@t4:bcDb0b.b0j|6>b0<B.2P,b.* ,)dF,)**,)-,*)7*,)-*0*)-,*)7*
+,)-*,)Y*,)-*,)8*(,)-,(*)9*(,)?*)4,*)9,(*)4,(*)4,*),0)**)5,)/.0)+,(2(,)-,(*)/*(,(,(,(*(*)C*(,(*)-,)+,)+*(,(*(*)+,(*)c(,)0
+*)cW,*)b.,*,)-,.)?,)-,.)@,),,.)*,(*(0.)O,(*,*)*,*)+,)**)b4,(*,*)*,*)+,)**)>,(*)?,(*)V,(*)4,)+*(,(*(,)-*(,)-*(,)3*(,(*)cH
+,*)bJ,)**)c5,)+*)b:,*,*)7,*)P,(*);,*).,*)1,*),,)**)d3,)**)e3,*).,*(,*)J,)/*)bQ,*,)**)b6,*,*)5,)**,*)d1,(*)gL,*,)**)H,)-*
+)eG,(*(0.)b5,*)/,*)+,*)+,*)+,*)3,(*)K,*)/,*)+,*)+,*)+,*)3,)+*)bN0.)baA,*(,(*,*,*(,)**)+,)+*)+,)**,(*,*,*,*)+,)+*,(*,)**(
+,(*,*,*)0,)+*)*,0.*)iQ,(*)cX-*.)c10.)kJ0.)b>-*.)J,*)[-**),*)2,*).,*(,*,)**)-,)/,(*)1,)+*)+,(*)7,(*)/,(*)9,)/*)/,(*)-,)-*
+)5,)+*)F,.(0.,)+,);*)-,)1*)/,);*)+,)1*)1*)+,(,)-*(,)-*(,)+*(,)+*(,)-*(,)-*(,)-*(,)-*(,)+*(,)+*(,)-*,)**(,)-*(,)-*)5,(,)-
+*(,)-*(,)-*(,)-*(,)-*(,)-.(,*,*,*),*),0*,*,*),*)*,(,(*,*)+*)*,(,(*)*,*),*)*0*,*,*),*)d.,*)b*,(*)*,(*)/,*)-,*)0-*+*)/,*)6
+0.)8,*(,(,*)3*(-*+*-+.*-*.),-*+*-+.*-*.)4,*)n/,)2*)0,)2*)0,)2*)bB,)1*)0,*)m7,*)0,*)0,*)z/0.)e4,*)bB,)g8*)9,*)R,*,*)*,)**
+,*)5,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*)=,*).,(*)3,*,*,*,*,*,*,*,*,*,*,*,*(,*,*,*)-,(*,(*,(*,(*,(*)=,*(,)+*
+)*,(*)cH,)9*,*,),*(,(*)*,*)b<,)64*.)W,*)6*)5,)54*.*,)b3,)0,)*.,*,.)V8*,.0.(4.*)*,).068(+*0(.*(,(,(.(,*(*(,(4.-*.*(4.020.
+,*-**,*.4.(,*)*0*.820*(*(,.0,282)2,)6+*(,*)*,(*0)+8>)/-*.).,)+*)1,(*,)**,*,*,)+-*2)=,*)2,*(,(*(,*)-,)0,)=*.)omT,)4*)b5,*
+)d4,(*)/,)/,(*(*)7,(*)7,(*)>,),*)+,)-*)9,)7*)5-*.)sG,)j.,)**).*0.)1,(,(*)D*)bG,(*)1,(*)A,*)3,)9*)+,)g-*(0)c7,).*XF3*)e@,
+)/*)bf?,)E*)9,*)e),*)bK,*)bX,*(,*)*,*,*,*,*,*,*(,*,*,*,*,*,*),,*,*,*,*(,*)+,*,*,*,*,*)+,*,*,*,*)*,*)/,(*),,*)1,*,(*)*,*)
+.,*,*)-,*)/,(*),,*)1,*,(*)*,*).,*,*)d<,*,*)5,*)p2,)-*)d.,*)7,*)ev>,(*)A,)+,+*)A,(*)B,).0(.,*(,*)*86),,(,2-*04:)*.)A,(*,)
+b**)|A,)k=*)g@,)+*)D,)e=*,)B,(*)D,(*)D,(*)D,(*)D,(*(*)0,)d;*)2,)eG*)6 )Kc,c*)2f<-1g*).g0b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8L
+Dbb.)-g0b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDbb.)Nc(028c2)+g0g.).fD,fFbh8bh6)*f@nXt:f@42-+fJg0g.g0g.g0g.g0g.g0g.g0g.g0d@jFi(
+hZjHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRiLiJs4s2t<t:t<t:t<t:t<t:t<t:(t<t:|4|2|4|2|4|2|4|2baHbaFbc@h2(z2g0g.g0g.g0g.g0g.g0g.g0g
+.g0d@jFi(hZjHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRiLiJs4s2t<t:t<t:t<t:t<t:t<t:(t<t:|4|2|4|2|4|2|4|2baHbaFbc@bRbaFg0g.g0g.g0g.g0
+g.g0g.g0g.i(hZi(hZi(hZi(hZi(hZi(hZi(hZi(hZiLiJiLiJiLiJiLiJjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFm,m*m,m*m,m*m,m*m,m*m,
+m*m,m*m,m*n(mZn(mZn(mZn(mZnTnRnTnRnTnRnTnRnTnRnTnRnTnRnTnRnTnRnX*TRT(oJoLoJp4p2p4p2wXgZpVpXpVpXpVpXpVpXpVpXpVpXpVpXpVpXp
+VpXpVs4s2s4s2s4s2s4s2s4s2s4s2be0pVb((0t:t<t:t<t:t<t:t<t:t<t:t<jNjFt<jNjFx(wZx(wZx(wZx(wZx(wZx(wZz4z2z4z2z4z2z4z2z4z2z4z2
+z4z2z4z2{<{:{<{:{<{:{<{:{D(L|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2~H~F~H~FbaHbaFbaHbaFbaHbaFbb0bb.bb0bb.bb0bb.bb
+0bb.bb0bb.bb0bb.z4z2h8@,({((n>lZ(L,0(vTbBt:1*b8(L9*b<2b0(Tb,l,jR,c@bNt:t<t:mX(j0(b,kD(hR4L,(,8|2|4|2}P@bH(@(L0(0b,<(h:b.
+h@cH-+{Rw@bb.iLw@bb.iLw@bb.pXb2b4b2b4b2dDdBdDdBdDdBiBg.g0g.nTnRnTnRt<t:t<t:|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4
+|2(k4e*g.(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(m<(6m*m,m*p4p2p4p2t<t:t<t:t<t:(t<t:(bc(bbZbc(bbZoLoJiLw@w>w@w>w@t*m*m,m*n0tDo>s2s
+4s2g0g.(g0g.(g0d@jF(g0d@jF(t<t:(t<t:(g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRt<t:t<t:t<t:t<t:x(wZx(wZx(wZx(wZ|4|
+2|4|2|4|2|4|2z4z2z4z2{<{:{<{:bb,(s*mZn(mZsLj6m,(k,(z:g.g0g.jHjFjHjFt<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(baHbaFbaHbaFr,b
+Xi(m2g*bBp<Vp6bT(i0k8Zg0c4({JuDbLtF(f((hX(H(h8(y*,4PmHlVH,bD6<284,dXcB:0DbBqXoV8L4Bc@5*8l44kRP8FcTb>bHb,b41+,1*b6bPH8kJl
+(0T2Y*@9*m:n4X,8<bDLH<,}>e(b<@bXT0gPm8,{>w@w>x8x6x(f6b.b0BDrVcXhTd6j8j6p4eH,hB,p:8b<i8H8b(eLb(baF(nLu@u:uD<FLbeN)5-*.)5m
+Td,j8eM*beF)0be4be2)c4g0d@e4fDhTt2Le8eDf@d<cDb(gP(cD(bj2(bg@(@b@*0bi>bh(bgZ(bfXbfV(bg8bg6bgPbgNbgXbgVbhDbhBbiHbiFbj(biZb
+gXbgV(bfX-*0,80-*0,0-,<48-,0c*bgVbiHbiFbfXbfVbg8bg6bgPbgNbgXbgVbiHbiF(bfX-*0,80-*0,0-,<4(8-,0c*bgVbiHbiFbhDbhBbiHbiFbj(b
+iZbh,b.b(VTbP(biFbiHbiFbiLb*Bb.b)*(b:(.(b@(b8(cH(<(,(4(D(4(8(g>X4b2.Bbg6bj8(b*>(<4*0gTbp6bp8bp6bp(Fbo:bp<PH(bqNbr(b4b,b@
+dFbr.bqHbqFbuTbuRbx8j64-*<D08T84HP4L085*@<,X<P080,8,4kJ4-*<D08T84HP4L085*@<,X<P080,8,4j:bp6bp8bp6bp(Fbo:bp<PH(bqNbr(b4b,
+b@dFbr.bqHbqFbuTbuRbx8b>(c<(H(,(8(.(8(,(,(,(,)*bzJbzLbzJbv0(b((*(.(c*(btR)/bqL(h@(e.(fFbo:bo<bo:bo@(0(b,(>(c((8(*(*(bH(4
+(D(g,(fB(8(8(,(D(X(<(0(b:(bD(,(cPkBbp>bp@bp>br8(H(b0(.(e((e6(h<lZbnZbo(bnZbo(bnZbo(bnZbo0(b0bp6bp8bp6bo,)*bo*bo,bo*bp@bp
+>bp@bp>bpPbpNbpPbpNbq8(8bqFbqHbqFbqHbqFbqHbqFbt@bt>bt@bt>btD)*btBbtDbtBby<by:by<by:buTbuRbuTbuRbuTbuRbuTbuRbuTbuRbuTbuRb
+wHbwFbwHbwFboL(j8bxZby(bxZboD(gT(,(gF(8(P(D(bX(b((T(8(eB(c,(<(bH(eL(h*(i4(i6(D(b((D(c((cR(d6(h0(eJ(v4-Ncm.)-cj4-McBc4clN
+)+c8c6)b*cm4-2(-*(,(-+(,(-,b2)*8)*cmV)4c<c:):ddPq.-*4,9*0b0-*E*,P,b,,b<,P,<,4,d0,dX-*ddJc{XX<bHD8P@b,,dd*)<f<-1g*)+csPj(
+c|NcrX*8Bb,b*o8o6oHoFp@p>cH,b:b@,b>bDb>c8,J,LF0b0--0-*@-0T-*L09*D,0,0,<04-+0,1*-,D-+b(:0-*@kBkTdbRdbH(dbFdbL8-/H-*FL,L(d
+e.(dbTdbR)6dbXb0dd*).cx(b,csJ-1ct(THiVcrFda<da:dbPdbN)6de<de:de@,(deBdeL*0-*0,(df.df4-*0-+(-*(dfVdg,-,bVde>deDdeBdeLdeJ)
+Cdf(@DqR--0bX,b<,b)*b@-*T,bP4,L,L-*b.fZ,Xd>,d@Vc>dJ,pD-*b2,b<,m6d<,d0jP4-*0-+40-*08,0,8-.b6b>,b4VbL-*J,R,b(RbX-2RdfV-1dg
+0-Eb6dn.dn4dn2dn<dn:)1doD,doF),cpH-?cr:(cr@,crB)Hdg@-@di6)+ctH0b<f,b0Pc08m.,fXi@o6,e(d,d4dHi*c8c(iZ,Le(j@gVTcTdaR)Wey0-*
+@-,1*-20-,4-+1*-.(e|Re|X-*0-*0(e}Be}H,(e}Je}P-,L,e~Re~0D@--40,0-->b.fZexV)+faTR,e*ezZe{,e{*e{0e{.e{He{Fe|4e|2e|<e|:e}(e|
+Ze}<e}:ez00f8,faJ(f<-1g*4exT8-,c@>bPc2Dc@bVTd@fbF)*fbL-.1*-F1*-+ff6ff<-/4-,cBcD,cRfdJfdPfdNfeLfeJfc40dH,faJ-1e}P0fcB,cB)
+.cHcF)*fh(,8,J,L:28H-A0,(fjZfk,c>fhFfhH,fhJfk4-1d.0fhVfi(fhZfi<fi:fk0Jfj>f<-1g*(fh8F*d4fjR)*fl,-.1*-50-;@:-,foRfp(-/4-.f
+2H0dT,fk6-1g*cLfk4fmV)*fq8-.1*-E0-+0-+fu*fu0-/4-.d*fs6fs<fs:ft<cB0dP,fp>-1g*ftPftN).fw@V-30-*b4b.-,PJ-+<64+*@-7dJdPftR-1
+g*)0cTcR),fz8-.1*-30,0-<@,>-,8-/4-0dV4c4dF0e0,fyR-1J-+.-*fFgf4gf2)*gb(-.1*-J@:-,geNgf(8-.4-0bJd:0e0,gaB-1f~(,gf.)*ggL-+0
+-*1*-ILF@,>-,8-04--0c.c0gm2gjXc8c2c4bBbD*gm.).gh(80e,,gg2-1g*)1gj,d0cNcPc.c0c*c,bFbHe2e4gm2(gm8-b.b<b6-/8--Bgm.-1gl<0grF
+jnH-b-jp*jp0--js.6)0f<-1g*(jsH-,1*-8b>bD-=jvN:)-f<-1jo@VX:bFHnHbPkeB)Gf<-1F-0Jf:)3j|<40(eXeN1/(dLdB1+(d,cV1+(c@c61+(bTbJ
+1-41-f:f(FkbNj|De<bH-*4-1keF(kdP,kdR(keLkeJ)*kcX08,3*1*fR40(eTeJ1/(dHd>1+(d(cR1+(c<c21+(bPbF1-41-f:eXb6kb*kbLkbJkbTkbR)D
+lhX1*84048<D8,1*5*8-*5*8,@5*1*80D0@D--<-,(81*4<8Zb06lsJ)*lt@,fB9*T:e<e:ljJ-1g*)-loT,bP-+b8-+jFb,fX,d2b0He2iTD,eJb0d(,D-,
+i>e<,bH2D,k*1*M*PbH@<,<b<DFcLb40HP04,:0,h6hDlp6-1loL,d6b<lsV(ccL1.81-81-81380e>b-*c(@4<g:1.81-81-81380e>b-*c(@0,0-*ciRce
+He80,qu0-bRc8-b<bT-bKqdR-70-7@-70-/H-/0-H@-70-/0-<0-/0-/0-WH-?H-/0-/0-<<-/0-/L-/0-/H-7<-/@-*etB)3f@-0g*)2dvH-+fT-+u0-+L-
++et2)1nmL-bI:--nt2nw,-h6dXdR0-70-/D-80-dQpk6(ov8b8L--qL-0pkZpq@-Aps:(ps@(ps>psDcPcNpsBpsDpsBpsH(psFpsL(psJpv(0c>psJpsLps
+JpsLpsJpsT-+(pt*pt,pt*pt,pt*pt,pt*pt4c8c2,(pt:pt<pt:pt<pt:pt@(pt>pt@pt>ptD(ptBptL(ptJptP(ptNptT-+(pu*pu,pu*pu,pu*pu,pu*p
+u4(pu2pu4pu2pu8(pu6pu8pu6ptXptVpu<0(puBpuDpuBpuH(puFpuL(puJpuP,D8,604,(pvVpvXpvVpt8pt6pu,pu*)+ptPT*(puB(psH(Db(Pc.U*H0e~
+2-Pkz*(kz0-M|4-J0-8l~2(l~8-7ma>)3maDmaB)+@>)*d(lyXl|Vf<-1J-1g*)6f<-1my<04@0404-*<040<0-*D5*<841*4<,484-+h:84@040=*040<T5
+*<bDb2=*P4@,cRe65*P:Pe,d.0Bb(H4HPb,4B0XcZLeFf@J<NfF-.4Hf@e.cLcX0,0,40,1+,VPfZRb@,e,480eJf,eZ,f8,FP*cb8-b9e}2-DbBc8c*c0N-
+<kvV)-f<-1lyD-c(md2-1Fma(bLbJbLTmhZ)Gk},-Cla.(miL-TL--ZBcXcVL-*d6(bH(bP-*bTb60,(-.bJb,b0>,0-*2mo.)1f<-1J-1g*).DB)AmtX-64
+-60-,0-/0-*4mxZmy,-7e.,b4@L8,msB-1g*)Mi{P-/0-51+5*0,0V04H-/bJPc*c8iy6-1iuLc84Nb2b8cbH(,)*,(,(,(,)*,(-+(,(,(,)*,(-*(-.lbR
+lbX(-*(,(,(-,lcB)+kjL-18-81*-/N0P-7b2kmR)-f<-1ke<-*kf2-1ndT-KnmF(bo8@eLL4(d@<d.bv*)He~8)+e~6e~8)+e~6)*e~<,e~>(g44,XHL,Tb
+8d4H@Tb@Tb)*Vb(6>bPF,LbL8cPT0,b,<LbDTcP,b4b,@<TiXblJ(d@jFh04b8XHbTXU*DLbHL0b(c,0b<d<Tc<x>D,2HbDXP0@b,c0b(c8bL0b(D,HePT4b
+(@g(b,,0c@,yVj0e4bLh,,bXL,l.u*b<cPg(Td<bHTb(b8eLsJbg,bgJm*{<n:mZo<4h0g4Tv.b8cPLcXb@Xb,d0bTbHDd0Tb@z*Dc8PH8>e(g4fDbTe0z2b
+(@4iJkTDdLcVq,nV4B<HbX*RbTkTk*8FcTb4d08Xb,Xb>bX8bH@,8eTbgR)1x(wZ).bd4|*g.g0d@jFg0n4n2wPuVhZiLiJiLiJm,4cXL,bHH,eT0bX(z2bb
+0y:<Pc@b(f0cTt:vHe4b<|2~Hx>g.t<t:|4|2).g0g.g0g.h0h.h0h.h0h.h0h.h0h.h0h.i(hZ(i(hZ(iLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLi
+JjHjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFjHjFjHjF(jHjF(l<l:l<l:m,m*m,m*n(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZnTnRnTnRnTnR(nTnR
+(p4p2p4p2p4p2p4p2p4p2p4p2pXpVpXpVpXpV(pXpV(pXpVpXpVpXpVpXpVrDrBrDrBrDrBrDrBrDrBrDrBs4s2s4s2s4s2s4s2s4s2s4s2s4s2s4s2t<t:(
+t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(vHvFvHvFvHvFvHvFx(wZx(wZx(wZx(wZx(wZ(x(wZ(x(wZx(wZz4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2
+(z4z2(z4z2({<{:{<{:{<{:{<{:{<{:{<{:{<{:{<{:|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(}X}V}X}V}X}V}X}V~H~F~H~F~H~F~H~F~
+H~F~H~F~H~F~H~F~H~F~H~F~X~V~X~V~X~V~X~VbaHbaFbaHbaFbb0bb.bb0bb.bb0bb.bb0bb.bb0bb.bb0bb.n(mZ{<{:~H~FbaHbaFg0}0j*z2(zL,B(z
+2jDd:g.g0g.g0g.g0g.g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(j
+HjFjHjFjHjFjHjFjHjFjHjFjHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(nTnRnTnRnTnRnTnRt<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(
+t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2
+(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFpX)+nD(b@(f(bfVbfXbfVbfXbfV(bfXbfV(bfXbfV
+(bfXbfV(bfXbfV(bfXbfV(bfXbfVbfXbfVbfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bg8bg6bg8bg6bg8bg6(bg8bg6(bg8bg6(bg8bg6(bg8b
+g6bg8bg6bg8bg6(bg8bg6(bg8bg6(bg8bg6(bgPbgNbgPbgNbgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgNbgPbgNbgPbgN(bgPbgN(bgPb
+gN(bgPbgN(bgPbgN(bgPbgN(bgXbgVbgXbgVbgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgVbgXbgVbgXbgV(bgXbgV(bgXbgV(bgXbgV(bg
+XbgV(bgXbgV(bhDbhBbhDbhBbhDbhB(bhDbhB(bhDbhB(bhDbhB(bhDbhBbhDbhBbhDbhB(bhDbhB(bhDbhB(bhDbhB(biHbiFbiHbiFbiHbiF(biHbiF(bi
+HbiF(biHbiF(biHbiF(biHbiF(biHbiFbiHbiF(biHbiF(biHbiF(bj(biZbj(biZbj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZbj(biZb
+j(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bfXbfVbfXbfVbg8bg6bg8bg6bgPbgNbgPbgNbgXbgVbgXbgVbhDbhBbhDbhBbiHbiFbiHbiFbj(biZb
+j(biZbfXbfV(bfXbfV(bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV(bfXbfV(bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)
+*bfXbfV)*bgPbgN(bgPbgN(bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN(bgPbgN(bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgP
+bgN)*bgPbgN)*bj(biZ(bj(biZ(bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ(bj(biZ(bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)
+*bj(biZ)*bj(biZ)*bfXbfVbfXbfVbfXbfV(bfXbfVbfXbfV(bfXbfVbfXbfV(bfXbfVbfXbfVbfXbfVbfXbfVbfXbfV(bgXbgV)*bgPbgN(bgPbgNbgPbgN
+(bgPbgNbgPbgN(bg8bg6bg8bg6bgPbgNbgPbgNbgPbgN)+bgXbgVbgXbgVbgXbgV(bgXbgV(bgXbgVbgXbgV(bgXbgVbgXbgVbgXbgVbgXbgV)+biHbiFbiH
+biFbiHbiF(biHbiF(bi(bhZbi(bhZbiHbiFbiHbiF(biHbiFbiHbiFbiHbiFbiHbiFbi(bhZ)+bj(biZ(bj(biZbj(biZ(bj(biZbj(biZ(bhDbhBbhDbhBb
+j(biZbj(biZbj(biZ)c1f<i@i.--g*),s4mR-1g*),g0d@jPkDtBcHc4LbHLd<dHb0x6-/t<c4vB-=f6)Hg0bTbRt,r2(hZi(l<l:t4qJkBl<LX),mZnT(c,
+(pVs4(b0t:(vHX@)*wZ(z4hJiTqNg8k@iRrBbb0bb.bj(biZbb0bb.p4j*g.h0ThZjH(bPDfHbTbwT-+b}FnRl<f2xPhLbB(bDbhF),iL(Xe4ToJ)*g0t,n6
+lVf@@>HF(*,0*,.824.0*,6<*,:D:<24*,Bi<).p,)*p*p,p*(p,p*)+q,)*q*q,q*(c,hVLiTdJ).p,)*p*p,p*(p,p*)+q,)*q*q,q*(c,hVLiTrB)*iD(
+cJfR)*f<4fF)mZf@-0F*,)*,*0.4286<:@>DBHB.-1F*,)*,*0.4286<:@>DBHB.-1F*,)*,*0.4286<:@>DBHB.Pb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8
+LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDzN,)*,*0.4286<:@>DBHB.-1F*(f:)m-f@-0F*-1F*-1F*f:
+)uQb{,-VdB-Vbn2(,f8c<rRu8n2(c0(q8(z*l,l.8w8@(:pV(j(m6nTcVkNe<o4d6g0hH(,(,(,(,(0(,(,(,(,(,(0(,(,(4(,(,(,(,(,(,(,(,(,(,(c,
+(,(dV(D(8(,(X(,(4(,(,(8(0(,(,(,(,(,(4(0(,(,(8(,(,(dJRPbk.)-blT(b4(bn*)*bm8(bm6).ccL1.81-81-81380e>b-*c(@4<bfL-30-?0-9d6b
+Xb@dsZ(du8bHb8Lb0cXb8LbLM*dPc<b0LcHLb4dLgB-+gH-b+djF-*<L8b<HP4L085*Y*<P0c,f>4g:b8bPe(d040808bz:)VbxLbxJ)<bff<bh8bh6br<br
+:bhXbhVbhTbhRbhPbhNbiPbiNbm0bm.bn<bn:bnDbnBbnHbnFbqTbqRbqXbqVb{Hb{Fb{Hb{Fb{Lb{Jb{Pb{Nb{Lb{Jb{Pb{Nb}Tb}Rb~Db~Bcb0cb.cb,cb
+*cc8cc6cc4cc2cf<cf:ci8ci6cj@cj>cjLcjJckXckVco<co:coXcoVcp4cp2cp@cp>cpHcpFctHctFcv4cv2cv4cv2bh,bh*cvTcvRcw8cw6cx,cx*czDcz
+Bc{Xc{Vc}Dc}Bc}Hc}Fdc,dc*ddDddBdeTdeRdf<df:df8df6df<df:df<df:df8df6dfPdfNdfPdfNdfTdfN<:b4b2b0b.b8b6c8c6d0d.d0d.d0d.gLgJi
+DiBjDjBj@j>jTjRjXjVjXjVl<l:mPmNn,n*o,o*o@o>o@o>o@o>p,p*r@r>rLrJrPrNrTrRs8s6s<s:s@s>tPtNu<u:v(uZvTvRw(vZw0w.w4w2w8w6w8w6w
+PwNwTwRxDxBxHxFy8y6yLyJz@z>zDzBzXzV{0{.{H{F|8|6|<|:|@|>|D|B|H|F|P|N|T|R|T|R|X|Zbg8bg6bh(bgZbh8bh6bhHbhFbhPbhNbi0bi.bi8bi
+6bi@bi>biLbiJbl,bl*blDblBblTblRbm0bm.bm@bm>bmPbmNbn<bn:bn@bn>bnDbnBboLboJbpDbpBbpTbpRbq(bpZbq,bq*bq8bq6bqTbqRbqXbqVbr<br
+:br@br>brHbrFbrXbrVbv8bv6bvLbvJbwXbwVbx8bx6bx@bx>bxDbxBbxTbxRby<by:bz<bz:bzHbzFb{<b{:b{Hb{Fb{Lb{Jb{Tb{Rb|8b|6b|<b|:b}<b}
+:b}Hb}Fb}Pb}Nb~(b}Zb~8b~6b~Db~Bb~Lb~JcaDcaBcaHcaFcaPcaNcaXcaVcb,cb*cb8cb6cbHcbFcc4cc2ceLceJcf0cf.cf8cf6ci0ci.ci4ci2ciPci
+NciTciRcj(ciZcj4cj2cj<cj:cjLcjJckHckFckXckVcl8cl6cnLcnJco(cnZco8co6coHcoFcoTcoRcp(coZcp,cp*cp0cp.cp8cp6cp<cp:ctDctBcv0cv
+.cv<cv:cv@cv>cvDcvBcvHcvFcvPcvNcvTcvRcw4cw2cwTcwRcx(cwZcy8cy6cy<cy:cyDcyBcyHcyFcyPcyNcyTcyRczDczBczHczFc{4c{2c{8c{6c{<c{
+:c{@c{>c{Xc{Vc|Hc|Fc|Lc|Jc|Pc|Nc}Dc}Bda(c~Zda,da*dbHdbFdbXdbVdc,dc*dcLdcJdd@dd>df,df*df4df2dfPdfNdg,dfZ86DBHFLJb0b.b8b6b
+XbVc,c*c4c2c8c6cDcBcLcJcPcNcTcRd(cZd,d*gHgFh,h*i4i2i8i6i@i>j<j:jLjJjXjVk,k*lDlBlHlFlPlNlTlRlXlVmTmRmXmVn,n*n@n>nDnBo0o.o
+8o6o<o:p,p*pPpNq0q.q4q2q<q:rLrJrXrVs<s:t4t2t@t>tPtNu8u6uDuBuHuFuLuJuPuNv,v*v0v.v8v6vXvVw,w*w4w2wTwRwXwVx,x*xHxFxLxJxPxNy
+(xZy,y*y4y2y8y6y<y:yPyNzDzBzHzFzTzR{(zZ{,{*{4{2{<{:{@{>{D{B{P{N{X{V|,|*|0|.|8|6|@|>|H|F|T|R}(bgd>)8b4t{@bLtxZf:)@f@-0g*)
+.b@(b>bD(bBbHbF(bff<bq8bq6bq<bq:bq@bguBt|Tb:t|N)*t{P(,(,(0(,(,(t|2t|8(t|6t|<(t|:t|@(t|>t|D(t|Bt|H(t|Ft|L(t|Jt|P(t|Nt|T(t
+|Rt|X(t|Vt}((t|Zt},(t}*t}0)*t}.t}4(t}2t}8(t}6t}<--(t}Nt}Pt}Nt}T(t}Rt}Tt}Rt}X(t}Vt}Xt}Vt~((t}Zt~(t}Zt~,(t~*t~,t~*t~0--(,(
+0(-.(-,dFt{Vt|44t|>)+bL(bJt~P0t~Vt{P(,(,(0(,(,(t|2t|8(t|6t|<(t|:t|@(t|>t|D(t|Bt|H(t|Ft|L(t|Jt|P(t|Nt|T(t|Rt|X(t|Vt}((t|Z
+t},(t}*t}0)*t}.t}4(t}2t}8(t}6t}<--(t}Nt}Pt}Nt}T(t}Rt}Tt}Rt}X(t}Vt}Xt}Vt~((t}Zt~(t}Zt~,(t~*t~,t~*t~0--(,(0(-.(-,dFt{Vt|44
+cPua2ua8ua6ua<ua:ua@ua>(bP,(bRt|DPc8-+0--4-+0-.8,0,0-.08-+d>D@cDbf.,r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<bFi*,rL,80<80sBsT0sV,
+1*,81*-,48PD<qL,pV-*fD,4L,0P4tnV(bff<bg8bg6bi8bi6bgDbgBbv<bv:bgHbgFbh0bh.bgLbgJcyXcyVbhPbhNbgTbgRbg<bg:bxXbxVbvPbvNbiLqn
+>uaFuc8uc6ubLubJub8ub6ud0(ud.ucX*ucRue8ue6ucPucNue4ue2ue8ue6ue,cBbLud2ud<ud:udX,2@ue2uaL<84X-*ucJ)Kt|<8,D5*-,4D-,baR0,0-
+*1*,0-,b:jLjBjDj>j@j6j8j2j4j.j0iZj(iRiTiNiPiFiHiBiDi>i@i:i<i6i8iNjPjRj@j:j,h0q6j@iVj8pz<bg8bg6bi8bi6bgDbgBbv<bv:bi<bi:bl
+XblVbg@bg>blTblRbi(bhZbq8bq6ckXckVctDctBcp<cp:cl8cl2q<q>bvLbvJcjLcjJcm@cm>cl(ckZc}Pc}NbsDbsBcw(cvVm(m*c~0c~.boXboVbj(biZ
+bt0bt.bzDbzBc{Pc{Nbj0bj*m<m>bqLbqJc~@c~>bj4bj.c,c*c4c6btLbtJb~Hb~FciPciNdc4bic.*0.4286<:@>DBHFq4ePqNe**,)*,*0.4286<:@>D>
+24.0*,)*,*0sxD0,0-*1*,0-,b:jLjBjDj>j@j6j8j2j4j.j0iZj(iRiTiNiPiFiHiBiDi>i@i:i<i6i8iFiHi<s*k8j:jPjRk8k6jTtjZbff<bg8bg6bi8b
+i6bgDbgBbv<bv:bi<bi:blXblVbg@bg>blTblRbi(bhZbq8bq6ckXckVctDctBcp<cp:cl8cl2q<q>bvLbvJcjLcjJcm@cm>cl(ckZc}Pc}NbsDbsBcw(cvV
+m(m*c~0c~.boXboVda4da2cz,cz*by<by6oPoRbkXbkVbr(bqZcq<cq6v<v>bj4bj2bmHbmFco,co*bgHbgFbh0bh.bgLbgJb}Lb}Jbs8bs6bq0bq.bzTbzR
+bzDbzBc{Pc{Nbj0bj*m<m>bqLbqJbxLbgx>4286<:@:6824.0*,)*,*0.4286<6:,be~XckXbhkNbe~TckXbhkJbe~PckXbhkFbe~LckXbhkBbe~HckXbhk>
+be~DckXbhk:be~@ckXbhk6be~<ckXbhk2be~8ckXbhkR*bfa(ckXbhkR(be~XckXbhkR,be~TckXbhd6Vc>n<kVc>t8mZk@rJts,-*0-I0-1dJc(t{Zt{Dt}
+6t{Pd4b*c.(dPbBc2t{Nt{PtyZt}4d.bHc,d.t|:t{TdLc>b.4d<d>L:tzFt{Dt}6t|,tz6tz@tz>tz<d<cNFtz:t|Dc*:d,cJcHbJ0b*cX2t}.tz@cX<uaB
+t|4d8b:t~.t|8*t|2(t|8b0t{JbNt|8c88t}.tzDcLbZt{2bN(t|8cTcRcTcNc@Bt~6t|8cTNt|Ft{DbLcJcT,c*0Vc@Bt~6t|<c@BZc4uaBt|<cHc.Zd8ua
+.t|<cPt}:t{Tb.tzJt{(2c@bFRtzNt|8t~*t|HNDcHc:cXc>t{6t|DbFc4Hd.t|:t|TcLc>2cLc26t{2t{(t|Nt}4Bt|Jt}8bLt~Zt}8c4c.8(B0@bVb8Ht{
+Zt{,cLc2t}6t}Pt{Zt{<t}.t}Pt{Zt}8*t~Zt}Tc*b(DbLt~Zt}Tb>cHt~Zt}Tb6t|Bt}Tb0t~Zt}Xc.d,bJ0t}6t}Xc*tz*t{DHN>FcXt~Zt}XXLbBbFHt{
+2t}4Zb*t|Vt~(B<t}Rt~(b(bRTbDcNt|Nt~(t|2tzXt|J(t~(t|2t{4t|Zt~,c2dLc2t}6t~,XbJt}6t~,b@b>b@c2t}6(t~,t|6t}4Vt|6t}Pb:c6DcPZc6
+d0RZH<TcFbPb<cRc,Pb6bRcP<b6LJLb.t{Zt}4t~Zt~<c.t|2t~<c.b,c4uaBt~<t|Ft{DbL>t|Nt{Dt}6t~Dt|Nt}4:cRdPFbN0bL+*0b.t|*bNua(t}2t|
+0b,t~Zua,NP@c2Rd,uaBua4c*0twVbfa(cu,bhtZbe~Xcu,bhtVbe~Tcu,bhtRbe~Pcu,bhtNbe~Lcu,bhtJbe~Hcu,bhtFbe~Dcu,bhtBbe~@cu,bht>be~
+<cu,bht:be~8cu,bhtZ*bfa(cu,bhtZ(be~Xcu,bhtZ,be~Tcu,bhtZ0be~Pcu,bhtZ4be~Lcu,bhtZ8be~Hcu,bhtZ<be~Dcu,bhtZ@be~@cu,bhtZDbe~<
+cu,bhtZHbe~8cu,bhtV.bfa(cu,bhtV*be~Xcu,bhtV(be~Tcu,bhtV,be~Pcu,bhtV0be~Lcu,bhm>iHp>cDcB(v,u*ZqTdFjDh6nFLiTiRiTlZd0iTlVi4
+n<bei0b~<b~:cePceNck(cjZbt4bt2bxTbxRco,co*cjPcjNcpXcpVcm@cm>caTcaRbj8bj6c}PbhmBp>m,m*bb0bb.l<l:j,j*j,i*k<k:eXeVTbRjPJh2b
+RjPfLk2gTgRzXzVzXz2f@f>d0d.Xs0pVc2s0nFeBs0t*Xs0eNn:s0g0v:bHbFh2h4JLeBg0LJtPtN)*jBjDc6c8)*lZc@jDlZm(lZjLc8lZm((lVc<jDlVlX
+lVjHc8lVlXhLhJhLtJq,p>j,g<p>l<e,p>fXjDp>qTqRcDo8qRcDqDc2qRcDqDtJq,dHgZh(m,m*hJhLdFh8kJkLi<i:l:l<nJnLl:l<h6i(l:l<hLhJm*m,
+o:o<m*m,o:xPv>v@bcRl<k:p<oB)*LJh4d.e*l<kJbBeXsDrFgRgTiHhNe<cZ)*c8c6l0k>bHbFc8c6d@h6dTo(m:k:k<dJc,bHbTd>fLiFiHe*e,(e*e,b<
+c4c2c4dLLw>vPl;*l<m*be~XcjLbhjBbe~TcjLbhj>be~PcjLbhj:be~LcjLbhj6be~HcjLbhj2be~DcjLbhj.be~@cjLbhj*be~<cjLbhiZbe~8cjLbhjF*
+bfa(cjLbhjF(be~XcjLbhjF,be~TcjLbhjF0be~PcjLbhjF4be~LcjLbhjF8be~HcjLbhjF<be~DcjLbhjF@be~@cjLbhjFDbe~<cjLbhjFHbe~8cjLbhjB.
+bfa(cjLbhjB*be~XcjLbhjB(be~TcjLbhjB,be~PcjLbhjB0be~LcjLbhjB4be~HcjLbhjB8be~DcjLbhjB<be~@cjLbhjB@be~<cjLbhjBDbe~8cjLbhj>2
+bfa(cjLbhj>.be~XcjLbhcZfVjPpV)b3bilL-nlYclyV-w<xe*)b*xeH-A4.4.4-1d>-+0*xe>(p}H-f0qt2)*qf<b<c4j>tHs2s4qFqHp*p0o6o4nNnTnJn
+Ln2n0k6k8gJgLeVeXe>eDdZdXqnN-1qb(hHo}R(4(0(H(4(e((X(bH(8(<(4(,(<(0(0(@(d>(h2(d4(<(P).bt>),bp<b40bqNbuTd(0,c2bvR)*bxPiR(b
+H(V(h@(gJ(e8(2(bX(0(4(Z(bL(dZ)+e<4cRdHoy@-bCqz:)Qbe<(H(v>(mTePeNePc8(,(,(w.nTt.),n4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y
+>y@vZ(h((,(,(8(0(f((:(b>)+c@(8(,(<(,(H(bT(dX(.bLbJbLb8(H(,(0(8(,(,)*xNhLb)*fT,c(g4yFiJiLiJl<l:l<l:m,m*mP(eD(fLwZx(wZz4z2
+z4z2{<{:{<{:)+be@(g2l2rDpN(kB(,eXfF(e((f>g.g0g.t<t:t<t:|4|2|4|2m,m*m,m*p4p2p4p2s4s2s4s2x(wZx(wZz4z2z4z2n8c>b8eDcJbTl8m.p
+<w>(n@(h2b.mZt<jNjF}DqBk8e6dVe(gf(-2gxRgxX-CgzZ)3cPcNko0-/<-30-+5*,0,4<-+B-+<bZ<bF-+b@@4,F,b<ks*)-g{,-b6hb.)*f<-1g*)9e~D
+)-e~B)*e~He~Fey(esF-1k~8-HlhR),lcH-Klf6tgH-DtiN)+mz8-N0(0--m}Vm~(LB-+0,B<b.0b8m~N)4HeP-1g*(liHHPbLbXfLlsFljXcHeN4XDb,48l
+g:-1ljLdF4b,4baX-P<-1Z-+T-5mo>-1g*)+li<L5*D@81*4X8cD40c>lm6loTfRe<h(-*lv6)*lo4gL-*lJXbs*-b2j{Zj|,j|*j|0-*j{>R(gu<-2L-,gw
+.(gs4gr6,gv4Pc}Z--oX--cN--h0-.b<-.ejV2d0,4b@LeD2,b8b048L8F.,0,cX0b8,:@-*b,b@D2,<c4-*>-+LbaZnDd46lLeL,m.m4zVbc(mdH-bCha>-
+Bc(-/bF-/gvN(gwXgrB-1ti<->gT-XpiPlLlNckLckFnDnBm@mBcs8cs6bh4bh2bs(brV|T|R|T|Vby0by*q<q>bu,bu*by,by*ceDceBc{0c{.dfLdfFgDg
+BhThRj(iZp(p*cn4cn2cqDcqBcu8cu6cx<cx6f(eZpXpVx8x:bi,bi*br0br.cnHcnFcv(cuVg<g:z<z>b|Xb|Vct,csZfXfVj8j:cfPcfJbTbRi0i2ca0ca
+.cl,cl*cr(cqZcwDcw>p4p6bjDbjBbn(bmZbp8bp6chXchVcn@cn>cuXcuVc{Tc{N86g4g2gTgRn8n6u0u.y@y>z8z:c}(c|Zc~Dc~Bde0de*e@e>r,r*zHz
+FkHkJbwTbwRcaLcaJdcHdcBb,b.cvXcvVc}4c}.m8m6u(u*bwPbwNb|,b|*cn8cn6cr@cr>cs@cs>ddTddRdeHdeBsHsJbp0bp*b<b>bn4bn2bn0bn.daPda
+Nde4de.eXeVsPsNl4l6cfTcfRcn4cn.kTkVbh@bh>b{0b{.ccLccJcwXcwVcz@cz>bpXbpVc}<c}:bk(bjZcc,cc*bgPbgNcq,cq*ciLciJddPddNbrDbrBb
+w@bw>c|,c{Zf,f*k8k:coLcoFo8o:cpTcpRcg4cg.dLdNcgXcgVcz<cz:biHbiFblPblNbn,bn*cmHcmFdd8dd2cXcVkDkBq8q:bp@bp>bsXbsVby<by:ca@
+ca>cj8cj6ct0ct.c}@c}:s,s*x@x>zLzJ{8{:boLboJckDckBco4co.o(o*b~@b~>ce(cdZceHceFchPchNcsLcsJcuDcuBcy,cy*da0da.de<de6XVnLnJf
+4f2oDoBr0r2bnTbnRboPboNbt@bt>cu0cu*iHiFk8k:ca,ca*ccDccBcgPcgNcoDcoBdcDdcBcwLcwJbj,bj*bv@bv>b{0b{.b}8b}6ccPccNcx4cx2cxTcx
+Rdg(dfVPNqHqFtXtVu4u2vDvFbjHbjFc~Xc~Rq,q*t<t>cd4cd2bi4bi2bkDbkBb{4b{2b{Xb{VciXciVcn4cn2cuPcuNc{(czVf@f>oXoV|H|Jck4ck.sDs
+FboHboFclPclNcm0cm.cqTcqRcs(crZcxDcxBcz8cz6c|Xc|VddLddFvPvRblXblVcf(ceVsTsVbk0bk.b|Pb|NcrDcr>nPnRcbPcbNcd<cd:cm8cm6cwXcw
+Rt(t*bo(bnZbsHbsFb|4b|2cjTcjRcl@cl>cmTcmRcq8cq6cx@cx>czLczJdfDdf>iLiJiXiVq4q2tHtJbq4bq2cs,cs*bsLbsJcuTcuRcy0cy*g0g.t,t*y
+HyFzPzRclXclVcr<cr6c(c*dbXdbVdc0dc.dcTdcRcw@cw>ctXctRl,l.biTbiNe(e*bo,bo*bnPbnNb~Pb~NcfXcfVdd0dd.bzLbzJcqHcqFck@ck:nXnVi
+8i6sLsJjLjNca8ca6bl0bl.buDbu>da8da6da<da>bw<bw6da@daBck0ck*daDdaBdaHdaJbn8bn6cwHcwFc{Dc{Bc}Lc}Jc~4c~2c~8c~6c~Tc~Nu@uBdd(
+dcZdg,dfZdaPdaNg8g6daTdaRkPkNdaXdaVdb(daZoHoFp@p>db,db*db0db.db4db2w@w>wDwBwHwFz,z*p8p6t8t:bjPbjNbkHbkFbl8bl6bp,bp*bp<bp
+:bqHbqFbu4bu2buPbuNbv(buZbw8bw6bwDbwBb|0b|.b|8b|6cd(ccZcdPcdNcdXcdVce@ce>ci<ci:cjDcjBck8ck6cmLcmJcr0cr.crLcrJcsHcsFcuHcu
+Fcv4cv2cxHcxFc},c}*c}Pc}Nc}Xc}Vc}Tc}Rc~(c}Zc~,c~*c~0c~.c~Lc~Jc~Pc~Ndb<db:dbPdbNdc8dc6de<de:deDdeBdeLdeJdf@df:@>c0c.d0d.d
+0d.f0f.j0j.jPjNkXkVl(kZmDmBmHmFo@o>oHoFtLtJv4v2vLvNccTccFbd@bdFcHcJbgXbgVbmXbmVblLblJbj@bj>bl4bl2bm,bm*bp(boZbpHbpFbu4bu
+2btTbtRbu0bu.buLbuJbw<bw:bwLbwJby(bxZby4by2byTbyRbz4bz2ca4ca2ca<ca:cb@cb>cc0cc.cd0cd.cdHcdFcd8cd6cdXcdVcdLcdJce@ce>cf,cf
+*ch,ch*ch8ch6ch@ch>ci@ci>ck0ck.cl,cl*cl0cl.clHclFco8co6coLcoJcqTcqRcs<cs:cs4cs2csHcsFct8ct6cuHcuFc|Dc|Bcv8cv6cw<cw:cwHcw
+FcxXcxVcy@cy>cz0cz.czTczRczXczVc{Dc{Bc{Lc{Jc|(c{Zc|<c|:c|8c|6c}8c}6dbTdbRdc8dc6dcPdcNde(ddZde<de:df0df*@>e,e*eTeRhLhJj4j
+2jHjFjPjNk<k:kPkNk@k>kXkVkTkRkLkJl(kZl8l6mHmFnTnRoToRq(pZqPqNsXsVtLtJu@u>uTuRv4v2v@v>vLvJxTxR|T|J}P}N}L}J~@~BbbHbbFbcPbc
+NbcTbcNbo,bo*b|@b|>deLdeR|4|2|LbfvN)*c@c>eDeB(c@c>(eDj8b0{:z4b0bo80.b.b0Jb@F.BcPcmV(cmX(cmVcn<b.4,@-*D0cnRcnPcnNcnPcnNcn
+PcnN(cnPcnN(cm4cm2cm4cm2cm4cm2cm8cm6cm<cm:cm@cm>cmDcmBcmHcmFcmLcmJcmTcmRcmXcmVcn(cmZcn(cmZcn,cn*cn0cn.cn4cn2cn8cn6cn@cn>
+cn@cn>cnDcnBcnHcnFcnLcnJcnPcnNcnTcnRcmHcmFcm8cm6cn(cmZcn@cn>cm4TeT(b()+,)+,)+b4)+4)+6)+h,)+4)+gJ)+*)+0)+0)+bD(*(4(B(bL(B
+(eX)+H)+<)+.)+bH(0)+XdbRdbTdbRdbH)+*)+cH)*de.de0de.)8c}L)+dD(*(0(*oFoX(>(8(b()+:(oF8686n@n>n@n>nDnBnDnBnTnRnTnRnPnNnPnNn
+XnVnXnVp(oZp(oZp(oZoHoFoHoFoH0)+oNc8c6cTcRm(lZoHoFoLo2bTbRc<c:c@c>lDlBo0o.o4mZHFb0b.b4b2k8k6mXmVn(mVDBk4k2mTmRmXm:DBjLj.
+BDj0j*FH*,j,fJdZe(d>d@d:d<fLeRe6e8eTeNeVeXe:e<e6e8ePe:eNePe<e6e8e*fFfHe,dZfJfLe(d>g2g4fJfLfFfHd@d>g,g*g0f2gFgHcDcBf0f.f4
+eRjBjDhBhDgZh(gVgXbHbFc0c.ePeNeTd2j.j0iFiHiBiDDBd0d.d4cJjJjLj.j0j*j,)*cHcFcLc:jZk(j>j@j:j<68c8c6c<bFkNkPb*b,bDbBbH(m:m<l
+RlTlNlPcJcL*,(kVcw.cx4cx2dd(dcZ)4cs<eTeReXeVm(lZm8m6oHoFoLo2e<e:e@e>lDlBlTlRo0o.o4mZd0d.d4d2k8k6kHkFmXmVn(mVd,d*d0d.k4k2
+kDkBmTmRmXg.g,g*g0f2f0f.f4eRjBjDbHbFc0c.ePeNeTd2DBd0d.d4cJlJlL(8h>h@h:h<68)*c8c6c<*dcZdd,jRjTjNjPcJcLc:c<*,(oJc8c6cTcRcX
+cVm(lZn,mFbTbRc<c:c@c>lDlBmHl:HFb0b.b4b2k8k6l<l6k4jJDBjLj.BDj0j*FHj,fJdZe(d>d@d:d<fLeRe6e8e2e4eTeNeVeXe:e<e6e8ePe:eNeTe8
+e*fFfHe,dZfJfLe(d>g2g4fJfLfFfHd@cBgFgHcDc.hBhDgZh(gVgXbHbFc0Bj.j0iFiHiBiDDBbHb*jJjLj.j0j*j,(8jZk(j>j@j:j<68P(kNkPb*b,db>
+dd,m:m<lRlTlNlPcJcLbFn*m(lZn,mFlDlBmHl:k8k6l<l6k4k2l8gNfLfJgPgJfHfFgLd2bHbFc0BD868PbHcJcLbFdb>)-c{(h(gZh,gNgLgJgPgJgHgFg
+Li:i8i6i<i6i4i2i8lRlPlNlTm:m8m6m<lNlLlJlPhBh@h>hDh>h<h:h@i6e*e,dBdDd>d@fHfFbBb@b>c8c6c<c:cPh(gZh,gNgLgJgPgJgHgFgLi:i8i6i
+<i6i4i2i8lRlPlNlTm:m8m6m<lNlLlJlPhBh@h>hDh>h<h:h@i6e*e,dBdDd>d@fHfFbBb@b>c8c6c<c:bDe*e,dBdDd>d@fHfJgPgJgLf>e<fJdZe(d>d@d
+:d@e*e,dBdDd>eLe<e6e8lJcsJcsLcsJ)*cu,HjLk6b0BFb0BFb0j0k6b4j,k6k8jJFk8j.b.k8j*FjLj.BjLj.(j0cLlRj0cHi6d>Be(dZDd@dZm8i6fLj.
+d@fLj.d@fLjJe(fL(fJfL(eRe6(e8e6(e8eT(fFdBj0fFdBj0fFe*m<i6fHj*d@fHj*d@fH(fFfH(eNe:lPh:e6j,eNe6j,e:e<j.ePe<j.ePe<(e:e<cLgN
+fFjLe*e,(e*e,(e*e,cHgFe((dZe(cLgJe(cHg*fFj,d>fFj,cBcDj.gHcD(BiFj0BiFlTd2iFlPd.j.(j0j.(j0iBj,BiBj,BDj.iHDj.j0j.BjLj.j0(j.
+lTcJjJDj0jJjL(j*FjLj*j,(jJHk0b*jJkPb*(8j>j08j>lPc6jZjL8jZjL8jZm8c66cLc:6cH,cJ(cLcJ(lBc@lPmZHm<mZHm8mVb4lPmZb4lLmVk8cLmZk
+8cHm6jLcLm:DlPm6jLcHi6d:lLh>e6lTi6dBlTh>e:lTd2j.m<d2DcL(lRlT(m:m<(cJcLcJ(cLf2cDcLc:j>lTf2cDj.iHiFj0e*e,cLeRc0cLc:jZDj0j*
+lPd2j.jLc.c0(Bj.jL8jZDBDlTlRBm<cJjJm<g.d@cLo2c<lTeRc0(e*fFjLeReT(fJd:lPc:jZm<hBe9*g6c(e8p>l0(bHmNjDj:e<h0j.j0i6d@e8dBe,h
+.b@h4c*dBdDd4bF@h2f0DeRe8d0h>e8d0o6l0(bHf.dDd4bF@h2f0DjJj0j.j0l.l0bHi2jXo>l0c~R)bUc,c*)8crH,(,(4(,(8)+8(0)+b0(,)+,)+D)+D
+)+,)+P(,(b,(,(b<)+,)+P)+,)+<)+,)+4)+,)+D)+X)+<)+bH)+D)+8)+P)+@(b,(,)+d2m.m0m.m0m*m,m*m,lNlPlNlPl.l0l.csJ)+c,c*)2f<-1g*).
+g0b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDbb.)-g0b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDbb.)2ua@dJ-*0,c<,0bFt{:tz(-*0-I0-.8uaB(tiXjF,
+r(qVr,,r*-*r0--pVbB-*bXbR-1i8-<tiB0c.)*c4b@dJ)2bilHm{>-e*{b6)*f@-0g*)Vf@8fN)+fPfN)-fPfN)/f@)*,)+4fN):fPfN)=f<f:)b2yb@-bA
+yh:f@-0g*)9yj@-60-7b2yf.8fN(ylX-Bwo2-McR48@8zx<-E|{F|{L-S|~Zf@,fB)*yo(-OcZ-bKkP-Ey}6-1nn4-KcJ-KllP-bOzkN{b<-hGnH-=|qZf@-
+*fF),|k<-5(-0|lZ(f@-,fN(|m,(,(-+(--(,(,(,(,(-/(,|i2-+(,fN)*|nP-<|jR8fN)*cnX-=ck*f>)*fD,fFyh@-Ayj:bds@bds>bdsDbdsBbdsHbds
+FbdsLbdsJbdsPbdsNbdsTbdsRbdsXbdsVbdsXbdsVbdt(bdsZbdt,bdt*bdt0bdt.bdt0bdt.bdt4bdt2bdt4bdt2bdt8bdt6bdt8bdt6bdt<bdt:bdt@bdt
+>bdtDbdtBbdtHbdtFbdtHbdtFbdtLbdtJbdtPbdtNbdtTbdtRbdtXbdtVbdtXbdtVbdu(bdtZbdu(bdtZbdu,bdu*bdu0bdu.bdu<,bZ-7(bdtFbdtL-.bdu
+.(bdu4,bdoR-0g*)b(jfP-.jg2)*jg8-IjiR)*jiXjd>-+fJ)4|bT-D{}Bf>(|e,-D|aNf>(|vH-/(|w.|w4-C|y6(f@8fN)1|g8-U(|jN|jT-.|k6).|r,-
+=|n2-+fJ)+|sP-:|oJ-+fJ)+|u4-9|vB)+f@-+fJ)*pz0(pz.pz4,(pz6pz<-*(pzBpzH(pzFpzL(pzJpzP(pzNpzT(pzRpzX(pzVp{(,(p{*p{0(p{.p{4(
+p{2p{8(p{6p{<(p{:p{@(p{>p{D-,(p{Rp{X(p{Vp|((p{Zp|,(p|*p|0,(p|2p|8-+(p|Bp|H(p|Fp|L(p|Jp|P(p|Np|T(p|Rp|X-+(p}.p}4(p}2p}8(p
+}6p}<(p}:p}@,gB(pvZpw,-/(pwFpwHpwFpwL-,(pwZpx,-1(pxNpxT(pxRpxTpxRpxX-*(py*py0-.(pyFpyL(pyJpyP-,d*(pvZpw,-/(pwFpwHpwFpwL-
+,(pwZpx,-1(pxNpxT(pxRpxTpxRpxX-*(py*py0-.(pyFpyL(pyJpyP-,ptF8fN)+f@-0g*)@je,,dJ-V4-:jfF).f@-0g*)2f<-1i~HjfJ)*hb4->(hcVhd
+((hcZhd,-5:hdJhe0-5hf.)/zkT-@zh6-1g*)*lv<-YltN-1g*)+hf4-G0-*hhV)*hhLhhJ)*hi0-W<-5b6-*dZhhZ)0f<-1hc(hi*hm,hm*)*f@-0g*)2hn
+4-Zhr*hr0hr.)0hvH-+4-Dc6,c8,hy:hr4-VhuNhuT-0hv>hvDhq.-1g*)+hyD-.1*-Mh}.h}44-.4-,eZf,,b6,d60dP,h~*)3h~T-b(4-5if*)+idX,e6,
+h~N),f<-1g*(if4-W4-6ik.)*ik4ik2iiX,iiZif0h~N-1ie4-b-ioJ)*ioPioN)?ik@ik>ik@ik>ikDikBikHikFio0io.io4io2ioT-b0it>(itDitB)+i
+tHio2-1g*)4itL-18-Dc6*0c8iwV(ix(-1ixJf<-1irL-,(iy*iy0-7(iz6iz<-*b(-*b*-3iv*-1g*)-xrL-Gc:-GxoJ-1g*)0xrHd,-<c*-.bL,@:-,0@.
+b,R.b,:.4.Vb@b6*H.H:.Hop2-U0-3jn>)*jnDZjmB),f<-1F-0g*)3keP1>,1.e61=41.--kjF(}a,-lN4-c0iN,iP-dObaf:-/>-.:--F-0F-,2,(-.F-*
+(-*fN(f@-*(-*.(,)+0,)*,(,)+B-,:-+(,(2,.,fB)6fL--g*),bal(-y:c0-l2sjR-kXhdH-FzjJ-1g*(sj4-Esl>)-xyD-Wx}.)7x}4,x|2,b.(f<-1g*
+).x}<-OxJ--*0-3.4-8*0-@*0-b8xq.tzHcLev,-cJzb:)m9f@-0g*)0g0b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0T
+bLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLbPTDLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbP
+LXU*DLbHLb0c4X@c4b0TbLL8LDyZbTLd<cHDd(b0c4XcLb0TbLL8LDyZb(TLcLbHU*DLbHLd<X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8L
+DyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(bDXbPLcHDLbHLb0c4XcLb0TbLL8Ly>b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(bDXbPLbPTDLbH
+bTfTb0TbLL8Ly>b(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb
+(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHL
+b0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8
+LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDr2Tv0-*0,80-*
+0,0-,<b.b<8-,0biZbfX-*0,80-*0,0-,<4(8-,0biZbg8D4bHJ:bJ-*0,80-*0,0-,<b.b<8-,0biZbfX-*0,80-*0,0-,<4(8-,0biZbg8D4bHJ:bJ-*0,
+80-*0,0-,<b.b<8-,0biZbfX-*0,80-*0,0-,<4(8-,0biZbg8D4bHJ:bJ-*0,80-*0,0-,<b.b<8-,0biZbfX-*0,80-*0,0-,<4(8-,0biZbg8D4bHJ:bJ
+-*0,80-*0,0-,<b.b<8-,0biZbfX-*0,80-*0,0-,<4(8-,0biZbg8D4bHJ:b2(baZ-1J-1J-1J-1J-1g*)mWb{,-.0-84-.0,0-,qm4-dPsv.-0g*).s{L-
+IcB-Is~2).f<-1g*(csL0bTb<jTiFc*ePh,eRbHD8fZbHHb:c8eFbDeJ,b0Td@@8hFm(dNPiVbTkPk2lTeRbHD8fZbHHb:c8d*eJ,b0e8PfJDlTd2TfZbHNc
+8d*d>e8Pe<cZiVbTkPk2ePh,eRc08fZbHHb:c8d*eJ,b0e8@8hFi4i60bTb<j<@iFc*ePh,d2D8fZbHHb:c8eFbDeJ,b0Td@@8hBbTb<jTiFc*ePh,d2D8fZ
+bHHb:c8eFbDeJ,b0Td@@8c{:)e;f<(-1J(Pb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDfVr2p(oZLuXbDyZb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDs.pX
+l:l<dJqBqD(dF(h8LvFbRb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDnFjBjDiRcBb(TLXbPLXU*DLbHLb0c4X@c4b0TbLL8LDjBhNfRnHp>t,t*(b(w@vFLg
+(gJhXhVl<(d>eBlHn:(e4f.jDiFu(l:g.h8e.k(fRfTc(fFh8dJtFd,d.mLjBqDr2p(r>jLjBjDj2j4j>6@>,)*8>q4q.,.q4mVe8eZf(e6o8jZTj0n:pHj6
+d@fT(j6g6pH)*m2pXbJo2e6u4jBkJiJ)At~,bR8(,phPcf8cf6bz@bz>brPqyVt}2bff<bi8bi6bxHbxBk(k*bxXbxVbiDbiBcjXcjVcu<cu:ciXciVbo<bo
+:cbTcbRbm4bm2cj0cj.bnXbnVddXddVcyHcyBm,m.bx,bx*bsTbsRcsDcsBcfHcfFcgHcgFbg8bg6bgDbg>oLoNb}Lb}Jbh0bh.bs8bs6cg8cg2mXmZcf@cf
+>c~Hc~FdbLdbJbs@bs>crXcrVcl(ckZckXckVcz(cyZbo@bo>bu@bu:pTpVcl<cl:bgDbgBbi8bi6bzPbzNcu,cu*cf@cf>c{Hc{Fbp4bp2ciDciBcbXcbVb
+s0bgxB)|Abff<bhDbhBbh<bh:bhLbh>bDbNbj<bj:bjPbjNbjXbjVbk,bk*bk8bk6bk<bk:bkHbkFbk@bk6~L~Fg8gBbl8bl6bl<bl:bl@bl>bm(blNf@fB~
+P~VblHblFbm4blZfHfRbmDbmBbmLbmJbiXbiVbmTbmRbmXbmFq4qBbn@bn>bnLbnB~Xba*bo0bo.bo4bo2bo@bo>boDbo:ba(ba.bp(boZbp,bp*bp<bp:bp
+HbpFbpLbpJbpPbpNbpXbpVbqDbqBbqHbqFbqPbqNbr,br*br4br2br8br6br8br6br8br*k(k2ctLctJbrLbrJbrTbrFl(l2bs,bs*bs4bs2bs<bs:bt8bt6
+bsPbsNbt(bsZbt,bt*bt<bt:btDbtBbtHbtFbtPbtNbtXbtVbu(btZbu(btZbu0bu.bu8bu6bu<bu:buHbuFbvDbvBbuPbuNbvHbvFbuXbuVbv,bv*bnPbnN
+bx(bwZbvXbvVbw(bvZbw,bw*bvTbvRbw4bw2bw0bw.bwHbw:r@rJbx0bx.bx4bx2bx<bx:bxHbxFbxPbxNby8by*t(sZtLtVbyHbyFbyLbyJbyPbyNbyDbyB
+byXbyNba0ba.ba4ba:bz0bz.bz8bz6bz8bz*x,x6b{(bzZb{,b{*b{0b{.b{8b{*xPxZb{@b{>b{Db{Bcb4cb2b{Lb{Bba8ba>b|(b{Zb|8b|6b|Hb|Fb|Db
+|6z(z2b|Tb|Fz,z6b},b}*b}(b|Zb}0b}.b}@b}>b}Db}:ba<baBb}Xb}Vb~,b~*b~0b~.b~4b~*ba@ba:},}.baDbaJb~Tb~Rb~Xb~Vca(b~Zca0b~R}<}J
+caHca:}<}:}<}Bc<c>cb(caZcb(caRbaLbaF~,~*ce,ce6cb<cb:cbDcb:baPbaVcc(cbZcc<cc:cc@cc>ccHccFccXccNbaXbaVbaTbaZcd(ccN}H}Rcd,c
+d*cd@cd>cdDcdBcdHcdFcdDcdBcdTcdRcdXcdVce4ce2ce,ce*ce0ce.ce<ce:ce@ce>ceDceBcePceNceTceRcfDcfBcfLcfJcg(cfZcgDcg6}T~*cg<cg:
+cg0cg.cgLcgJcgTcgRch4cgZ}X~.ch<ch:ch0ch.ch(cgRbb(bb.chDchBchLchJchTchRchHch>bb,bb2ci<ci:ciHci:~(~2cjHcjFckPckNck,cjVbb@b
+bFck8ck.bb<bb:bb4bb:bm8bm6bm<bm:ckTckRck<ck6b@b:be(be.cl,cl*cl0cl.cl4cl2clLclJclDcl6~<~>bbDbbJcm4cm2clTclRcmDcmBcmLcm>~D
+~NcmPcmNcm<cm:cmXcmNbbHbbNcn(cmZcn,cn*cn0cn.cn<cn.ba(ba2cnDcn:bbLbbRcnPcnBbaDbaNcnXcnNbbPbbVco0co.co@co>coLcoJcoPcoBbb,b
+b*yPyNbb4bb>cpLcp>bbPbbZcq(cpZcq0cq.cpPcpNcq@cq>cqPcqNcr0cr.cqTcqRcqXcqVcr4cr2cr8cr*bbTbc*cqLcqJcrPcrNcrTcrJbc(bc.cs4cs2
+cs0crVbc4bc>crHcrFcsTcsFbc<bc:bc@bcJct(csZct<ct:ct8ct6ct4ct*bc,bc2ct@ct>ctTctRctPctNcu(ctNfDfNcu@cu2bd8bdBcuLcu>bdPbdZcv
+,cv*cv8cv6cvLcv>beHbeRcw,cw*cw0cvVbeXbeVbf(bf2cwPcwNcx,cwVbc0bc6cx0cwZbc4bc2bc4bc:cxLcxJcxPcxNcxXcxVcy(cxZcy4cy*bc<bcBcy
+Lcy>bfHbfRcz4cyZbfLbfVcz@cz2}0}:czPczBbj@bj>bjHbjFbk(bk*bcHbcFbcLbcRc|(c{NbkDbkBbk@bk>bkHbkFbkPbkZc|0c|.c|4c|2c|4c|2c|<c
+|2bcTbcZc|@c|6bcXbcVbd(bcVbs@bsJc|Tc|Rc}(c|Zc}8c}.bd,bcZbuHbuRc~,c}RbuXbuVbv(bv2c~Tc~Rda8da.bd0bd6db<db:db@db>dbDdb6by4b
+y2byPbyNbyPbyZdc(dbRbd4bd.bzLbzVdc<dc:dc@dc6bd8bd2b|4b|>dd,dcVbd@bdFdd<dd:dd4dd2ddHdd:cb@cbJde,ddVbdHbdNde8de6de@de>dePd
+eFbdLbdFceLceJcf(cf*bdPbdJcfTcg*dfHdf:cg4cg>dfXdfVdg0dg*@6chPchNchTchZTJciTciZb(R~0~2bdXbdZbDbBbHbBbe,be.bPbRbz,byRclPcl
+NclTclR~4~2~8~>c<c:c@c>o4o.be0be2d8d6d4d2d<d>boTboNd@d>dDdBdHdFdPdFcnHcnNdLdJdTdRe4e2e8e6dXdVe<e:ePeNf0f.e0e.eDeBeHeFeLe
+Bcp8cp6cqTcqRcq(cq*be4be6f8f6f<f:fDf:cx,cx2fTfJcsDcsFbe8be6be<be6csLcsJcu(cu*be@beBgPgNgTgRgXgVh(gZh4h2h0h.h<h:h8h6hLhJh
+@h>hHhFhPhJbeDbeFhXhVi(hVbeHbeJi<i:i@i6czTczZiPiNiTiNbePbeRj,iZ~T~Nc|Xc|Vc~0c~2beTbeRbeXbeZk4k2kLkJl8l6lPlFdcLdcRm0m.m4m
+2mLmJn(mRdePdeNhXi*n4n2n0n.n<n2iLiRnHnFnTnFfPfNfTg*p0p.p<p:pDp6h8hBpHpFqLqJqXqVr(qZqTqRr4r2r<r.l4l>s(rVbf0bf2s4rZmPmVbf4
+bf6tDtFb}4b}.u,tRp@p>q8q>bf8bf6bf<bf>uXuJr,r2bf@bf6r8rBv@v>v@v>vHv:rXs.w<w6bfDbfFwLwJx(wZx0x.x<x6bfHbf>xXy.xTxRyDyByTyNb
+fTbfRbfXbfZz(yN|T|Zbg(bfR|X|V}0}.}4}>{(zVbg,bg.{@{>{H{F{L{J{T{R|({Z|0{V}@bge.)g@pXpVpXpVpXpVpXpVbqX(baP,8*<crX,oH-*b4cD0
+*f@f(H-+fH0*fP1**czHe@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcB
+cDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(e>eDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRd
+TdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBb
+Db>b@b:b<b6b8b2b4b.b0b*b,eBeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRc
+TcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0eFeLeFeHeBeDe>e@e:e<e6e8e2e4e.e
+0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRb
+TbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4eJePeJeLeFeHeBeDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d
+0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8Vb,d8d2d4d.d0d*d,cZd(cV
+cXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b6Vc4b6:bLb2b4b.b0d6d<d6d8d2d4d.d0
+d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b:Vc8b::bPb6b8b2b4d:d@d:d<d6
+d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b>Vc<b>:bTb:b<b6b8d>dD
+d>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDbBVc@bB:bXb>b@b:
+b<dBdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbFVcDbF:c(
+bBbDb>b@b*mH1*-,bm8qLdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXb
+RbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBD>@dNdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcP
+cJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBDdRdXdRdTdNdPdJdLd
+FdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b
+6b8b2b4b.b0b*b,Zb(VXRTNPJLFHdVe0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@
+c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTmD1,8dH04,0dcVe,dZe(dVdXdRdTdNdPdJdLdFdHd
+BdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b
+2b4b.b0b*b,Zb(VXRTNPJLFHBD>@e*e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@
+c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPJLFHBDe.e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTd
+NdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb
+>b@b:b<b6b8b2b4b.b0b*b,Zb(VXRTNPe:eDe>e@e:e<e6e8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcX
+cRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(VXeBeHeBeDe>e@e:e<e6e
+8e2e4e.e0e*e,dZe(dVdXdRdTdNdPdJdLdFdHdBdDd>d@d:d<d6d8d2d4d.d0d*d,cZd(cVcXcRcTcNcPcJcLcFcHcBcDc>c@c:c<c6c8c2c4c.c0c*c,bZc
+(bVbXbRbTbNbPbJbLbFbHbBbDb>b@b:b<b6b8b2b4b.b0b*b,Zb(b|T,dz>,kD,0e@,ci:lLdq00ke6( )K,*)2,)1*).,)A*)-,)A*)N,)+*)+,*).,(*,*
+)*,(*,)-*,<:86DBb(ZTRLJs@s>(b4b2<:86DBTR<:86DBTRs@s>b(Z<:86DBb(ZTV,b0b.<:86DBTR86(s@s>(<:86DBb(ZTRLJs@s>(b4b2<:86DBTR<:8
+6DBTRs@s>b(Z<:86DBb(ZTV,b0b.<:86DBTR86(TRb<b:b<b:@>@>b8b6b8b68686DBDBb,b*b,b*HFHFHFHFbXbVbXbVb<b:b<b:@>@>b,b*b,b*b8b6b8b
+6HFHFDBDB@>@>b,b*b,b*b4b2b4b2DBDBbXbVbXbVb(Zb(Zb<b:b<b:@>@>b8b6b8b6b,b*)-DBDBb4b2b4b2(8686b4b2b4b2HFHFs@s>s@s>bXbVbXbV86
+86b4b2b4b2HFHF),b<b:b<b:@>@>XVXVs@s>(s@s>(8686b4b2b4b2HFHF8686DBDBb4b2b4b2HFHFb4b2b4b2HFHF)*b(Zb(Zb<b:b<b:@>@>LJLJXVXVb8
+b6b8b6DBDBDBDBTR8686b,b*b,b*HFHFsDsB)Ic<c:c<c:)5c<c:c<c:)=HF(HF(HF)4HFHFHFHFHFHFHFHFTDb:TDb:TB6TB6T2FT2FT>:T>:(TDb:TDb:b
+,8b:b,8b:s@s>b<b:s@s>b<b:)*HFHFHFHFb8b6b8b6b8,b:b8,b:HFHFHF).8686)*<:<:L:6L:6s@s>86s@s>86b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c
+.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6cTcRcTcRcTcRcTcR)*HFHF).b,b*b,b*b4b2b4b2TDb:TDb
+:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b<b:b<b:)cO*(,).*)5,(*)5,),*)0,*)8@*4@<HbBH2b4b:46T(L-*Rb6,b4,)+*XR),X--bF,4)+b<,b>bD,d*b@b
+Lb66(>c0bN)**)*b**@FLBd,bV,)**)*,(bFbD)*,)+*c(bV(*,*(,c(,c*bB)8*(,)-*,*(,8:,868686868686TB6)@TRTR86868686TB6)ATRTR868686
+).86TR)J*,)1<:TR(86)+TR),86<:@>)b5<:TR(86)+TR),86<:@>)?c0c.c0c.)1*dPc2b2*b8bB(,).sDsBsDsB)W@>@>)5@>@>TRTR)*@>@>)*TRTRTRT
+RTRTR)*b<b:b<b:TRTRTRTR)*TRTRTRTRb<b:b<b:TRTRXVXVTRTR)*TRTR)bP*)-,)O*)+,*)FdX-1(,4eV(f(eZeT*eN)+eDe>)H*)4,*):,)G*,)1fX5+
+85*-,0-*0--NhN)1*)+,(j4j2)bGhHhF(hHhF)8hHhJ,*)6,(*).,)7sDsBsDsB*)6,j8j6)*sDsB)/sDsB)2sDsB)-sHsFsHsFsHj2-7kFbD,bF(bD,bF)+
+,)cMs@s>s@s>s@hR-0l2(*),,)?fL,fN(f,(,)*,)*,(,(,)*-*4fV)6,)@bD)*bF,)D*)6iLbV84b.5*gF)-g,5*gBgT,@b<,8,2,.bNb(e@(-*mJ)Mm@m>
+)/m@m>)*m@m>).m@m>);*(@*6)+m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>)+*(,)1*,)7mD-*mJ)Sm@m>)8m@m>m@m>m@m>)9*).,mD-*mJ)Nm@m>(m@m>(
+m@m>)3m@m>m@m>m@m>(m@m>)1mP,mR)+mD-*mJ)Wm@m>)E*,(mD-*mJ)Um@m>)7m@m>m@m>)6*,*)-mLmF)b/*)0,*mH(-*mJ)bN*,mD-*mJ)Xm@m>)ImD-*
+mJ)b8*,).*).,)6*)1,)3mH,mJ)bJ*,)b5nL-.BnJ,)1*(,)Vo4--oF)9mHmJ)F,);*),oXoV)-,)WsDsB)6mH,mJ(*(,*)*,)b+sDsBsDsBsDsF)C,)b)mH
+cDc>mJ):*)-,)bA*(,)bF*,)l5l@+*l:)0,)0*)2,)7*)1,)bO*,)lW*(,)8*,)A*(,(s@s>)*s@s>sDsB(s@s>(s@s>)*sDsBsHsFsLsJ),s@s>sDsBsHsF
+sLsJ),s@s>sDsBsHsF(s@s>sDsB(s@s>(s@s>(s@s>),s@s>sHsFsLsJsPsN(s@s>sDsB(s@s>sDsBs@s>)*s@s>sDsB(s@s>(s@s>)1s@s>sDsBs@s>sDsF
+)*,)*s@s>s@s>)Z*(,)bM*(,)7mH,cD-*nV).b>*)+,*)*,(b@b>);*)6,)f,q,-*q6)*,)cB*)G,)C*(,)bHmHcT-/q*,);*).,*)-bD),,)-*(,0kT(,82
+mJ)Vm@m>)H*)JmL@:mJ)bVm@m>)4*)+,)b*m@mB),,)b.*(,)0*)H,)+mHmF)+mL(mN,(*(,)Us@s>)b@sDsBs@s>)Ls@s>)Hb@(,*).b>b@)+,(*b>(s@s>
+s@s>)-b4b2sDsBs@s>)3sDsB)/bDbB)*bDbB(TRTRTH(,(*,bBcPcNcPcNb,b*b,b*cHcFcHcFd0d.d0d.b4V6b4V6b,b*b,b*cHcFcHcFd0d.d0d.b4b2b4
+b2cXcVcXcVb<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*b4N>b4N>b,b*b,b*b<b:b<b:b,b*b,b*cHcFcHcFTRTRb4b2b4b2d(cZd(cZd,d*d,d*TB6TB686
+86cHcFcHcFd0d.d0d.cHcFcHcFcHb2b:cHb2b:d0d.d0d.cXcVcXcV8686b,b*b,b*cHcFcHcFb,b*b,b*cHcFcHcFd0d.d0d.cXcVcXcVb(J6b(J6b(.Rb(
+.Rb<Z:b<Z:b<b*6b<b*68686b,b*b,b*b,b*b,b*cHcFcHcFcHb2b:cHb2b:d0d.d0d.b,b*b,b*cHcFcHcF8Pb*8Pb*H@b*H@b*cHbBb*cHbBb*b,b*b,b*
+cHcFcHcFd0d.d0d.cXcVcXcVcLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb(Zb(ZcHcFcHcF<:<:8686TRTRb,b*b,b*cHcFcHcFb,b*b,b*TRTRb,
+b*b,b*DBDBcHcFcHcFd0d.d0d.d0d.TRLJLJ)*sDr>b*)*s@s>)*cHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*B@.6@.6@*:@*:@b
+Hc*@bHc*@DZ@DZcHc.>cHc.>cHcFcHcFc,c*c,c*b(Zb(ZD26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc,c*c,c*cHcFcHcFcHcFcHcFc,c*c,c*D26D
+26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:
+c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)00.4204:40:1*64,60HN4DN0.4204:40:1*64,60HN4DN0.4204:40:1*64,60.
+4204:40:1*64,60.4204:40:1*64,60HN4DN0.4204:40:1*64,60HN4DN0.4204:40:1*64,60HN4DN0.4204:40:1*64,60HN4DN0.4204:40:1*64,60.
+4204:40:1*64,60.4204:40:1*64,60HN4DN4240:4,64DN0.4204:40:1*64,60HN4DN0.4204:40:1*64,60HN4DN<:86<:86<:86<:86<:86<:86<:860
+d4d:4d0d:04d(d:40d(d:1*d,d:4,d,d:0HcHd:4DcHd:0d4d:4d0d:04d(d:40d(d:1*d,d:4,d,d:0HcHd:4DcHd:0d4d:4d0d:04d(d:40d(d:1*d,d:4
+,d,d:0HcHd:4DcHd:0d4d:4d0d:04d(d:40d(d:1*d,d:4,d,d:0HcHd:4DcHd:0d4d:4d0d:04d(d:40d(d:1*d,d:4,d,d:0HcHd:4DcHd:0d4d:4d0d:0
+4d(d:40d(d:1*d,d:4,d,d:0HcHd:4DcHd:@>b<b:<d(d:d<d:8d,d:PNPcHd:@>b<b:<:86d<d>,*)*,<d(d:d<d:8d,d:PNPcHd:<:86<:86d<d>)*,@>b
+<b:T>:TB6PNT*N@>b<b:<:8:)*,@>b<b:T>:TB60.42PNT*N@>b<b:<:8646)*,<d(d:d<d:8d,d:PNPcHd:<:86<:86d<d>)c0,)/*),,)2*),,)Tr8-*(-
+,q.)*q4,q2)+q8q6)**q@-+qJ(*)+*b>)-*,),*,).bXbV)+*,)**(,),*(,).*,*,*,*,(LJ(*,)2*,).*),,),*)*,)**,)bO*)*,)**)*,(*)mZ,)dW*)
+m-,)H*)uQ,)e<*)-,)+b@b2*.(*).,)bT*(,)c/*)V,*)<,s@s>s@s>*,*,s@s>*,s@s>s@s>s@s>*,s@s>s@s>s@s>sDsBs@s>*,*,s@s>*,*,*,s@s>*,s
+@s>*,*,*,s@s>s@s>s@s>*,*,*,*,*,*,s@s>*,s@s>*,s@s>s@s>s@s>s@s>*,s@s>*,*,*,*,s@s>sDsBs@s>s@s>sDsB*,*,*,s@s>s@s>s@s>*,s@s>s
+DsB*,*,*,*,*,*,s@s>*,*,s@s>*,*,s@s>sDsBs@s>*,*,*,*,*,s@s>*,s@s>*,*,*,*,*,*,s@s>*,*,s@s>*,s@s>s@s>*,*,s@s>*,*,*,s@s>*,s@s
+>*,s@s>*,s@s>sDsB*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*)9,)+*)@,)0qT--r6,(bPbN(bPbN*(,*,*
+,*,)**)*,)3bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN)*bPbN(bPbN(bPbN).bPbNbTbR(bPbNbTbR(bPbNbTbR(bPbNb
+TbR(bPbNbTbR)>bPbN(bP,bV(,(bPbN(*,)3bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN(bPbN)*bPbN(bPbN(bPbN).bPbNbTb
+R(bPbNbTbR(bPbNbTbR(bPbNbTbR(bPbNbTbR)>bPbN)*bPbNbPbNbPbNbPbR,)*bPbN)cH*(,*,*,*,*,*,*,*,*,*,*,*,*,*,*,sDsBsDsBsDsBsDsB(s
+DsB(sDsBsHsFsDsBsDsBsDsB)*sDsBsDsB)+sDsB).*)K,)b9*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,)bY*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,)G*,(*,(
+*,(*,(*,(*,(*,(*,(*,)**,)**,)**,)b.bTbR)0bTbR)/bPbN)2bPbN)=bPbN)*bPbN)*bPbNbPbNbPbN).bPbN(bPbN)-bPbN)5bPbN)*bPbN).bPbN)6
+bTbR)4bPbN).bPbN)*bPbN(bPbN)3bTbR),bTbR)*bPbN)+bTbR),bTbR)*bTbR(bPbN)-bPbN),bPbN)4bTbR(bTbR)-bTbR)*bTbR(bPbNbPbN)*bTbR)+
+bPbN),bTbR(bPbN)HbPbN)+bPbN(bPbN)0bPbN)5bTbR)+bPbN).bPbN)-*,(*,(*,(*,(*,(*,(*,(*,(*,(*,)**,)**,)**,)**,)**,)**,)**,)**,)
+**,)**,)**,)**,)**,)**,)**,)A*(,(*(,(*(,(*(,)+*)+,)e5*,(*,(*,(*,(*,(*,(*,(*,(*,)**,)**,)**,)**,)**,)**,)**,)**,)**,)**,)
+**,)**,)**,)**,)**,)**,)**,)**,)**,)**,)**,)**,)**)nn1,)w<*)b*,)U*(,)f0*)*,)bKdPdR)+,)*TR),b@(bB,)c0lD,lJ)O,)Js@s>(s@s>)
+b8sDsBsDsBsDsBsDsBsDsB),sDsBsDsBsDsBsDsBsDsBsDsF)*,)7TRTRTRTRTRTRbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbF)6bXbVs@s>)9mHm
+F)C*)3,*,)[*)+mL,mJ)b6mDmF(,)1*)9,)-*)*,*,)SoX-*p.(,)K*,)DmD,<6mJ)Vm@m>)4*)4,)2*(,)c-*)+,)>*)*,)b8oLoJoPoN)+*(,)7*(,)bC*
+,)cD*n4n.)bG*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,)4sD
+sB)5e0TeZ(e<e:)0*,ePeNeLeJeT*eNeT.eJe<e:e@e>eTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeR
+eTeReTeReTeReDeBeXeVeXeVeXeV)bJhHhFhHhF)2hHhFhHhJ)7,)eNj4j2j4j2j4d*b4Zb(NP>@24(bTj2)bLj4j2)cPj4j2)WgHP>@24h:)cNfXfVfXfZ(
+,)i(*)BdLdJdHdF)+bHbFdHdF)+dPdN)b+,*(g((4g2g@4(8(4(4(,(h>)cD*)+,*)2,)1*).,)A*)-,)A*)2,)b+bP,bR)b)*)*,(*)2,)e+*)*,)0*)V,(
+*)+,*)-,*)/,)/*):,*)=,*)b1s@s:)bA*,)0*)9,)I*(,)bW*,)S*,(*)*,)g;*,)i)*,)**),,)>*(,),*(,)L*)*,)>*)*,)>*)*,(*,)A*,s@s>s@s>s
+@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>s@s>sDsBs@s>sDsBs@s>sDsBs@s>s@s>s@s>sDsBsHsFs@s>s@s>s@s>s@s>sDsBs@s>sDsBs@s>s@s>):s@s>).*
+(,)2*)b(,).bDl,,mJ)In4-*n:),*)4,)E*(,)E*(,)0sDsB)Cb@,bB(*)1,)Vs@s>).*).,)A*)+,)>*)+,)9*)+,)+*)*,(s@s>)*s@s>)+s@s>(s@s>(s
+@s>(s@s>(s@s>(s@s>)*s@s>(s@s>(s@s>(s@s>(s@s>(s@s>)-s@s>(s@s>(s@s>(s@s>)*s@s>),s@s>(s@s>(s@s>(s@s>(s@s>),s@s>(s@s>(s@s>(s
+@s>)+s@s>)0s@s>sDsB)-s@s>)2s@s>(s@s>sDsB)+s@s>)/s@s>(s@s>).s@s>)0s@s>sDsB)-s@s>)2s@s>(s@s>sDsB)+s@s>)/s@s>(s@s>).*)+,)0*
+)=mH-*mJ)b7*).,)0*)2,)2mD-*mJ)?m@m>(m@m>)6m@m>)5m@mB).,)JmD-*mJ)b/*)+,)Jm@mB(,mD-*mJ)b5*),mDb(,nF,)2*,*)*,)0*)2,)ZmHmFm@
+f*h>)-hDh>)L*,)VmHmF)0m@m>)2mH*-*mJ)Um@m>)=*)3,)b6mD-*2m>)+*),,)1*(,)b2mD-*mJm@m>(*,)b8mD-*mJm@mB)>,s@s>sDsBs@s>s@s>s@s>
+s@s>)b0mH,mJmDmF)*,)2*)4,)RmH,mJ)1m@m>)7s@s>)8s@s>)C*)-,)b=*)0,)c3mD-*mJ(*),,):*)3,)b3mH*mB)sK*(,)M*)6,)-*),,)br7*(,)ElL
+-,m*,)Wq8-.qR)0,)+*(,)1*).,)g**bD0bJ)m6,)0*)0,)n**,)@*,)F*,)@*,)F*,)@*,)F*,)@*,)F*,)@*,)b-*)mW,)eK*).,)b7m,)*0-*2m.)1*(,
+)cL*)e;,)eC*)A,)-*,*,*,bPbN*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*)|B,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*)gA,s@s>s@s>s@s>s@s>)bc2*( )K,*)2,)1*).@)A>)-,)A*)N,)+*)+b<b:).b<(b:42)*b<(b:c,)-c*@:<:<:<:<:<:D:<.:<:<:<
+:<:<:<:<:<:D:4:<:<:<:<:<:*@:<:<:<:<:<:<2)*.)30)*.)90(.)3*,)6<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*
+<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:(D(:(4:)*<:)+<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*0(4:<:)*<:)*<:)*D:<:)*4:)*<:)*<:)*<:)
+*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:)*0(.<(:<:<(:<)*:0(4)+:<(:<)*:)*<(:<(:)*<:<:<(:<:(<:<
+(:)*<)*:<:<(:)*<:0(.),D(:<:),<)*:)*<)*:)*4:)*<:)*<:)*<:)*<:),<:),<:),<:)-<:),<:),D:<B0)*.<:<:)*<:)*<:)*<:),<:),D)*:)*4:)
+*<)*:)*<:),D:<B0)*.<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:<:<:<:)*<:)*<:),<:),<:)*<:),<:).0
+)+4(:<(:(<:<)+:<:<:<:<:)bG0)9.)+b8)0b:(,).*)5,(*)5b<),b:)0,*)8,)bC*,):0)44:<:*(@:0.)**@>(@:*@:<:<:<:<:<:)+<)@:<:)DbLbJ)8
+D:)+<(BDB0),4:<:<:<:<:<:<:<:<:<:<:<:0)*.D:2@:D.:(<)+:<:<(:<)+:<),:<:<:<)H:)b*<:<:<:<:<:<:<:<:<:<:<:<:)*<:<:<:<:<:*,),*(@
+:<:<:D:)*4:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<(:)*<:<:<:<:<:<:(<:)*<:)*<:<:)*<:<:)*<:)*<:)*<:<:)*<:)*<:)*<:<:)
+*<:)*<:)*<:)*<:)*<:)*<:<:)*<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<)M:*)-,)M0(2)+,*)F,)4*(,*,(*)+,)2bLbJ(
+bLbJbLbJ)*bLbJbLbJ),0)-2)4,*):,)G*,)P*)+,)-0)0.)bQ*,*)64(2).,)60)+.*)6,)+0(.).0(.).bLbJ(0(.),0)-.)7*,(*(,(*)+,)cL0)-.)2*
+),,)U*)6,)C*,)40.)6*)6,).*)-,)**,)bS*(,)@*(,)1*,)b@0(.)@*).,)d3*,)bI*,*)-,)b0*)0,*,)bR*,)d)0(24)-.*).,)6*)14)3.)bL*,)b=*
+,)1*(,)b20)+.(0)*2)F,)10)12),,*)-,)V0(.):*(,*)*,)b*0)-2)C,)R0.):0)*.)1*)-,)bA*(@)O:)R*b<b6)l7*)0,)0*)2,)7*)1@)bI:)-*,)lW
+*(,)8*,)A*(,0(.(0)+.0(.0(.(0)-.)+0)/.)+0)-.0)+.0(.0(.0(.)+0)/.0)+.0)-.(0)+.0(.0(.)00)/2)*4)/.)X*(,)bM*(,)D*)+,*)*,)>*)6,
+)eG0)+.)?*)*,)c=0),2)G,)C*(,)[0)*.)*0)+.).0.)?*,);*).,*)-,)bX*)J,)b-0.)*bL(bJ0.0(.0.0.0.0(.0.)*0.0.0.0(.0.(0.)/0.(0.0.0.
+)+*)+,)b+*),,)b.*(4)02)H,0)*.0)+.(*,(*(,)SbXF)*HbVbX)2bVbX).F)F,)0b:)4b8b.),.)Gb8)Mb6)10.).0)X.)-<:)*<:)*<:)*<:)*<:),<:)
+*<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)
+*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:),<:),<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:)*<:)
+*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)20)+.)*D:<B<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),<
+:),<:),<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*D(:(4:<:)><:<
+:<:(<:(<:(<:(<:(<:)9<:<:<:(<:(<:(<:)?<:<:<:(<:(<:(<:(<:(<:)?<:<:<:(<:(<:(<:(<:(<:)9<:<:<:(<:(<:(<:)?<:<:(<:(<:)?<:<:<:(<
+:(<:(<:(<:(<:)b/<:(<:(<:)*<:)*<:)*<:)*<:)*<:)H<:(<:(<:)*<:)*<:)*<:)*<:)*<:)H<:(<:(<:)*<:)*<:)*<:)*<:)*<:);<:<:<:<:<:*,*)
+*,)4<:<:<:<:<:*)*,)6<:<:<:<:*)*,):<:<:<:<:<:*)*,)4<:<:<:<:<:*)c0b<)/b:),b<,)1b>),b@)4b:)/D:.)b*0)+@*F4)+<FH6<)*:2(H)*:6L
+*:2(L),J(b<(N)*P(b:LJ@>LJ@(:H(J8<(24:*)+,6H)*6(<(J),L:)+6)*H(B*c,)Gb>)E:)E2)*@:(*)*c,(c*)mZ<)F.)bKD)A:)b.:)m-<)H:)uQ@)V:
+)V<:<)*:(<:<:<:<)+:<:(<:)-b<DbB)*:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:
+<:<:<:<:<:<:0)*2)-@:<:)+<:*).,)bT*(,)bB0)H2)V,*)<4),2424)*24).24)22424)*242424)*24)*242424).242424242424)*24)*24)024)*24
+242424)2242424).24),242424242424)*2424)*2424).2424242424)*24)*242424242424)*2424)*24),2424)*242424)*24)*24)*24),24242424
+242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424
+242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424
+242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424242424
+2424242424242424242424242424242424242424242424242424242424242)9,0(.*)@,)6*,).*(424242,0(2)*T,*,*,*,*,)*RT(RT(RT(RT(RT(RT
+(RT(RT(RT(RT(RT(RP,(RT(RT(RT).RTRT(RTRT(RTRT(RTRT(RTRT),*,*,*,)-*,)-RP(N(*(,)*b@(bBb(0.0.0.0.0)*b*b,(b*b,(b*b,(b*b,(b*b,
+(b*b,(b*b,(b*b,(b*b,(b*b,(b*b,(b*X0(b*b,(b*b,(b*b,).b*b,b*b,(b*b,b*b,(b*b,b*b,(b*b,b*b,(b*b,b*b,),.0.0.0)-.0)-b*X(0b*b,b
+*b,b*b,b**,)+b@(b>)P0)bQ2(b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:b<b:4)/.0(.0)1.(0)+.)*b@(4)+bJ)**)Kb()7N)b
+)24242424242424242424242424242424242424242424242424242424242424242424242<:<:<:<:<)7bH)*bF)bF:<:<:<:<:<:<:<:<:<:<:<:<:<:<
+:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<)E.(24(24(24(24(24(24(24(24(24)*24)*24)*2c(*),,)
++J)VH)gKbJ(24(24(24(24(24(24(24(24(24(24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*2bX,*)*,(*)+,*)1,(*(bV
+(bX(bV(bX(bV(bX(bV(bX)+bV)+bX,*,*,*,*,).*)/,*,*,*)-,*(,*,(*,(*,(*)W,*(,*,(*,(*)=,*,*,*,*,)**,*,*,*,*,)**,)**(,*),,*(,*(,
+(*)*,(*(,)+*):,(*(,),*(,*,*,*,*bJ(24(24(24(24(24(24(24(24(24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24)*24
+)*24)*24)*24)*24)*24)*24)*2bX)*bV)nn1,)w<*)b*,)U*(,)f0*)*4)D.)10(4:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:<:D:<:<:(.*)+4)0.
+(*,<:<:<:<:<:<:<:<:<:<:<:<:D:<:b0(b.(.)bE*)O@:<:<:D:)*4:<:<:)*D(:(<(:(<(:(<(:(<:<:)*<(:(4:<:<:<:<:<:<:<:D(:(4:<:<:<:<:<:
+<:<:D(:(4:<:<:<:<:<:<:b8b6)/D:)*<:)*<:4:<:D:)*<:)*<:)*2)*@:<:(<:<:)*<:<:D:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*4)1:<:(b8),b6)U*
+)3,*,)[*)+,)b9*(,)1*)9,0),2)*,*,)V*(,)K*,)b<0.);*)4,)2*(,)c-*)+,)>*)*,)b?*(,)7*(,)bC*b<)+b6)c@*,)bH*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*
+,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*4)B.)*0(.4)06,)GbLbJ)2bLbJ)<0(bH*,*.,0
+*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*,*,*,*,*,*,*.,0*.,0*.,0*.,0*,*.,0(*(,*.,0*.,0*,(*(bN)7bT*.,0*,*,*,)**,*,*,*
+.,*,0(*(,(*(,(*(,(*(,(*(,(*(,(*(.(4(*(.(4*.,0)dS*)bY.)cO,)S0)b+*)b+.)5,)7,(,(bR(bH)*0)*.)90)*.)*0)-.)-0)-.)-0)*.)*0)*.)*
+0)-.)*0)-.)*0)*.)*0)-.)*0)*.)-0)0.)*0)6.)*0)6.)*0)-.)*0)*.)00)*.)?0)-.)*0)3.)*0)b5.)-0)-.)*0)*.)*0)?.)00)-,)b2bR)B,*,*)+
+,*,*)+,*)b+b(Z(bT.0bRbT(.0.0.0.0.0(*,*,*,*,*.,0*,*.,0*,*.,0*.,0*.,0*.,0*.,0*,*,*,*,*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*.,0*
+.,0*.,0*.,0*.,0*.,0*.,0*,*,*.,0(*(,(*(,(*(,(*(bN)+0.)20)1.).D)AB)-0)A.)2b4.)00)bWb*(.)*0(.)2,)e+*)*,)0*)V,(*)+,*)-,*)/,)
+/*):,*)=,*)b1,)bB*,)0*)9,)I*(,)b40),.)E*,)S*,(*)*@)O:)c?<)K:)c?*,)i)*,)**),,)4bLbJ)0*(,),*(bPbJbLbJ)*bLbJ),bLbJbLbJbLbJb
+LbJbLbJ).bLbJ)/*)*,)>*)*,)>*)*,(*,)A*4)b/.)90(.).*(,)2*)b(,)[*)4,)E*(,)E*(,)/0(.)G*)1,)U0(.).*).,)A*)+,)>*)+,)9*)+,)+*)*
+,0(.(0(.)*0(.0(.0(.0(.0(.0(.(0(.0(.0(.0(.0(.0(.),0(.0(.0(.0(.(0(.)+0(.0(.0(.0(.0(.)+0(.0(.0(.0(.(<0:4)/0:<:4),0:4)10:40:
+<:4)*0:4).0:40:4),:0(.)/0)+.),0(.)10(.0)+.)*0(.).0(.0(.).*)+,)0*)=,)b:*).,)0*)2,)b<*).,)bU*)+,)K*(,)b9*),,)**,)2*,*)*,)0
+*)2,)b**)-,)M*,)cM*)3,)b>*),,)1*(,)b9*,)b=*)>4)3.)b4*)*,)2*)4,)b:0(.)70(.)C*)-@)G:)Q*)0,)c8*),,):*)3,)tY*(,)M*)6,)-*),,)
+br7*(,)J*,)b**)0,)+*(,)1*).,)U0.)30.)80.)@0.)b9b,2R)cJ*,(*)m6,)0*)0L)A:)A<)A:)@<)A:)A<)9:)><)A:)A<)<:)A<)::)A<)A:)A<)A:)
+A<)A:)A<)A:)A<)A:)A<)A:)C<)@J8)@68)-<)@J8)@68)-<)@J8)@68)-<)@J8)@68)-<)@J8)@68)-<:)Z6)mW4)M.)dY*).@)I:)Z*(8)cL6)e;4)20(4
+)B0)-b4)Nb2)AH)+H)b4*,*)*,*)*,*,*,*)0,*)*,*,*,*,(*,*(,*).,)0bZ)AbX)-bVbXbVbXbVbX)*bVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbV
+bXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbVbXbV
+424242424242424242<:<:)|B,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*)gA@:<:),<:)k>0(.0(.)b.0(.0(.)b.0(.0(.)b.0(.0(.)b.0(.0(.)qM*( 0-/beD-,beN-9bdD-+ua(t~V-2t~0
+)1t~*-.t}H)At}B--t}0)At}*-+bfR--bfDbf>-AbdH,t|H)+t|B-+t|8t|2,be*be0-+t{T(t{Nt{Pt{J-*t{D(t{>t{Pvg.vg(vfZvfTvfRbj@t{DvfZvf
+XvfVvg@vg>vh8vh6vh0vh.vgXvgVvg0vg.(vg4vg2vg(vfZvfXvfVvg0vg.vgHvgFvg(vfZvfXvfVvg0vg.vg8vg6vg(vfZvg0vg.vg(vfZvfXvfVvg0vg.v
+gTvgRvgHvgFbjDt|Pvh6vg(vfZvfXvfVvg0vg.vg<vg:vfXvfVvfTDvg:(vg(vfZvfXvfVvg@vg>vh4vh2vh,vh*vgXvgVvg<vg:(vg4vg2vg(vfZvfXvfVv
+g0vg.vgHvgFvg(vfZvfXvfVvg0vg.vg8vg6vg,vg*vg0vg.vg(vfZvfXvfVvg0vg.vgTvgRvgHvgFbjHt|Lvh6vg(vfZvfXvfVvg0vg.vg<vg:vfXvfVvfT<
+vg2vhHvhFvhDvhBvg,vg*vg,vg*vhDvhBvh@vh>vfXvfVvfXvfVvg(vfZvg(vfZvg0vg.vg0vg.vg,vg*vg,vg*vfXvfVvfXvfVvg0vg.vg0vg.vh,vh*vh,
+vh*vg,vg*vg,vg*vgPvgNvgPvgNvh(vgZvh(vgZvgDvgBvgDvgBvg,vg*vg,vg*vg(vfZvg(vfZvg4vg2vg4vg2vg8vg6vg8vg6vfXvfVvfXvfVvg8vg6vg8
+vg6vg@vg>vg@vg>vgLvgJvgHvgFvg,vg*vg,vg*vgHvgFvgDvgBvgDvgBvfT8vg.vg4vg2vfXvfVvfXvfVvg0vg.vg,vg*vfT,vfVvfXvfVvg,vg*vg,vg*v
+g(vfZvg(vfZvgDvgBvgDvgBvg0vg.vg0vg.vfXvfVvfXvfVvg8vg6vg8vg6vg,vg*vg,vg*vfTvfRvfT(bPvhFvhHvhFvg,vg*vg,vg*vgPvgNvgPvgNvg(v
+fZ(vg4vg2(vfXvfVvfXvfVvg0vg.vg0vg.vg(vfZvg(vfZvfXvfVvfXvfVvg,vg*vg,vg*vg<vg:vg<vg:vg0vg.vg0vg.vg,vg*vg0vg.vfXvfVvfXvfVvf
+T(b(vgRvgTvgRvh,vh*vh,vh*vg,vg*vg,vg*vg8vg6vg8vg6vgPvgNvgPvgNvh(vgZvh(vgZvg,vg*vg,vg*vg,vg*vg,vg*vg0vg.vfXvfVvfXvfVvg0vg
+.vg0vg.vg,vg*vg,vg*vg,vg*vfT)40vfZvfT)9c4vi*vi,vi*vfT)4bHvh>vh@vh>vfT)4<vg2vfT),Dvg:(vg8vg6(vgHvgF(vg,vg*vg(vfZvg,vg*vg0
+vg.vg,vg*vg,vg*vgTvgRvgTvgRvg4vg2vg4vg2vgDvgBvgDvgBvg4vg2vg4vg2vgLvgJ(vgLvgJ(vg@vg>(vg@vg>(vgHvgF(vgHvgF(vgDvgB(vgDvgB(v
+fTb<vh2(vh0vh.(vh@vh>(vh<vh:(vg8vg6)*vgHvgF)*vfT(8vg.vg0vg.vg,vg*vg(vfZvh@vh>vh@vh>vhDvhB(vhDvhB(vfXvfVvfXvfVvg(vfZvg4vg
+2vg0vg.vg@vg>vfXvfVvfXvfVvfT(0vfZvg(vfZvh,vh*(vh(vgZ(vg4vg2)*vgDvgB)*vh<vh:(vh<vh:(vhPvhNvhLvhJvhTvhRvhPvhNvh<vh:vh<vh:v
+h@vh>vh@vh>vgTvgRvgPvgNvgXvgVvgTvgRvhXvhVvhXvhVvi(vhZvi(vhZvg4vg2vg4vg2vg8vg6vg8vg6vh8vh6vh8vh6vh<vh:vh<vh:vgHvgFvgHvgFv
+g4vg2vg8vg6vfT(0vfZvg(vfZvfT)-bDvh:vh8vh6vgTvgRvgTvgRvgLvgJ(vgLvgJ(vh,vh*(vh,vh*(vh0vh.vh0vh.vh4vh2(vh4vh2(vg<vg:vg@vg>v
+fT)+Dvg:vfXvfVvfT)c(LvgBvgPvgNvgLvgJvg8vg6vg<vg:vg,vg*vg@vg>vg4vg2vg8vg6vfT)4t{.,t{,).tzZ-5tz((tyV-5txX),txR-0tx4tx.-8sl
+T2E*<kTlRL6lDlJ8:X,kT-*kVc28c(e@-+eFkTg.-,fX--lR,fD-+g,,g*g0,o*hXg4b6bF,j>m<g2-*fF-*bN2Lb2b<t{>uj4lBf@-*fB-*f@,st>so(-*f
+<-+fBl,f>,fFfLfF,fHf84f>bbL)8tvN,tvL)-tvFtvHtvB,twPvh.bo@tvXvg:vh0vh.vgDvgBvg<vg:vg4vg2vh4vh2vh,vh*(vfT)?b(vgRvgDvgBvh0v
+h.vg<vg:vh0vh.vgHvgFvh(vgZ(vfT)@b0vgZvgXvgVvg<vg:vgDvgBvh0vh.vfTvfR(vfT)*,vfVvg(vfZvfT(,vfV(vfT)Etv6tv8)0,vfVvg,vg*vfT,v
+fVvfT)*,vfVvfT)+,vfVvfXvfVvfXvfVvfT)b4,vfVvg,vg*vfT,vfVvfT)*,vfVvfT)+,vfVvfXvfVvfXvfVvfT)>,vfVvfXvfVvfT)1tv2sz0l2d.2d@sn
+V,tv,).vfRvfXvfVvfT)V,vfVvfXvfVvfT)4,vfVvfXvfVvg(vfZvg(vfZvfT(0vfZvg(vfZvfT(,vfVvfXvfVvg(vfZvg(vfZvfXvfVvfXvfVvfT(4vg*vg
+,vg*vg(vfZvg(vfZvfXvfVvfXvfVvfT(,vfVvfXvfVvfXvfVvfXvfVvg0vg.vg0vg.vg(vfZvg(vfZvg,vg*vg,vg*vfXvfVvfXvfVvfT(,vfVvfXvfVvfT)
+bPtuZ--tuH)NvfRbp8-+tu8tu2-Fsw,-00-*4sx.,sx0sx*swX*swN-+sw4z0)CvfRvfXvfVvfTvfRbsD-4tq<tq6-7bpZbq,,tp()GtoVtoX)1wV=+HE*<8
+-*0-*0--Nt4)1toV-+toH(rJrL)+,vfVvfXvfVvfTvfRvfXvfVvfT)b:,vfVvfT,vfVvfT)7,vfVbv8toDto>-6tn<(tn6-.tmT(0)1.)*,vfVvfTvfRvfTt
+mN-5bt6vb,rFrH)*vfRvfT)/vfRvfT)2vfRvfT)-vfRvfXvfVvfTvfRus8-7sz6seDfDsjZ,se@fDsjV-+tl4)bX4)12)FvfRvfTvfRvfTvfRutD-0pL(tl.
+-,tkT)?x.,x,(y>-84srN-6tjL)@bb>-*si6tjH)DtjB-5bw>umLd*HDc:=*sqF--sp<=*sq*sqL,b,bX,8,2,.cFbTg,,bTcPi,)L,vfVvfT).,vfVvfT(,
+vfVvfT).o6o8);thV,r|X2bk0)*,vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfT)+thN,ti()1thVthH)7mFbTcPi()So2o4)5vfRvfT,vf
+VvfXvfVvfXvfVvfT)+<)1:)+thB-.th,mBbTcPhX)M,vfVvfT,vfVvfT(o.o0)2,vfVvfXvfVvfXvfVvfT,vfVvg8)1g2,fL)+m>bTcPhT)Wo*o,);D)1thB
+th((m:bTcPhP)UnZo()6,vfVvfXvfVvfT),H)1thBtgXtgR--s{(k@)YL)1th*-0tfPtfJsx<,bTcLhL)b=P)1,)+,)*tgBtfHm.bTcLhH)XnVnX)=X,)*.)
+-R(m*bTcLhD)b7vfRca8tfDvfRvfTvfRvfTvfRvfTtf>-.tf(),b(,)*.)-tfR-1te4vfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRuzLcLh@)b>b,,)*.)-Z(
+te.te0)b5eR-.Bs~.tf4,)*.)-tf*,tdX)Ve6--f0,)*.)-b.vfRvg8vg6vfT)*vfR(cc(-FtcT,)*.)-b2)1tb>-,s|@s|:--taL)*,vfVvfT)/,vfVvfT)
++,vfVvfT)+,vfVvfT)+,vfVvfT)3,vfVvfTvfRvfT)6k*cLh<(taF,taDta>-*ta8)2,vfVvfT)/,vfVvfT)+,vfVvfT)+,vfVvfT)+,vfVvfT)3,vfVvfTv
+fRvfTvfRvfTvfRcfH-Cs}0)b)jZgHdVh8).vfR(vh4,)*.)-s~:--s|L)b3b@,)*.)-b:)+s|F,s|D)bFs|>s|@)l5p>+*slN-0s}<)*.)-s}.-2szX)7szR
+-1sz0)bOsz*sz,)lWsyZ,syX)8syRsyT)AsyN,syL(vfRvfT)*vfRvfXvfVvfT(vfRvfT(vfRvfT(,vfVvg(vfZvg,vg*vfT),vfRvfXvfVvg(vfZvg,vg*v
+fT),vfRvfXvfVvg(vfZvfT(vfRvfXvfVvfT(vfRvfT(vfRvfT(vfRvfT),vfRvg(vfZvg,vg*vg0vg.vfT(vfRvfXvfVvfT(vfRvfXvfVvfTvfRvfT)*vfRv
+fXvfVvfT(vfRvfT(vfRvfT)1vfRvfXvfVvfTvfRvfXvfVcl4-*syDvfVvg(vfZ)*vfXvfVvfT)Xsy:,sy8)bMsy2,sy0)7jVcLdX-*bdR-.bgDsy*-+sxTsx
+N-*sxH(bg>bi(0)*.)-,0)*.)-sz.-2ci.-+vc<0)*.)-bJ)e>vfRvfTvfRvfT)<c>-*su:-*sy80)*.)-bN)c(bT0)*.)-4c*vfRvfXvfV(cn<-Gsu,)Cst
+Z,stX)b(vfR(vfT)+,*,*)>jRgP-/sr6svP4*(.)-,4*(.)-svN-.st8st2--rm@-,eT--f.,f0bPr(,c0e0bBh0)VnRnT)>c,4*(.)-suR-Jsg@e4bFh,)T
+c04*(.)-c.)1,*)/,*)3,*)2nNnP)4sq*-+spT)b*nJsc*-,srL4*(.)-c2)*c84*(.)-c6)Ksp:,sp8),,*)*sp2-HsmP(-*jNjT-+h>,sfNsmL(smF,smD
+)T0vfZ(vfT)<,*)5,*)M4vg*vg0vg.(vfT)J,vfVvfT)HbfR,f,eZ-.bf8bf2-+e8,e6beT8vg.vg@vg>(vgLvgJvh(vgZvg,vg*vg4vg2vg0vg.vfT)28vg
+.vfT).8vg.vfT(8vg.vfT0vfZvg(vfZvg(vfZub,,e4,e2e8bcHvi.vi,vi*vfXvfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg8vg6(vg8vg6(vg(vfZvg(v
+fZvg4vg2vg4vg2vg<vg:vg<vg:vg,vg*vg,vg*vg8vg6vg8vg6vh4vh2(vh4vh2(vh0vh.(vh0vh.(vhLvhJvhLvhJvhPvhNvhPvhNvgXvgV(vgXvgV(vfXv
+fVvfXvfVvg<vg:vg<vg:vg0vg.vg0vg.vg<vg:vg@vg>vg,vg*vg,vg*vg4vg2vg4vg2vg@vg>vgDvgBvh,vh*vh(vgZvg<vg:(vg<vg:(vg(vfZvfXvfVvg
+4vg2vg0vg.vg8vg6vg4vg2vg4vg2vg4vg2vg8vg6(vg8vg6(vg@vg>vg@vg>vg<vg:vg<vg:vfXvfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg4vg2vg4vg2
+vg<vg:vg<vg:vgDvgBvgDvgBvg@vg>vg@vg>vgXvgV(vgXvgV(vh(vgZ(vh(vgZ(vhPvhN(vhPvhN(vhLvhJ(vhLvhJ(vfXvfVvfXvfVvg(vfZvg(vfZvg,v
+g*vg,vg*vg<vg:vg<vg:vg@vg>(vg@vg>(vgDvgBvgDvgBvg8vg6vg8vg6vg@vg>vg@vg>vg(vfZ(vg(vfZ(vg4vg2(vg4vg2(vgDvgB(vgDvgB(vg(vfZvg
+,vg*vg0vg.vg4vg2vg<vg:vg@vg>vg8vg6vg<vg:vi(vhZvi(vhZvi0vi.vi0vi.vi,vi*vi,vi*vgXvgV(vgXvgV(vh0vh.(vh0vh.(vfXvfVvfXvfVvg(v
+fZvg(vfZvg(vfZvg(vfZvfXvfVvfXvfVvg0vg.vg4vg2vg4vg2vg8vg6vg8vg6vg<vg:vg(vfZvg(vfZvfXvfVvfXvfVvg8vg6vg<vg:vg(vfZvg(vfZvg4v
+g2vg4vg2vg8vg6vg8vg6vgHvgFvg(vfZvg0vg.vg0vg.vh8vh6vg8vg6(vfT(8vg.(vfTc,vhVvhTvhRvhLvhJvhHvhFvgDvgB(vgDvgB(vgHvgF(vgHvgF(
+vgPvgN(vgPvgN(vgLvgJ(vgLvgJ(vi,vi*(vi(vhZ(vg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(vg<vg:(vg8vg6(vg8vg6(vi(vhZ(vhXvhV(vhDvhBvh
+DvhBvh8vh6vh8vh6vgLvgJvgLvgJvg4vg2(vg4vg2(vg8vg6(vg8vg6(vg@vg>(vg@vg>(vg<vg:(vg<vg:(vhHvhF(vhHvhF(vgPvgNvgLvgJvh(vgZvgXv
+gVviDviBviDviBvhTvhRvhTvhRvg4vg2(vg4vg2(vg8vg6(vg8vg6(vg@vg>(vg@vg>(vg<vg:(vg<vg:(viHviF(viHviF(vi0vi.(vi0vi.(vi4vi2(vi4
+vi2(vi<vi:(vi<vi:(vi8vi6(vi8vi6(vi@vi>(vi@vi>(vhXvhVvhXvhVvh4vh2vh4vh2vhDvhB(vhDvhB(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vhLvhJ(v
+hLvhJ(vhTvhR(vhTvhR(vg(vfZvg(vfZvgDvgBvgHvgFvg@vg>vgDvgBvg4vg2vg8vg6vg0vg.vg0vg.vfT)+,vfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHv
+gF(vg8vg6(vgXvgV(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg0
+vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vg
+HvgF(vg8vg6(vgXvgV(vg(vfZvg8vg6vg0vg.(vg@vg>(vg,vg*(vg<vg:(vg4vg2(vgDvgB(vfXvfVvg4vg2vg,vg*(vg<vg:(vg(vfZ(vg8vg6(vg0vg.(
+vg@vg>(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg4vg2vg,vg*(vg<vg:(vg(vfZ(
+vg8vg6(vg0vg.(vg@vg>(vfXvfVvg,vg*(vg(vfZ(vg0vg.(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vg(vfZvgHvgFvg4vg2
+(vgTvgR(vg,vg*(vgLvgJ(vg<vg:(vh(vgZ(vh<vh:vh4vh2vgDvgBvg@vg>vh<vh:vh4vh2vgPvgNvgLvgJvgDvgBvg@vg>vgLvgJvgHvgFvh<vh:vh4vh2
+vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(v
+gZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*
+vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(vgZ)*vgDvgB(vh0vh.(vg8vg6)*vgXvgV)*vg0vg.)*vgPvgN)*vg@v
+g>)*vh,vh*)*vhDvhBvhPvhNvh@vh>(vhTvhRvh8vh6(vhHvhFvhLvhJ(vh<vh:vh@vh>vh8vh6vh4vh2vhDvhBcx<smDsm>-*snTvh>(vhLvhJvh8vh6(vh
+DvhBvhHvhF(vgDvgBvg@vg>vh8vh6vh4vh2vh<vh:cxL-*sn(vgRvh<vh:vh4vh2(vh0vh.(vgXvgVvh8vh6(vgPvgNvgXvgVvgLvgJvgHvgFcxX-*smLvgN
+vh8vh6vh0vh.(vh,vh*(vfXvfVvg(vfZvgTvgRvh4vh2(vg@vg>vgHvgFvg<vg:vg8vg6vfXvfVcy0-*sn0vh>(vhLvhJvh8vh6(vhDvhBvhHvhF(vgDvgBv
+g@vg>vh<vh:vh8vh6vh@vh>cy<-4cu*-,ctT-AcvJ-,cv@-Xcz*cz0-+cz6-1u~,)/se:-,se,)2sdZ-,sdL)=vfRvfT)=b2-/}R-*}P,}:-+}4}.-*R}X-+
+~*,b*-+eBbf(vg6vgTvgRvfT(sdFsdXvg.vg4vg2vfTsdBsdD)*-*.Dvg:vfT,*(sd>sd@(vfRdc@,sd8)*-*sd:,sd4vfVvfTvfR(vfXvfVdcPsd,scZsd,
+scZsd(scVscXb,vgZvfT,scRscP)2scJscPvfV(vfT)+scF-,sc8(,(*sc2-*sc,vfRvfTsbZscDvg:vgDvgBvfXvfV(vg,vg*vfTvfRvg4vg2vfXvfVvfXv
+fVvfTvfRvg8vg6vfTvfRvg@vg>vg(vfZvfXvfVvfTvfRvfT(0vfZvg,vg*(vg4vg2vfT0vfZvg,vg*(vg0vg.)*vg8vg6vfT0vfZvg,vg*(vfT,*(,0vg*vg
+0vg.(vg8vg6vfX0vg*vg0vg.(vg4vg2)*vg<vg:vfX0vg*vg0vg.(vfX)+sbZ-*sbP(c<se*-*sbDvfRde<-mZqjH)0<vg2vgLvgJvgTvgRvh(vgZvh0vh.v
+h8vh6vh@vh>vhHvhFvhPvhNvhXvhVvg4vg2vfX)04vg.vgDvgBvgXvgVvh8vh6vhHvhFvhXvhVvi4vi2viDviBviTviRvj0vj.vg0vg.vg()04vg2vgHvgFv
+h(vgZvh<vh:vhLvhJvi(vhZvi8vi6viHviFviXviVvj4vj2vg4vg2vfX(,(*)+,.-*(*)**0*)*,*,.,*(,*):,*)EXvgNvgXvgVvh,vh*vh4vh2vh<vh:vh
+DvhBvhLvhJvhTvhRvi(vhZvg8vg6vfX)0<vg6vfXqjF-m-ov8)0<vg:vg,)0<vg>vg0)0<vgBgoP-uQl|X)e:vfR(ji(--l|@)+be>fV2bkH(l|:-.l{X)bT
+l{R,l{P)bC,*,*)-,*(-*.)-0vfZvfT)*,(*),l{J-Vlx0lx*-<lw0vg>vk<vk:vgTvgRvgPvgNvgLvgJvhDvhBvi8vi6viHviFviTviRviXviVvk,vk*vk4
+vk2vm,vm*vm0vm.vm<vm:vm@vm>vm4vm2vmDvmBvn,vn*vn8vn6vo(vnZvnXvnVvo<vo:vo8vo6voLvoJvp(voZvpDvpBvpPvpNvq,vq*vqPvqNvr(vqZvr8
+vr6vrHvrFvrLvrJvrXvrVvs0vs.vs4vs2vg8vg6vsPvsNvt(vsZvt4vt2vtTvtRvuDvuBvuXvuVvv(vuZvvLvvJvvXvvVvw(vvZvw<vw:vw4vw2vw@vw>vwD
+vwBvw8vw6vwLvwJvwPvwNvwTvwRvfXvfVvg<vg:vg8vg6vgDvgBvh,vh*vhHvhFvhLvhJvhPvhNvhXvhVvi8vi6viDviBvi@vi>viLviJviPviNviXviVvj,
+vj*vjLvjJvk(vjZvk4vk2vkDvkBvkHvkFvkLvkJvkTvkRvl8vl6vl<vl:vlDvlBvlHvlFvlPvlNvlXvlVvm(vlZvm8vm6vm@vm>vmTvmRvn0vn.vn8vn6vn@
+vn>vnDvnBvnPvnNvnLvnJvnTvnRvo(vnZvo4vo2vo<vo:voXvoVvp,vp*vp4vp2vp<vp:vpHvpFvpTvpRvq4vq2vqLvqJvqPvqNvqXvqVvr(vqZvr0vr.vr4
+vr2vr<vr:vr@vr>vrDvrBvfTvfRvg4vg2vg<vg:vgDvgBvgHvgFvh(vgZvh,vh*vh<vh:vh@vh>vhTvhRvhXvhVvi(vhZvi4vi2vi<vi:vi@vi>viDviBviL
+viJviPviNvj(viZvj4vj2vj8vj6vj<vj:vj@vj>vjDvjBvk(vjZvk0vk.vk8vk6vk@vk>vkDvkBvkHvkFvkTvkRvl(vkZvl0vl.vl4vl2vl8vl6vl<vl:vl@
+vl>vlDvlBvlHvlFvlPvlNvlXvlVvm(vlZvm8vm6vmHvmFvmLvmJvmPvmNvmTvmRvmXvmVvn(vmZvn0vn.vn4vn2vn<vn:vn@vn>vnDvnBvnHvnFvnLvnJvnP
+vnNvnTvnRvo,vo*vo0vo.vo4vo2vo@vo>voDvoBvoHvoFvoTvoRvoXvoVvp0vp.vp4vp2vp8vp6vp<vp:vp@vp>vpHvpFvpTvpRvpXvpVvq4vq2vqDvqBvqH
+vqFvqLvqJvqTvqRvqXvqVvr,vr*vr0vr.vr4vr2vr<vr:vr@vr>vrPvrNvs,vs*vs8vs6vs<vs:vs@vs>vsDvsBvsHvsFvsLvsJvsXvsVvt,vt*vt0vt.vt8
+vt6vt<vt:vt@vt>vtDvtBvtHvtFvtLvtJvtPvtNvtXvtVvu(vtZvu,vu*vu0vu.vu4vu2vu@vu>vuHvuFvuLvuJvuPvuNvuTvuRvv8vv6vv<vv:vv@vv>vvD
+vvBvvHvvFvvPvvNvvTvvRvw,vw*vw0vw.vwHvwFvwXvwVvfTvfRvg(vfZvg,vg*vg0vg.vg4vg2vg@vg>vgHvgFvgLvgJvgTvgRvh(vgZvh0vh.vh4vh2vh8
+vh6vh<vh:vh@vh>vhDvhBvhTvhRvi(vhZvi,vi*vi0vi.vi4vi2vi<vi:viHviFviTviRvj(viZvj0vj.vj4vj2vj8vj6vj<vj:vj@vj>vjPvjNvjTvjRvjX
+vjVvk,vk*vk0vk.vk8vk6vk<vk:vk@vk>vkPvkNvkXvkVvl(vkZvl,vl*vl0vl.vl@vl>vlLvlJvlTvlRvm,vm*vm0vm.vm4vm2vm<vm:vmDvmBvmHvmFvmL
+vmJvmPvmNvmXvmVvn(vmZvn,vn*vn4vn2vn<vn:vnHvnFvnXvnVvo,vo*vo0vo.vo8vo6vo@vo>voDvoBvoHvoFvoLvoJvoPvoNvoTvoRvp(voZvp0vp.vp8
+vp6vp@vp>vpDvpBvpLvpJvpPvpNvpXvpVvq(vpZvq,vq*vq0vq.vq8vq6vq<vq:vq@vq>vqDvqBvqHvqFvqTvqRvr,vr*vr8vr6vrHvrFjo<-8lu4(vfRvi4
+lwB-@luX*(.(,*)*e*--lqVls4,vfVvfT,vfVvfTls.,lvTvjFvjPvjNvjTvjRvfT(vfRjrT-*lrT)2,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvf
+T,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT(,vfVvfT,vfVvfT,vfVvfT)-,vfVvg(vfZvfT,vfVvg(vfZvfT,vfVvg(vfZvfT,vfVvg(vfZvfT,
+vfVvg(vfZvfT)=,vfVvfT(}:0ktB,lrL,vfVvfTvfRjs4lrH)2,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT,vfVvfT
+,vfVvfT,vfVvfT(,vfVvfT,vfVvfT,vfVvfT)-,vfVvg(vfZvfT,vfVvg(vfZvfT,vfVvg(vfZvfT,vfVvg(vfZvfT,vfVvg(vfZvfT)=,vfVvfT(,vfVvfX
+vfVvfXvfVvfXvfVjs8lrD(,vfVvfTvfRvfT)cFlr>,lr<vfRvg@vg>vg(vfZvgHvgFvg,vg*vg8vg6vg0vg.vgTvgRvg<vg:vg4vg2vfXvfVvgPvgNvgLvgJ
+vgDvgBvfTvfRvfTvfRvfTvfRvfTvfRvfT(vfRvfT(vfRvfXvfVvfTvfRvfTvfRvfTvfRvfT)*vfRvfTvfRvfT)+vfRvfT).lr6-KloH)7,)5,vfZvg(vfZvg
+(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg,vg*vg,vg*)+vg0vg.)*vfXvfVvh0vh.vg,vg*vkXvkVvh8v
+h6vi0vi.vg(vfZvi,vi*vgXvgVvjLvjJvq(vpZvrTvrRvrDvrBvq8vq6vl4vl2vl,vl*vpLvpJvq@vq>vq0vq.vv,vv*vkLvkJvsTvsRvjDvjBvv0vv.vj,v
+j*vhHvhFvkPvkNvlLvlJvu<vu:vhLvhJvjHvjFvjXvjVvv4vv2vhPvhNvgPvgNvgXvgVvhHvhFvi4vi2vi<vi:vjHvjFvgHvgFvg<vg:vg4vg2vg4vg2vg4v
+g2vg4vg2vg4vg2vg4vg2vg<vg:(vg@vg>vgDvgBvgHvgFvgLvgJvgPvgNvgTvgRvgXvgVvh(vgZvh,vh*vg8vg6vg<vg:vg@vg>vgDvgBvgHvgFvgLvgJvfT
+)5,vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg(vfZ)+vg(vfZ)*vg(vfZjv8loDvfRvg<vg
+:vg(vfZvhLvhJvg@vg>vgTvgRvfXvfVvgPvgNvg8vg6vh0vh.viDviBvj,vj*viXviVviLviJvg,vg*vhPvhNvi@vi>viPviNviHviFvj<vj:vhDvhBvj0vj
+.vfTvfRvj@vj>vh(vgZvjDvjBvj4vj2vhXvhVvg(vfZvgLvgJvh8vh6vj(viZvg0vg.vgHvgFvgXvgVviTviRvg,vg*vg4vg2vg0vg.vi0vi.vh@vh>vh,vh
+*vi,vi*vi(vhZvj8vj6vgDvgBvfXvfVvh4vh2vhTvhRvgPvgNvgTvgRvgXvgVvh(vgZvg8vg6vg<vg:vg@vg>vgDvgBvgHvgFvgLvgJvgPvgNvgTvgRvgXvg
+Vvh(vgZvg8vg6vjDvjB(vhDvhB(vg<vg:(vg4vg2(vg4vg2(vg4vg2(vg4vg2(vg4vg2(vg4vg2(vg<vg:)*vgPvgN)*vh0vh.)*vg,vg*vfTvfR(vfXvfVv
+g(vfZ(vfT)V,vfV)+vg(vfZ)*vg,vg*)+vfTvfR(vfTvfR)+vfXvfV(vfTvfR(vfXvfV),vfTvfR)*vfXvfV(vfTvfR(vfTvfR(vfXvfV)*vg(vfZ)*vg,vg
+*)*vg0vg.)*vfTvfR)*vfXvfV)*vg(vfZ)*vg,vg*),vg0vg.vg4vg2),vg8vg6),vg<vg:)+vfTvfR)*vfXvfV),vg(vfZ),vg,vg*)*vfTvfR(vg(vfZ(v
+fTvfR)*vfXvfV)*vg(vfZ)+vfTvfR)+vfTvfR(vfXvfV(vfTvfR)*vfXvfV(vfTvfR(vfXvfVvfTvfRvfTvfR(vg,vg*(vfTvfR),vfXvfV)*vg(vfZ)+vfT
+vfR),vfXvfV)*vg(vfZ(vg,vg*(vfTvfR),vfXvfV)*vg(vfZ),vg,vg*(vg(vfZ)+vg,vg*(vg0vg.)*vg4vg2(vg8vg6)*vfTvfR)+vfXvfV)*vg(vfZ)+
+vg0vg.)*vg4vg2vg8vg6)+vfTvfR(vfXvfV(vfTvfR)*vfXvfV(vg(vfZ(vg,vg*(vg0vg.)+vfTvfR)*vfXvfVvg(vfZ),vfXvfV(vg(vfZ)+vfTvfR)*vf
+TvfR)*vfXvfV(vfTvfR(vfTvfR)*vfXvfVvfXvfV)*vfTvfR)+vfTvfRvfXvfV),vfTvfR(vg,vg*(vjHvjF(vhHvhF(vg@vg>(vg8vg6(vg8vg6(vg8vg6(
+vg8vg6(vg8vg6(vg8vg6(vg@vg>)*vgTvgR)*vh4vh2)*vhDvhB)*vhTvhR)*vi0vi.)*vi@vi>)*viPviN)*vj,vj*)*vj<vj:)*vg<vg:)*vgDvgB)*vgL
+vgJ)*vgTvgR)*vh(vgZ)*vfXvfV(vfXvfVvg,vg*vfTvfR(vfTvfRvfXvfVvg0vg.vg4vg2(vg8vg6(vg,vg*vh<vh:)*vi4vi2)*vh,vh*)*vi,vi*)*vi@
+vi>).vfTvfRvfTvfRvfTvfRvg(vfZvfTvfRvfXvfVvfXvfVvfXvfVvfTvfR(vfXvfV)*vg(vfZvfXvfVvfXvfVvg(vfZvg0vg.vg(vfZvg<vg:vg,vg*(vg(
+vfZ(vg(vfZ(vfXvfV(vg,vg*vg8vg6vg,vg*vg0vg.vfTvfRvg(vfZvg0vg.vg<vg:vg,vg*vg4vg2vg@vg>(vg0vg.(vfTvfRvg8vg6(vgDvgB(vg4vg2(v
+fXvfVvg<vg:(vgLvgJvgTvgR(vfXvfVvg@vg>(vg,vg*(vg,vg*(vfTvfR(vfXvfV)*vg(vfZ)+vg0vg.vg,vg*vg4vg2vgPvgNvg4vg2vg0vg.vg8vg6vgX
+vgVvgHvgFvg0vg.vg8vg6vg4vg2vg<vg:vh(vgZvgLvgJvg8vg6vgPvgNvg<vg:vfTvfRvfXvfVvfXvfVvg(vfZvfTvfR(vg(vfZvg(vfZvg0vg.vfTvfRvg
+4vg2vfTvfRvg(vfZvg4vg2vgDvgBvfTvfRvfXvfVvg(vfZ(vg,vg*vg,vg*vg4vg2(vgHvgF(vg,vg*vg,vg*vg0vg.(vg8vg6vfTvfRvg4vg2vfXvfVvfXv
+fVvg(vfZvj@vj>(vh@vh>(vg8vg6(vg0vg.(vg0vg.(vg0vg.(vg0vg.(vg0vg.(vg0vg.(vg8vg6)*vgLvgJ)*vh,vh*)*vh@vh>)*vhPvhN)*vi,vi*)*v
+i<vi:)*viLviJ)*vj(viZ)*vj8vj6)*vg8vg6)*vg@vg>)*vgHvgF)*vgPvgN)*vgXvgV)*vh,vh*)*vh0vh.)*vh4vh2)*vh8vh6)*vh<vh:)*vg0vg.)*v
+g4vg2)*vfTvfR(jv<-b3ljH)oe:ljB-b*lf<)Ulf6,lf4)f0lf.-*lf()+vfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvf
+RvfXvfVvfTvfRvi84*(.(,*)*c>)R0*0*0,{6kiZ-+leL)*vfRvfT,*)*be:,ka6leH)@5*.4B)bGp:,kt2-OlbD)-4vg*vg@vg>vfT)/4vg*vg4vg2vg<vg
+:vgPvgNvg@vg>vgXvgVvgDvgBvh,vh*vgHvgF(vh0vh.(vgLvgJvh4vh2vfT)74vg*vg8vg6vfT)7<vg2vg8vg6vfT)>4vg*vg8vg6vg,vg*vg(vfZvg(vfZ
+vfT)+4vg*vg0vg.vg,vg*vg4vg2vg(vfZvg(vfZke<-*lb8)60vfZvg,vg*vfXvfVvg,vg*vfXvfVvg,vg*vfXvfVvg(vfZvfXvfVvg(vfZvg(vfZvg(vfZv
+g(vfZvg,vg*vg(vfZvg(vfZvfT)5,vfVvg(vfZ(vfT)8jBjD)Clb2-3la<la6la8)[la2-+kuDcHgT)b6lRks*,lc<4*(.(,*)*lc6-9k}@(-,k}J-*k}4k}
+.k}0cH4*(.(,*)*cF)HdF-*kyF,k}()Kk|Vk|X)DlNc<dTb2gP)VnFnH)4k|R-4k{XcL4*(.(,*)*k~B,k{P)7cP4*(.(,*)*cN)b=cT4*(.(,*)*k~B-+k{
+@)>k{:-*k{4)b8dRdTdNdP)+k{.,k{,)7kzZ,kzX)bCkzRkzT)cDkzNku<f<cX4*(.(,*)*cV)b;j4vp*wa<wa:vq4vq2vp@vp>wgLwgJvg(vfZvn<vn:vyL
+vyJvyPvyNvs,vs*vs@vs>voXvoVvs(vrZv{8v{6wmHwmFwt@wt>vkLvkJvlTvlRvmPvmNvr@vr>wcLwcJwePweNwi8wi6wkHwkFvjDvjBvs,vs*vwHvwFvg<
+vg:vmPvmNwd4wd2wj(wiZvkHvkFvxDvxBvuXvuVwh8wh6vk8vk6vn,vn*v|(v{ZvgXvgVvm,vm*vw8vw6waHwaFwf<wf:wjTwjRvrHvrFvh(vgZvjHvjFvlD
+vlBv}Tv}Rwd,wd*wiXwiVwmXwmVvfTvfRvk@vk>vkTvkRvq,vq*vuTvuRvx(vwZvx@vx>wo(wnZwp<wp:ws8ws6vj(viZvt(vsZvxHvxFvnXvnVvr<vr:vwT
+vwRwr0wr.vg@vg>wj@wj>wo4wo2vp<vp:vuLvuJvr8vr6vu4vu2wcXwcVwfTwfRwgTwgRws,ws*wsXwsVvtHvtFvl@vl>vgDvgBvjTvjRvjPvjNwq(wpZws<
+ws:vj@vj>vtPvtNvoTvoRv|,v|*wcPwcNvo8vo6vg0vg.vt@vt>vy(vxZwk4wk2wm,wm*vm0vm.wo@wo>vh<vh:vxDvxBvfTvfRwe@we>v~4v~2ws(wrZvn0
+vn.vr(vqZwn0wn.vjHvjFvnDvnBwdTwdRvqXvqVwe8we6v|<v|:vi0vi.v|Tv|Rwm(wlZvgDvgBviLviJvjLvjJwc(wbZwrLwrJvh@vh>vnTvnRvs<vs:vlP
+vlNvnXvnVvs8vs6vwLvwJv~<v~:wh<wh:woDwoBvt<vt:vwPvwNvxLvxJvxXvxVvkXvkVwa8wa6wdDwdBvqPvqNvvTvvRvzLvzJv{@v{>v}Lv}Jwh,wh*wi@
+wi>wl<wl:wpTwpRwsDwsBvg8vg6vq<vq:vjTvjRvr,vr*vt,vt*vk8vk6vl(vkZvo8vo6wi4wi2vm<vm:vnHvnFvw4vw2vxTvxRv|Lv|JwdPwdNwr,wr*wk,
+wk*vgPvgNvq,vq*vtDvtBvv8vv6vy,vy*wkDwkBwl,wl*wtHwtFvg0vg.vsDvsBvuHvuFvuXvuVvvLvvJvh,vh*wpPwpNvs4vs2vu4vu2vyHvyFvg@vg>vhT
+vhRvtLvtJvu,vu*v~8v~6wcTwcRwiPwiNwmDwmBvk,vk*vr<vr:vyDvyBv~Xv~VvtDvtBvkTvkRwb<wb:wbHwbFwf,wf*wg8wg6wkPwkNwlXwlVwnXwnVwrX
+wrVvw(vvZviPviNv{Lv{JvtTvtRvhDvhBvuPvuNwfXwfVvq@vq>vx<vx:vyPvyNwbPwbNwk8wk6vu(vtZvk<vk:vnLvnJvu<vu:v~Hv~Fwb,wb*wc8wc6weH
+weFwkLwkJwm4wm2wt8wt6vm@vm>vmLvmJvs8vs6vu<vu:vm8vm6wg<wg:vnPvnNwiTwiRwl@wl>vk<vk:vu,vu*vx0vx.vxPvxNwbDwbBwfPwfNvh(vgZwqD
+wqBwqLwqJwr8wr6wjPwjNwi,wi*voPvoNvgHvgFviDviBvk@vk>vk0vk.vvXvvVv|0v|.wrDwrBvt4vt2weTweRwa4wa2vqLvqJvm0vm.vtLvtJvn4vn2vwD
+vwBvi,vi*vp@vp>vyXvyVvz(vyZvqTvqRvz,vz*v~Pv~Nvz0vz.vz4vz2vjXvjVwjXwjVwmLwmJwoHwoFwp4wp2wp8wp6wpHwpFvv(vuZwr<wr:wtLwtJvz8
+vz6vkDvkBvz<vz:vo0vo.vz@vz>vzDvzBvr0vr.vrTvrRvzHvzFvzLvzJvzPvzNvw0vw.vw4vw2vw8vw6vx<vx:vrLvrJvu0vu.vh0vh.vhXvhVvi4vi2vl8
+vl6vlHvlFvm@vm>vp0vp.vpLvpJvpXvpVvqPvqNvr,vr*vu8vu6vu@vu>vy8vy6vz8vz6vz@vz>v{,v{*v}Xv}Vv~@v~>wa(v~Zwc,wc*wf@wf>wg,wg*wgX
+wgVwiDwiBwj0wj.wkTwkRwo0wo.woLwoJwoTwoRwoPwoNwoXwoVwp(woZwp0wp.wp@wp>wpDwpBwq,wq*wq<wq:wqPwqNwsHwsFwsTwsRwt(wsZwt4wt2vfX
+vfVvh,vh*vhDvhBvhHvhFvjLvjJvmXvmVvn8vn6vo@vo>voHvoFvpDvpBvpHvpFvr(vqZvr4vr2vu@vu>vv8vv6vvTvvRvy0vy.vj4vj2vh<vh:vfXvfVvj@
+vj>viHviFvgXvgVvi0vi.viXviVvl0vl.vlTvlRvp4vp2voHvoFvp(voZvpHvpFvqXvqVvr4vr2vrXvrVvs0vs.vsLvsJvt(vsZvw@vw>vwHvwFvx4vx2vxH
+vxFvyDvyBvz,vz*vyLvyJvzDvzBvz4vz2v{0v{.v{Pv{Nv}(v|Zv}4v}2v}<v}:v~,v~*v~Tv~RwaLwaJwaTwaRwb4wb2wdHwdFwdXwdVwf0wf.wgPwgNwgD
+wgBwh(wgZwhDwhBwiHwiFwnPwnNwj4wj2wjLwjJwk(wjZwl0wl.wlHwlFwlPwlNwm<wm:wm@wm>wmPwmNwmTwmRwn(wmZwnDwnBwn@wn>wo8wo6wq@wq>wqT
+wqRwr4wr2ws0ws.wsLwsJwt0wt.vg(vfZviHviFvj<vj:vlHvlFvn(vmZvn0vn.vn<vn:vnLvnJvo4vo2vnPvnNvoDvoBvo<vo:vo(vnZvoLvoJvoXvoVvpL
+vpJvqDvqBvr8vr6vs0vs.vsLvsJvtXvtVvuDvuBvv,vv*vv0vv.vv<vv:vv@vv>vvXvvVvwTvwRvyTvyRvhHvhFvhDvhBvi8vi6vh@vh>vi<vi:vi@vi>vk8
+vk6vl,vl*vmXvmVvy@vy>vyHvyFvg,vg*vg8vg6vg<vg:vg0vg.(vg4vg2(vgDvgB(vg@vg>vg,vg*vfTvfRvfXvfVvfTvfRvg(vfZvfXvfVul8yHvfV(vfT
+)0kzJkzTvfZvfXvfVvg4vg2(vg0vg.(vfXvfVvg(vfZvg,vg*vfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvfXvfVvfXvfVvg(vfZvfXvfVvfXvfVvfXvfVvfXvf
+VvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg,vg*vfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvfXvfVvfT)bHvfRvfTvfRvfT)1,vfVvfXvfVkk4-7
+ky@)1,vfVvfT)3,vfVvfXvfVvg4vg2vg8vg6vg8vg6vg<vg:vg@vg>vgDvgBvg<vg:vg@vg>vgDvgBvgHvgFvgTvgRvgXvgVvg<vg:vgHvgFvgLvgJvg8vg6
+vfT)+0vfZvg,vg*vg0vg.vgLvgJvgPvgNvfXvfVvg(vfZvg,vg*vg0vg.vg4vg2vg8vg6vfXvfVvg(vfZvg,vg*vg0vg.vg4vg2vg8vg6vfXvfVvg(vfZvg,
+vg*vg0vg.vfXvfVvg,vg*vfXvfVvg(vfZvfXvfVvg(vfZvg,vg*vfXvfVvg(vfZvg,vg*vg4vg2vfXvfVvg<vg:vfXvfVvg(vfZvg,vg*vg4vg2vfXvfVvg(
+vfZvfXvfVvfXvfVvg,vg*vfXvfVvg(vfZvfXvfVvg(vfZvg,vg*vg0vg.vg4vg2vg8vg6vfXvfVvg,vg*vg0vg.vg4vg2vfXvfVvg(vfZvg,vg*vg0vg.vg4
+vg2vg8vg6vg<vg:vg@vg>vg4vg2vg8vg6vg<vg:vg@vg>vgDvgBvgHvgFvfXvfVvg(vfZvg0vg.vg4vg2vg8vg6vg<vg:vfXvfVvg(vfZvg,vg*vg0vg.vg4
+vg2vg8vg6vfXvfVvg(vfZvg,vg*vg0vg.vfXvfVvg(vfZvg,vg*vg0vg.vg4vg2vg8vg6vfXvfVvfXvfVvfXvfVun@un>unTunRuo<uo:up(uoZupDupBuq,
+uq*vg(vfZvg,vg*vg0vg.vg4vg2vgPvgNvgTvgRvg,vg*vg0vg.vg4vg2vg8vg6vg<vg:vg@vg>vg8vg6vg<vg:vg@vg>vgLvgJvgPvgNvgTvgRvfXvfVvg(
+vfZvg,vg*vg0vg.vg4vg2vg8vg6vg,vg*vg0vg.vg0vg.vg4vg2vfXvfVvg(vfZvg,vg*vg8vg6vg<vg:vgPvgNvh(vgZvh,vh*vfXvfVvg4vg2vg<vg:vg@
+vg>vgDvgBvgPvgNvgTvgRvgXvgVvfXvfVvg,vg*vg0vg.vg4vg2vg@vg>vgDvgBvgHvgFvfXvfVvg(vfZvg,vg*vg0vg.vg4vg2vfXvfVvg(vfZvg,vg*vg0
+vg.vg4vg2vfXvfVvg,vg*vg8vg6vg@vg>vgPvgNvfXvfVvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg,vg*vg4vg2vg8vg6vfXvfVvg,vg*vg0
+vg.vfXvfVvg(vfZvg,vg*vg4vg2vfXvfVvfXvfVvfXvfVvg,vg*vfXvfVvg(vfZvfXvfVvg(vfZvg,vg*vg4vg2vfXvfVvg(vfZvfXvfVvg(vfZvg,vg*vg0
+vg.vg4vg2vfXvfVvg0vg.vg8vg6vg@vg>vgHvgFvfXvfVvg4vg2vg@vg>vgLvgJvfXvfVvg0vg.vg8vg6vg<vg:vg@vg>vg(vfZvg,vg*vfXvfVvfXvfVvg(
+vfZvg,vg*vg0vg.vg8vg6vfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvg0vg.vg4vg2vg0vg.vg4vg2vfXvfVvg(vfZvfXvfVvfXvfVvg(
+vfZvfXvfVvg(vfZuo8uo6uoXuoVup@up>vg,vg*vg0vg.vg0vg.vg4vg2vg,vg*vg0vg.vg8vg6vg<vg:vg8vg6vg<vg:vg,vg*vg0vg.vg0vg.vg4vg2vg0
+vg.vg4vg2vg@vg>vgDvgBvg8vg6vg<vg:vfXvfVvg(vfZvg,vg*vg4vg2vg0vg.vg0vg.vg(vfZvg0vg.vg,vg*vg0vg.vg4vg2vg8vg6vg0vg.vg4vg2vg<
+vg:vg@vg>vgLvgJvgPvgNvg0vg.vg4vg2vg8vg6vg<vg:vfXvfVvg(vfZvg4vg2vg8vg6vg4vg2vg8vg6vfXvfVvg,vg*vg8vg6vg@vg>vg<vg:vg0vg.vg,
+vg*vg0vg.vfXvfVvg(vfZvg0vg.vg4vg2vgHvgFvg@vg>vg(vfZvfXvfVvg(vfZvg,vg*vfXvfVvg(vfZvg,vg*vfXvfVvfXvfVvfXvfVvfXvfVkl@,ky@vf
+Z(vg,vg*(vg0vg.(vg4vg2(vg<vg:(vgDvgB(vgHvgF(vgLvgJ(vg,vg*(vg,vg*(vg,vg*(vg(vfZ(vg0vg.(vg(vfZ(vfXvfV(vg4vg2(vg@vg>(vg<vg:
+(vg8vg6(vgDvgB(vfXvfV(vg(vfZ(vg0vg.(vg0vg.(vg,vg*(vg(vfZ(vgDvgB(vg8vg6(vgHvgF(vg<vg:(vfXvfV(vg,vg*(vg0vg.(vfXvfV(vg,vg*(
+vg0vg.(vg(vfZ(vfXvfV(vg(vfZ(vg0vg.(vg,vg*(vfXvfV(vg,vg*(vg(vfZ(vfXvfV(vg0vg.(vfXvfV(vg(vfZ(vg@vg>(vgHvgF(vgDvgB(vg(vfZ(v
+g4vg2(vgLvgJ(vg<vg:(vgTvgR(vgDvgB(vg8vg6(vg<vg:(vg,vg*(vg(vfZ(vg0vg.(vgDvgB(vgHvgF(vg,vg*(vg0vg.(vg4vg2(vg4vg2(vg4vg2(vg
+(vfZ(vg,vg*(vg,vg*(vgLvgJ(vgHvgF(vg8vg6(vg4vg2(vg(vfZ(vg(vfZ(vfXvfV(vg4vg2(vg0vg.(vgHvgF(vgDvgB(vg4vg2(vfXvfV(vg0vg.(vg(
+vfZ(vg(vfZ(vg4vg2(vg(vfZ(vg<vg:(vgXvgV(vg(vfZ(vfXvfV(vg<vg:(vg8vg6(vg,vg*(vg8vg6(vg,vg*(vg4vg2(vg0vg.(vg4vg2(vg(vfZ(vg0v
+g.(vg,vg*(vg0vg.(vg8vg6(vfXvfV(vg(vfZ(vfXvfV(vg(vfZ(vg(vfZ(vfXvfV(vg8vg6(vg(vfZ(vg4vg2(vg,vg*(vg0vg.(vg8vg6(vg(vfZ(vg,vg
+*)*vg(vfZ)*vg,vg*)*vg,vg*)*vg(vfZ)*vg(vfZ)*vfXvfV)*vg0vg.(vg4vg2)5vg(vfZ)-vg,vg*)*klHkeN-7kdL-1j|8j|2j|(j{V-+jx0jx*j{Lj{
+F-+j{Lj{F-b+ks<ks6,jz@*<jzJj{,@*L*H*L*@*tD)c4,vfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg0vg.vg0vg.i,kjL-*krXkrR-2kr,)1kqZ-.kqD)
+Akq>--kq,)AkpZ-2kp4)b+}60}0)b)kp.-*kp((koV-.kn2-*kn0ko<)e+ko6-*kr<*(.(,*)*kr*-VknT2knB-+kn<kn6--kn(kmV-/kmD-*6-+.km:-:kl
+,kkZ-=kj(kiV-b1kb0,)bAkb.keP*6.<6*)*ke.-9j~P)GdL.kd2,j~H)bWj~Bj~D)Sj~>kd4.kcZ-*j~4)d)d,P.:.@:*)*d.)d/j~.j~0)i)j~*kd(.:kc
+:-,j}L)>j}F,kcD.:2@kc.,j}<)Fe,.:2,<kc*-*j}0)<e06kbV-*j|X)=e4kc*-*kbL:kb2j|H)Aj|Bj|DvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTv
+fRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfXvfVvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvg(vfZvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTv
+fRvfXvfVvfTvfRvfTvfRvfT):vfRvfT).j|>,j|<(e82:2@F*)*kaB-b(jx8).~RuDcHgL)If6-*f0e<2:2j{N-4jw8)De@j{J,jw0)DeDj{F,jw()0vfRvf
+T)Cbe2e@be<FjzV-1jv4)VvfRvfT).jv.-.juL)=eL>:2jy2-+ju<):eP>:2jxZ-+ju,)9jtZ-+jyH>:2jx>-*jtD(vfRvfT)*vfRvfT)+vfRvfT(vfRvfT(
+vfRvfT(vfRvfT(vfRvfT(vfRvfT)*vfRvfT(vfRvfT(vfRvfT(vfRvfT(vfRvfT(vfRvfT)-vfRvfT(vfRvfT(vfRvfT(vfRvfT)*vfRvfT),vfRvfT(vfRv
+fT(vfRvfT(vfRvfT(vfRvfT),vfRvfT(vfRvfT(vfRvfT(vfRvfT)+vfRvfT)0vfRvfXvfVvfT)-vfRvfT)2vfRvfT(vfRvfXvfVvfT)+vfRvfT)/vfRvfT(
+vfRvfT).vfRvfT)0vfRvfXvfVvfT)-vfRvfT)2vfRvfT(vfRvfXvfVvfT)+vfRvfT)/vfRvfT(vfRvfT),eXRjxB-+jy4B:28N*)*jw>-=jfTc@cHgH)b7jr
+>-.jw,B:28N*)*ju6-2jt8c(B:28N*)*d>lFc@cHgD)>,vfVvfT,vfVvfT)5,vfVvfT)5nBjcB-.jpH)@d4c(B:28N*)*p*c@cHg@)Yd8c(B:28N*)*jt.-+
+jp8)Jn>jbN,jp0l>c@cHg<)b5jp*-,jb<i8,jjJjs,c(B:28N*)*dJjoFjoHjoB-*jtTB:28N*)*js*-2jnD)ZiViXn6gJix>--ix@tH)LjmZjn()ViRiT)0
+n2n4d@c,B:28N*)*mFcFcLc<g8)Un.n0)=jmV-3jm,)b6l6cLc<gRn,)+jlZ-,jp4c,B:28N*)*jpB,jlD)b2l2cLc<g0mZn((jl>jl@dHc,B:28N*)*dZ)b
+-l.cLc<g,mVi}>->jjLvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfT)b0i:c<g(l*i}B-*jj@dLc,B:28N*)*jn>-4ji@)Ri6c<fX)1mRqHc,B:28N*)*e.
+)-vfRvfT)8vfRvfT)9dTc,B:28N*)*jmF--ji()b3dXc,B:28N*)*jm2-0jh8)c3kZcPc<fT(jh2-,jkXc,B:28N*)*bPB:28N*)*jl6-3jg()b3i.cNkX)r
+MfL:28N*)*T28N*)*H8N*)*bD>6.8N*)*bD>6.846,28R*)*bD:2,68jlN,jm8:.,:80,>-+V*-*.,*-+b(,2(Vb@6,2,*,0,42jm.-6jkX(b*(*0jjR-,je
+8)br-e,cH2(.(b*(*0jjB,je0)Ep2-,it.je,)Wc2-.jc2-0jd<)+jd6,jh<cH2(.(b*(*0jiB-.jcL)g*jcFh}@f,id>lyV-+lyP-gVmw2-/mvP-f.hv42(
+.(b*(*0htN-0hnL-**)**4*.(,)**,(02).0.)*-*.,(,+*,*(,*)2-+*)**4*.(,)**,(02).0.)*-*.-*+*,*(,*)2-+*)**4*.(,)**,(02).0.)*-*.,
+*0+*,*(,*)2,0+*)*,*,(*).0.)*,*(0+*,*)4,(0+*)*0+*)+,*,(,.).0.)*,(*)*0+*,*)5,(,*).,*,(*)1,(*)*0+*,*)5,(,*):,(*)*0+*,*)5,)*
+,*)@,(*)*0+*,*)5,)*,*)@,(*)*0+*,*)5,)*,*)@,(*)*0+*,*)5,)*,*)@,(*)*0+*,*)5,)*,*)@,(*)*0+*,*)5,)*,*)@,(*)*0+*,*)5V)+,*)3,*
+,*).hnFhnH(,*)3,*(,*)-hnBhnH),,*(,*)+,*).,*0.).hnBhnD(,*,*(,*,*),0*(,.(,*)*hn>hnH),,.(,*)+0.).,*42).hn>hn@(,*0.(0.0.),4*
+(,2(0.)*hn:hnH),,2(,*)+42).,*86).hn:hn<(,*42(4242),8*(,6(42)*hn6hnH),,6(,*)+86).,*<:).hn6hn8(,*86(8686),<*(,:(86)*hn2hnH
+),,N)3,)1,)1,)1,)1hn.-mWfv4)eBgX2(.(b*(*0f{J-.fuL)b7oR-*0-*2sTcP2(.(b*(*0f{2,fuD)F,(*,)8,)4*(-*.0.0*(,)**,)**(,(.0.)*0,2
+,*(4.0*(,)**,(24*(,24.0(,2)*4.0*(,)**,(24*(,24.0fuR-e;fd,-*)0*,.*0+*0.(,*(,)**)*,*,*,*,*(-*+*vfRvfTvfRvg0.0.*(84620(<:*@
+F,<6-*(6)*@vg6vg4vg2vfXvfVvg0vg.vg4vg2(vg(vfZvfX(0.)5,*)+,*)+vfVvg(vfZvg4.0.*(84620(<:*@F,<6-*(6)*LJvfVvg(vfZvfTvfRvfXvf
+Vvg,vg*vfXvfVvfXvfVvg,vg*)*vfTvfR)*vg(vfZvfXvfV(vg(vfZvfXvfVvg,vg*(vg(vfZvg,vg*vfTvfRvg(vfZ),vfXvfVvfTvfRvfTvfRvfTvfRvfT
+vfRvfTvfR(vfTvfR(vfTvfR)*vfT,vfVvg(vfZ(vg0vg.)+vfXvfV).vg(vfZ(vfXvfV(vg(vfZ(qcX-Afb4vg*vfXvfVvfTbLvhBvh4vh2vgDvgBvfTvfRv
+g,vg*vh(vgZvfTvfRvh0vh.vg0vg.vi0vi.viLviJvhXvhVvg<vg:vh@vh>vg4vg2vi(vhZvg8vg6vj,vj*viPviNvfXvfVvgXvgVvgPvgNviHviFvhLvhJv
+hTvhRvfTvfRvfXvfVvg,vg*vh8vh6vg(vfZvgHvgFvhPvhNvg(vfZvhHvhFviXviVvj(viZvgLvgJviDviBvi<vi:vi8vi6viTviRvg@vg>vgTvgRvg0vg.v
+q<vq:vg0vg.vh4vh2vlTvlRvs(vrZvoPvoNvu8vu6vj0vj.vp,vp*vi8vi6vh<vh:qeX-|Abl<vg2vg,vg*vg8vg6vfTvfRvgTvgRvh4vh2vh8vh6vh@vh>v
+hHvhFvhLvhJvi(vhZvhPvhNvfTvfRvg0vg.vi8vi6vi<vi:vi@vi>viTviRvfXvfVvfXvfVviDviBvj(viZvg,vg*vj4vj2vj8vj6vgLvgJvj<vj:vjDvjBv
+g8vg6vk(vjZvk,vk*vg,vg*vkDvkBvkHvkFvkLvkJvkPvkNvg0vg.vl4vl2vl<vl:vlLvlJvlXvlVvm(vlZvm,vm*vm4vm2vm<vm:vmDvmBvmHvmFvmLvmJv
+mTvmRvmXvmVvn(vmZvn,vn*vg<vg:whTwhRvn4vn2vn8vn6vg@vg>vn@vn>vnDvnBvnHvnFvo0vo.vnTvnRvo(vnZvo,vo*vo4vo2vo<vo:vo@vo>voDvoBv
+oLvoJvoPvoNvoTvoRvp,vp*vp8vp6vp<vp:vpDvpBvq0vq.vpPvpNvq4vq2vpTvpRvq(vpZvk4vk2vr@vr>vq<vq:vq@vq>vqDvqBvq8vq6vqLvqJvqHvqFv
+r0vr.vgDvgBvrDvrBvrHvrFvrLvrJvrPvrNvrTvrRvs4vs2vgHvgFvgLvgJvs@vs>vsDvsBvsHvsFvs<vs:vsPvsNvg4vg2vg8vg6vsXvsVvt,vt*vt0vt.v
+gPvgNvt8vt6vt<vt:vtHvtFvtPvtNvgTvgRvtTvtRvtXvtVvx,vx*vu(vtZvg<vg:vu0vu.vuDvuBvuLvuJvuHvuFvh(vgZvuTvuRvh,vh*vv,vv*vv(vuZv
+v0vv.vv<vv:vv@vv>vg@vg>vvDvvBvvHvvFvvLvvJvvPvvNvgDvgBvh0vh.vgHvgFvw(vvZvw,vw*vw0vw.vw<vw:vh,vh*vwPvwNvh8vh6vh<vh:vh0vh.v
+wXvwVvx(vwZvgLvgJvhXvhVvl4vl2vx0vx.vx8vx6vgPvgNvx@vx>vxLvxJvxPvxNvxXvxVvy4vy2vgXvgVvgTvgRvy<vy:vh@vh>vy@vy>vyTvyRvyXvyVv
+z0vz.vz(vyZvz<vz:vzHvzFvzXvzVvzPvzNvzTvzRv{(vzZv{4v{2v{<v{:v{Dv{Bv{Hv{Fv{Tv{Rv{Xv{Vv|4v|2v|Dv|BvhLvhJv|@v|>v|8v|6v|Hv|Fv
+|Pv|Nv}0v}.vhPvhNv}8v}6v},v}*v|Xv|Vvh(vgZv}@v}>v}Hv}Fv}Pv}Nv}Dv}Bvh,vh*v~(v}Zv~0v~.vhTvhRv~Dv~Bwa@wa>v~Lv~Jvh8vh6wa,wa*v
+h4vh2vh0vh.vj,vj*vj0vj.waDwaBwa0wa.vgHvgFvj@vj>waPwaNwaXwaVwb(waZwb8wb6wb0wb.vi4vi2vh<vh:wbLwbJwb@wb>wbXwbVwc0wc.vi<vi:w
+c4wc2wbTwbRwc<wc:vhDvhBwc@wc>wcDwcBwcHwcFwd(wcZvi@vi>wd0wd.vhHvhFwd8wd6viDviBwd<wd:vhLvhJwd@wd>wdLwdJwe(wdZwe,we*viHviFv
+gXvgVviLviJwe0we.viPviNwe<we:weDweBwe4we2weLweJwf(weZwfDwfBwf4wf2wf8wf6wfHwfFwfLwfJviTviRweXweVwg0wg.wg4wg2vhPvhNwgHwgFw
+g@wg>viXviVwg(wfZwh0wh.vj(viZvj,vj*wh4wh2whLwhJwhHwhFwh@wh>vhTvhRwhPwhNwi(whZwhXwhVwi0wi.vg(vfZwi<wi:vj0vj.wiLwiJvj8vj6w
+j,wj*wj8wj6wj<wj:vj<vj:wjDwjBwjHwjFvj@vj>vjDvjBwk0wk.wk<wk:vhXvhVwk@wk>vi(vhZvi,vi*wkXwkVwl(wkZwl4wl2wl8wl6wlDwlBvi0vi.w
+lLwlJvjHvjFwlTwlRvjLvjJwm0wm.vh4vh2wm8wm6vjPvjNvjTvjRvjXvjVvi4vi2vi8vi6wn,wn*vk,vk*vk(vjZvk0vk.vk4vk2wn4wn2wn8wn6wn<wn:w
+nHwnFviDviBwnLwnJviHviFviLviJvk<vk:wnTwnRwo,wo*wo<wo:viPviNvk@vk>wp,wp*vkDvkBvkHvkFwpLwpJwpXwpVviTviRwq0wq.wq4wq2wq8wq6v
+kLvkJvkPvkNvkTvkRwqHwqFviXviVvkXvkVwqXwqVwr(wqZvj(viZvl(vkZwr@wr>vj,vj*wrPwrNwrHwrFwrTwrRvl0vl.ws4ws2vj0vj.ws@ws>wsPwsNw
+t,wt*vj4vj2vl8vl6vl<vl:vj8vj6vl@vl>wt<wt:vlDvlBwtDwtBwtPwtNvg,vg*vlHvlFvlLvlJvg4vg2vlPvlNvg<vg:vi(vhZvj<vj:vgLvgJvgPvgNv
+jDvjBvgTvgRvsTvsRvlTvlRvlXvlVvi,vi*vi0vi.vh4vh2vh8vh6vqTvqRvjHvjFvhPvhNvhLvhJvhTvhRvl,vl*vhXvhVvi(vhZvi,vi*vi8vi6vm(vlZv
+i4vi2vi<vi:viPviNviTviRvi@vi>viXviVvj8vj6vjPvjNviLviJvj,vj*vj0vj.vj4vj2vm,vm*vm4vm2vm0vm.vjLvjJvjXvjVvk(vjZvk0vk.vmDvmBv
+k4vk2vm8vm6vjPvjNvjTvjRvm<vm:vm@vm>vjXvjVvkPvkNvkXvkVvl(vkZvl,vl*vl4vl2vl0vl.vl<vl:vl8vl6vlLvlJvl@vl>vlDvlBvlPvlNvk(vjZv
+lXvlVvm(vlZvk,vk*vm4vm2vm8vm6vmHvmFvmDvmBvmHvmFvk0vk.vmTvmRvg(vfZvmLvmJvmPvmNvk4vk2vk8vk6vn@vn>vo,vo*vp(voZvp0vp.vmTvmRv
+p4vp2vp8vp6vpPvpNvpTvpRvn(vmZvg4vg2vq(vpZvpXvpVvq0vq.vg8vg6vq8vq6vqHvqFvfTvfRvfXvfVvrDvrBvrPvrNvrXvrVvg(vfZvs(vrZvsHvsFv
+sTvsRvsXvsVvsPvsNvt0vt.vt4vt2vg,vg*vt8vt6vk<vk:vt@vt>vg0vg.vk@vk>vu8vu6vv4vv2vuPvuNvg4vg2vg<vg:vkDvkBvkHvkFvv4vv2vg@vg>v
+kLvkJvgDvgBvvDvvBvvHvvFvvPvvNvgHvgFvw,vw*vkPvkNvw<vw:vw@vw>vwDvwBvwLvwJvkTvkRvgLvgJvwXvwVvx,vx*vx4vx2vkXvkVvl(vkZvx8vx6v
+gPvgNvl,vl*vgTvgRvgXvgVvh(vgZvxTvxRvl0vl.vy(vxZvy,vy*vy0vy.vy4vy2vy8vy6vy<vy:vh0vh.j8-g@ub@vgFvgLvgJvgHvgFvgLvgJvfX)<,*)
+-,*vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfV
+vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfV
+vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZ
+vg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZ
+vg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*
+vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*
+vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg0vg.vg0vg.
+vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.
+vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.
+vg0vg.vg0vg.vg0vg.vg0vg.vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2
+vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2
+vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vfX(vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvf
+VvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfV(vg<vg:(vfX
+vfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(
+vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZ(vg@vg>(vg(vfZvg(vfZvg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*v
+g,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*v
+g,vg*(vgDvgB(vg,vg*vg,vg*vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg
+.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.(vgHvgF(vg0vg.vg0vg.vg4vg2vg4vg2vg4vg2vg4vg2vg4
+vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4
+vg2vg4vg2vg4vg2vg4vg2(vgLvgJ(vg4vg2vg4vg2vfX),,*,*(vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfV
+vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfV
+vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZ
+vg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZ
+vg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg,vg*vg,vg*vg,vg*vg,vg*
+vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*
+vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*
+vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.
+vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.
+vg0vg.vg0vg.vg0vg.vg0vg.vfX)3vfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXv
+fVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXv
+fVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(v
+fZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(v
+fZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(vfZvg(v
+fZvg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,v
+g*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,v
+g*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg,vg*vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0v
+g.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0v
+g.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg0vg.vg4vg2vg4vg2vg4vg2vg4v
+g2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4v
+g2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4vg2vg4v
+g2vg4vg2vg4vg2vg4vg2vg4vg2vfX)4bnXwtN -w~U -eM -C -ftZ`,
+  ],
+  [
+    `
+an_ES ast_ES ca_AD ca_ES ca_FR ca_IT es_AR es_BO es_CL es_CO es_CR es_CU es_DO es_EC es_ES es_GT es_HN es_MX es_NI es_PA
+ es_PE es_PR es_PY es_SV es_US es_UY es_VE gl_ES oc_FR`,
+    "",
+    `
+,)5 c@jTdPc@g@,taX-/  ,(,)3 db~D(,db~Fdb~Hdb~Fs4s2s4s2s4s2s4s2s4s2s4s2s4s2s4s2s4s2s4s2 )*,),b4b2b4b2b,b*b,b*cHcFcHcFd0d.
+d0d.cXcVcX )*@:)*<:)*<:)*<:)*<:)*<:)* bfHcDvlLwtRwtTwtRvg4vg2vg4vg2vg0vg.vg0vg.vg8vg6vg8vg6vg@vg>vg@vg>vg<vg:vg<vg: db~D
+db~>-eRdbk8dbk2-wz) -eM -C bfHcDbi*-iU0-G0-fk=`,
+  ],
+  [
+    `
+be_BY`,
+    "",
+    `
+,)1 csTb(f0b(l,--  0)1 db~Ddb~Bdb~Hdb~Fdb~Ddb~Bdb~Hdb~FbuTbuRbuTbuRbuTbuRbuTbuRbuTbuRbuTbuR ,)0b<b:b<b:TRTRXVX @:<:),<:)
+*<:)*<:)* wtTwtRwtTwtRwtTwtRwtTwtRvg,vg*vg,vg*vfXvfVvfXvfVvg(vfZvg(vfZ -l9dao4dao.-b;daiPdaiJ-wr/ -eM -C -ftZ`,
+  ],
+  [
+    `
+bg_BG`,
+    "",
+    `
+        -bCbhX-d(btR-j?m0-wpT -eM -C -ftZ`,
+  ],
+  [
+    `
+bs_BA hr_HR sr_ME sr_RS`,
+    "",
+    `
+,)b,,)3 p8c@c<-/4,fX-+c(-+f<-0fT,kL,<,r}T,4-+4,fX-+4-+d0-+hP,ueR(H(0(bL(H(0( ~8,xJc@c>c@v0,xJc@c>c@ 0)J,(*)1,)+*)9 i(hZi
+(hZdb~Hdb~Fdb~Hdb~Fi(hZi(hZi(hZi(hZdb~Ddb~Bdb~Ddb~Bdb~Pdb~Ndb~Pdb~Nz4z2z4z2dca(db~Zdca(db~Zbb0bb.bb0bb.dca,dca*dca,dca*d
+b~Ldb~Jdb~Ldb~Jdb~Ldb~Jdb~Tdb~Rdb~Tdb~Rdb~Tdb~Rdb~Xdb~Vdb~Xdb~Vdb~Xdb~Vz4z2z4z2iLx8x6x(pNj8j6p4x.hZ(i(hZ(iLiJiLiJiLiJiLi
+JiLiJiLiJz4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(bb0bb.bb0bb.bb0bb.bb0bb.pX)+dbnPdb~Jdb~Ldb~Jdb~Tdb~Rdb~Tdb~Rdb~Xdb~Vdb~Xdb~
+Vdb~Ldb~Jdb~Ldb~Jdb~Tdb~Rdb~Tdb~Rdb~Xdb~Vdb~Xdb~V ,b4b2b4b2),DBDBb,b*b,b*)0b4b2b4b2),b,b*b,b*)>cTcRcTcR)0b4V6b4V6cHcFcHc
+Fd0d.d0d.cXcVcXcVb,b*b,b*cHcFcHcFH@b*H@b*cHbBb*cHbBb*cHcFcHcFd0d.d0d.)C @:)*<:)*<:)*<:)*<:)*<>,*@:)*<:)*<:)*<:)*<)*:)*<)
+*:)*<)*:)*<:)*0)/4:),<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*D(:(4)*:<)*:<)*:(<:)*<:)*<:( vg,vg*vg,vg*wtTwtRwtTwtRvfXvfVvfXv
+fVvg(vfZvg(vfZwtTwtRwtTwtRwtTwtRwtTwtRvg8vg6vg8vg6wtTwtRwtTwtRvg,vg*vg,vg*wtTwtRwtTwtRwu(wtZwu(wtZwu(wtZwu(wtZwu(wtZwu(w
+tZwu(wtZwu(wtZwu(wtZvgDvgBvgDvgBvgLvgJvgHvgFvg0vg.vg4vg2vg0vg.(vg0vg.(vg0vg.vg0vg.vg8vg6vg8vg6vg4vg2vg4vg2vg4vg2vg4vg2vg
+<vg:vg<vg:vg0vg.(vg0vg.(vg@vg>(vg@vg>(vg0vg.vg0vg.vg4vg2vg4vg2vg(vfZvg,vg*wtXwtVwtXwtVwtXwtVwtXwtVwtXwtVwtXwtVwtXwtVwtXw
+tVwtXwtVwtXwtVwtXwtVwtXwtV -c0dbuX,dbuV-3dbu0,dbu.-bZdbm<dbm6-?dbkHdbkB-bNdbdLdbdF-b<da}0da}*-wvU -eM -C wtX,wtV-ftY`,
+  ],
+  [
+    `
+cs_CZ sk_SK`,
+    "",
+    `
+,)U,)+ p8c@cL-+fH-+<-+c(-+l4-+<,sk,,g,-34-+d0-+t|*(c@( i(c>c@c> 0)+*(,(*(,(*(,(*(,)-,(*)+,(*)-,)+*)/ i(hZi(hZi(hZi(hZdb~
+D(dbgBwZx(wZdb~L(dbe>z2z4z2db~P(da}Fbb.bb0bb.db~T(dbgRwZx(wZx(wZx(wZz4z2z4z2i(hZ(i(hZ(x(wZx(wZx(wZx(wZx(wZ(x(wZ(x(wZx(wZ
+z4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(bb0bb.bb0bb.bb0bb.bb0bb.db~Hdb~Fdb~Hdb~Fdb~Hdb~Fdb~Hdb~F ,b4b2b4b2b,b*b,b*)*b4b2b4b2
+)*b4b2b4b2)*b,b*b,b*)*c0c.c0c.c8c6c8c6cTcRcTcRb4V6b4V6b,b*b,b*cHcFcHcFcHb2b:cHb2b:d0d.d0d.b,b*b,b*cHcFcHcFH@b*H@b*cHbBb*
+cHbBb*cHcFcHcFd0d.d0d.)/ @:)*<:)*<:<:)*<:<:)*<:<:)*<:<:)*<:)*<:)*<:),<:)*<:)*<:),<:)*<:)*<:)*<:),<:),<:)*<:)*<:<(:)*< vg
+0vg.vg0vg.vg,vg*vg,vg*wtT(bnNvg*vg,vg*wtT(bnBvg6vg8vg6wtT(bnNvg*vg,vg*wtT(bnJvg.vg0vg.vg4vg2vg4vg2vgDvgBvgDvgBvg4vg2(vg4
+vg2(vg(vfZvg(vfZvg8vg6vg8vg6vg<vg:(vg<vg:(vg@vg>vg@vg>vg4vg2vg4vg2vg<vg:vg<vg:vg0vg.(vg0vg.(vg@vg>(vg@vg>(vg0vg.vg0vg.vg
+4vg2vg4vg2wtTwtRwtTwtRwtTwtRwtTwtR -b9T-HdbuXdbuR-b6dbpTdbpN-cSdbeDdbe>-6dbd@dbd:-b<da|Xda|R--{Z-1{<-wvO -eM -C -ftZ`,
+  ],
+  [
+    `
+da_DK fo_FO kl_GL`,
+    "",
+    `
+,)e(,)+ f4bHTbHfL-+P<,08-*<-+P<,08--4,L-+eD,4,bP-+<-+4-*d,,b,,b,bP-/0--D-+b(-1L-+<-+b0,4-1iT-*oT8rd(gX-*d4,L,<,eD-/c<-1b
+@,P,@-+L,L,bH-+L-Ibk(c@Pf0b4cbHb4czt8,T-1fH,hgjDb4k{eN(c@( f(c@c>c@ ,)+,)Z,)3,(.(,)+,(*(*)5,)+*(,(*),*(0(*)/,)/*)-,)+*)/
+,)+*)+,)3*)+,)1*)0,+*)+,)/,(*)+*(,)+ iLvXvVvXy>g.db~Ddb~Bdb~Ldb~Jdb~Ddb~BiLiJt<t:db~Hdb~Fdb~Hdb~FbaHbaFbaHbaF{<n:gRg.db~
+Ddb~Bdb~Ldb~Jdb~Ddb~BiLiJt<t:db~Hdb~Fdb~Hdb~FbaHbaFbaHbaF{<n:rHbaFg0g.g0g.g0g.g0g.iLiJiLiJiLiJiLiJt<t:t<t:db~Hdb~Fdb~Hdb
+~F|4|2|4|2|4|2|4|2baHbaFbaHbaF|4|2|4|2baHbaFbaHbaFbaHbaFt<t:t<t:|4|2|4|2{<b.c(|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.
+(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(t<t:t<t:t<t:(t<t:(g0g.(g0g.(g0d@jF(g0d@jF(t<t:(t<t:(g0g.g0g.g0g.g0g.t<t:t<t:t<t:t<t:|4|2|4
+|2|4|2|4|2g0g.g0g.t<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(baHbaFbaHbaF{<b.b0BDrV4rL(n:mZg0d@jFg0n4n2wPwNg.g0g.iLiJiLiJiLiJ
+iLiJt<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFg0}0}.g.g0g.g0
+g.g0g.g0g.(g0g.(g0g.(g0g.(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4
+|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFg0t,b0qNg8jNg.iL)*rL(ePe
+NePyZn4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y>y@e2{:{<{:iLrLdbd8db~Jdb~Ldb~Jdb~Ldb~Jdb~Ldb~J ,),b(ZTR),s@s>b(ZTR)*TR86)*b
+(ZTR),s@s>b(ZTR)*TR86)*TRb<b:b<b:b8b6b8b6HFHFbXbVbXbVb<b:b<b:XVXVb(Zb(Zb<b:b<b:XVXVb8b6b8b6DBDBTRc<c:c<c:c<c:c<c:)*TDb:T
+Db:TB6TB6T2FT2FT>:T>:TDb:TDb:b,8b:b,8b:s@s>b<b:s@s>b<b:b8b6b8b6b8,b:b8,b:L:6L:6s@s>86s@s>86b0R6b0R6c0c.c0c.c8c6c8c6c0c.c
+0c.c8c6c8c6c0c.c0c.c8c6c8c6b,b*b,b*TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b<b:b<b:)0s@s>(s@s>)-cPcNcPcNb,b*b,b*b4b2b4b2b(J6
+b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb,b*b,b*LJ)*cHcFcHcFc,c*c,c*cHc*BcHc*BcHc.>cHc.>cH
+cFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*
+c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)-LJ)<s@s>(s@s>)-sDsBsDsB)*s@s>s@s>s@s>s@ @(:(<:<:D),:4:<:D(.:<:D(B)+0)-.)
++0(.)+0(.(<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*0(4:),<:),<:),<:),<:),<:),D:<B0)*.<:)*<:),<:),D:<B0)*.<:
+),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*0)94:)*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),0(4:)*<:)*<:),<
+:),<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*0(<)*.:D:)*<:)*<(:(<(:(<(:(<:<:)*<(:(<:)*
+<(.)*:(<:( vfX,*,b0vh.wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJwtTwtRwtTwtRwtTwtRvg,vg*wtTwtRvh,vh*wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJwt
+TwtRwtTwtRwtTwtRvg,vg*wtTwtRvg<vg:vh@vh>vh<vh:vh<vh:vh8vh6vg(vfZvg(vfZwtTwtRwtTwtRvh<vh:vh<vh:wtTwtRwtTwtRvgLvgJvgLvgJvg
+XvgVvgXvgVwtTwtRwtTwtRvgTvgRvgTvgRvg4vg2vg4vg2vg8vg6vhTvhRvhTvhRvh8vh6vh8vh6vg8vg6vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgD
+vgB(vg@vg>(vg@vg>(vh,vh*(vh(vgZ(vh8vh6(vh4vh2(vg4vg2)*vgDvgB)*vh4vh2vh4vh2vh8vh6(vh8vh6(vh(vgZ(vgXvgV(vg0vg.)*vg@vg>)*vh
+0vh.(vh0vh.(vhHvhFvhDvhBvhLvhJvhHvhFvhLvhJvhLvhJvhPvhNvhPvhNvh0vh.vh0vh.vh4vh2vh4vh2vh4vh2vh0vh.vgHvgF(vgHvgF(vgXvgV(vgX
+vgV(vh(vgZvh(vgZvh,vh*(vh,vh*(vgDvgBvgHvgFvg<vg:vg@vg>vg0vg.vfX(8vg2(vg<vg:(vgHvgFvgXvgVvi(vhZvhXvhVvg,vg*vg,vg*vg0vg.vg
+0vg.vgPvgN(vgPvgN(vgTvgR(vgTvgR(vhDvhB(vhDvhB(vh@vh>(vh@vh>(vhTvhRvhTvhRvi(vhZvi(vhZvhXvhVvhXvhVvgPvgN(vgPvgN(vh(vgZ(vh(
+vgZ(vg@vg>vgDvgBvg8vg6vh4vh2vhPvhNvhLvhJvhDvhBvh@vh>vhXvhV(vhTvhR(vhTvhR(vhPvhN(vi8vi6vi8vi6vhHvhFvhHvhFvi<vi:(vi<vi:(vh
+XvhV(vhXvhV(vi(vhZ(vi(vhZ(vi0vi.(vi0vi.(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vhPvhNvhPvhNvh,vh*vh,vh*vh<vh:(vh<vh:(vh@vh>(vh@vh>(
+vhHvhF(vhHvhF(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vg0vg.vg0vg.vgLvgJvgPvgNvgHvgFvgLvgJvg<vg:vg@vg>vgPvgNvfXvfV(vgXvgVvfX-**0vg.v
+gDvgBvg8vg6vgLvgJvg<vg:vgTvgRvg@vg>vh(vgZvgDvgB(vh,vh*(vgHvgFvh0vh.vg,vg*vg,vg*vg((bnTwtRwtTwtRwtTwtRwtTwtR -h[da|H-*da|
+J--0-wvN -eM H.2.,0,1*-: -ftZ`,
+  ],
+  [
+    `
+en_CA iu_CA`,
+    "",
+    `
+        -w~U -eM @:-,0-< -ftZ`,
+  ],
+  [
+    `
+et_EE`,
+    "",
+    `
+,)cW p(,b8,08D,b8,09*,4,f@,4,b(-+D-+<-+H-+cH,b,,cT-/0-+L-+b8--L-+<--b(,4-/shH,fP-/b(-+4-+L-1bP-+T-+L,L,bH-+L-A  0*)*,*,*
+)*,*,)1*(,)1*(,)+,)3*(,)+*)7,)+*(,(*(,)/*)+,)+*)-,)+*)/,)+*)+,)3*)+,)1 g0g.db~P*0dbk>t:db~XdbxNg.db~P*0dbk>t:db~XdbxNg.g
+0g.g0g.g0g.t<t:t<t:t<t:t<t:z4z2z4z2db~D(dbc6|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2bb0bb.bb0bb.db~H(dbk2t:t<t:|4|2|4|2|4|2(|4|2(|
+4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.(g0g.(g0g.(g0g.(t<t:t<t:t<t:(t<t:(t<t:(t<t:(g0g.g0g.g0g.g0g.t<t:t<t:t<t:t<t:|4|2|4|2|4|
+2|4|2z4z2z4z2g0g.g0g.t<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(g0g.g0g.t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(z4z2z4z2z4z2z
+4z2z4z2(z4z2(z4z2(z4z2(|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(bb0bb.bb0bb.bb0bb.bb0bb.g0g.g0g.g0g.g0g.g0g.(g0g.(g0g
+.(g0g.(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|
+4|2(|4|2(|4|2(|4|2(|4|2(|4|2( ,b(Z)+b0b.(b(Z)+b0b.(b<b:b<b:b8b6b8b6b<b:b<b:XVXVb4b2b4b2)*b(Zb(Zb<b:b<b:XVXVb8b6b8b6b,b*b
+,b*)*c<c:c<c:c<c:c<c:TDb:TDb:TB6TB6T2FT2FT>:T>:TDb:TDb:b,8b:b,8b:b8b6b8b6b8,b:b8,b:b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c
+8c6c0c.c0c.c8c6c8c6cTcRcTcRb,b*b,b*TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:cPcNcPcNb(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6b,b*b,b
+*cHcFcHcFH@b*H@b*cHbBb*cHbBb*cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRcHcFcHcFd0d.d0d.cHcFcHcFc,c*c,c*cHc*BcHc*BcHc.>cHc.
+>cHcFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:c<6c*c<
+6c*c<b:Zc<b:Zc<4cFc<4 @:<)+:<:)/<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:),<:),
+<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*<:),<:),<:),<:),<:)*<:)*<:),<:),<:)*<:)*<:)*<:),<:),<:)*<:)*<:)*<:)*
+<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:), vh4vh2wtT)*bmJvh.wtTbmJvh.wtT)*bmJvh.wtTbm6vhBvh@vh
+>vh@vh>vh<vh:vh@vh>vh@vh>vgLvgJvgLvgJvg8vg6vg8vg6wtT(bn*vgNvgPvgNvh(vgZvh(vgZvgLvgJvgLvgJvgXvgVvgXvgVvg,vg*vg,vg*wtT(blV
+vhVvhXvhVvh<vh:vh<vh:vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgDvgB(vg@vg>(vg@vg>(vh0vh.(vh,vh*(vh<vh:(vh8vh6(vh8vh6vh8vh6vh<
+vh:(vh<vh:(vh4vh2(vh4vh2(vhLvhJvhHvhFvhPvhNvhLvhJvhPvhNvhPvhNvhTvhRvhTvhRvh4vh2vh4vh2vh8vh6vh8vh6vgDvgBvgDvgBvh8vh6vh4vh
+2vgHvgF(vgHvgF(vgXvgV(vgXvgV(vh(vgZvh(vgZvh,vh*(vh,vh*(vi,vi*vi(vhZvgPvgN(vgPvgN(vgTvgR(vgTvgR(vhHvhF(vhHvhF(vhDvhB(vhDv
+hB(vg4vg2vg4vg2vg<vg:vg<vg:vg0vg.(vg0vg.(vg@vg>(vg@vg>(vhXvhVvhXvhVvi,vi*vi,vi*vi(vhZvi(vhZvgTvgR(vgTvgR(vh,vh*(vh,vh*(v
+g0vg.vg0vg.vg4vg2vg4vg2vhTvhRvhPvhNvhHvhFvhDvhBvi(vhZ(vhXvhV(vhXvhV(vhTvhR(vi<vi:vi<vi:vhLvhJvhLvhJvi@vi>(vi@vi>(vi(vhZ(
+vi(vhZ(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vi0vi.(vi0vi.(vi8vi6(vi8vi6(vhTvhRvhTvhRvh0vh.vh0vh.vh@vh>(vh@vh>(vhDvhB(vhDvhB(vhLvh
+J(vhLvhJ(vhHvhF(vhHvhF(vhPvhN(vhPvhN( -gFdbd4da}:da}@dbd2-Uda~T-+da~Z-70-ww+ -eM @:-,0-< -ftZ`,
+  ],
+  [
+    `
+fi_FI`,
+    "",
+    `
+,)e2,)1 f44b<T4b<fL-+b0,08,@-+b0,08,0-*4,L-+T-/d(-+4,bH--<-+4-*d,,b,,Dc8-/0-14--<,<-1L-+<-+b0,4-1h8r{P-*d4,L-1b(,d8-/c<-
+1b@,P,@-+L,L,bH-+L-Ibk(d4c|~@-1dts*4DA*P4DA* cd0)1 ,)-,)*,*)/,*)U,)3,(.)-,(*)+,(,(*(*)5,)+*(,(*)*,*)7,)/*)-,)+*)/,)+*)+,
+)3*)+,)1*)7,(*)3 iLd<sDvVd<sDy>g.db~Hdb~Fdb~Ddb~Bdb~Hdb~F(t<t:db~Ldb~Jdb~Ldb~JbaHbaFbaHbaFg0g.db~Hdb~Fdb~Ddb~Bdb~Hdb~F(t
+<t:db~Ldb~Jdb~Ldb~JbaHbaFbaHbaFbaHbaFg0g.g0g.g0g.g0g.iLiJiLiJiLiJiLiJm,m*m,m*m,m*m,m*m,m*m,m*m,m*m,m*t4t2t4t2t<t:t<t:t<t
+:t<t:{D{B{D{B|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2baHbaFbaHbaFbaHbaFt<t:t<t:|4|2|4|2bc(bbZ|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(
+|4|2(g0g.(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(m,m*m,m*m,m*m,m*t<t:t<t:t<t:(t<t:(bc(bbZbc(bbZm,m*m,m*g0g.(g0g.(g0d@jF(g0d@jF(t<t
+:(t<t:(g0g.g0g.g0g.g0g.t<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2g0g.g0g.t<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(baHbaFbaHbaFbc(bbZg
+0d@jFg0n4n2wPwNg.g0g.iLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJm,m*m,m*t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|
+2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFg0}0}.g.g0g.g0g.g0g.g0g.(g0g.(g0g.(g0g.(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t
+:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFb
+aHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFg0t,t*g.g0n4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y>y@vViJm,m*t4t2{D{Bbc(bbZiLiJm
+,m*t4t2{D{Bbc(bbZ ,).b(Z),s@s>(b(Z)*b0b.TR86b(Z),s@s>(b(Z)*b0b.TR86TRb<b:b<b:b8b6b8b6HFHFsDsBsDsBDBDB@>@>b,b*b,b*b4b2b4b
+2sDsBsDsBb<b:b<b:XVXVsDsBsDsBb(Zb(Zb<b:b<b:XVXVb8b6b8b6DBDBTRc<c:c<c:c<c:c<c:sDsBTDb:TDb:TB6TB6T2FT2FT>:T>:TDb:TDb:b,8b:
+b,8b:s@s>b<b:s@s>b<b:sDsBsDsBHFHFb8b6b8b6b8,b:b8,b:HFHF8686L:6L:6s@s>86s@s>86b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c
+.c0c.c8c6c8c6b,b*b,b*TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b<b:b<b:sDsBs@s>)-cPcNcPcNb,b*b,b*cHcFcHcFd0d.d0d.b4b2b4b2cXcVc
+XcVb<b:b<b:b(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb,b*b,b*LJ)*cHcFcHcFc,c*c,c*cHc*BcH
+c*BcHc.>cHc.>cHcFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:
+c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)*LJ)4s@s>(s@s>)-s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@ @)*
+:)*<:<:<:D:<.:<:<:<:<:).0)*.)3<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:<:),<:),<:
+),<:),<:),<:),D:<B0)*.<:)*<:)*<:)*<:),<:)*<:)*<:),D:<B0)*.<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:),0).4:)*<:)
+*<:)*<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),0(4:)*<:)*<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:)*<
+:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*0(4:D(:(<(:(<(:(<:<:)*<(:(4:<:<:<:<:)2 vg((*,(*b4vh.wu0wu.wu(wtZwu8wu6(vgPvgNwu@wu>wu
+HwuFwtTwtRvg(vfZvh,vh*wu,wu*wtXwtVwu4wu2(vgPvgNwu<wu:wuDwuBwtTwtRvg(vfZvg8vg6vh@vh>vh<vh:vh<vh:vh8vh6vg,vg*vg,vg*wtTwtRw
+tTwtRvg4vg2vg4vg2vg0vg.vg0vg.vg<vg:vg<vg:vg@vg>vg@vg>wtTwtRwtTwtRvh@vh>vh@vh>vgLvgJvgLvgJwtTwtRwtTwtRvgPvgNvgPvgNvh(vgZv
+h(vgZvgLvgJvgLvgJvgXvgVvgXvgVvg0vg.vg0vg.vg4vg2vhXvhVvhXvhVvh<vh:vh<vh:wtTwtRvgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgDvgB(v
+g@vg>(vg@vg>(vh,vh*(vh(vgZ(vh8vh6(vh4vh2(vg4vg2)*vgDvgB)*wtTwtRwtTwtRvg8vg6vg8vg6vh8vh6vh8vh6vh<vh:(vh<vh:(vg(vfZvg(vfZv
+g,vg*vg,vg*vh(vgZ(vgXvgV(vg0vg.)*vg@vg>)*vh4vh2(vh4vh2(vhHvhFvhDvhBvhLvhJvhHvhFvhPvhNvhPvhNvhTvhRvhTvhRvh4vh2vh4vh2vh8vh
+6vh8vh6vh4vh2vh0vh.vgHvgF(vgHvgF(vh(vgZ(vh(vgZ(vh,vh*vh,vh*vh0vh.(vh0vh.(vg@vg>vgDvgBwtTwtRvg<vg:(vgHvgFvgXvgVvi(vhZvhXv
+hVvg0vg.vg0vg.vg8vg6vg8vg6vg@vg>vg@vg>vg4vg2vg4vg2vg<vg:vg<vg:vgDvgBvgDvgBvgTvgR(vgTvgR(vgXvgV(vgXvgV(vhHvhF(vhHvhF(vhDv
+hB(vhDvhB(vhXvhVvhXvhVvi,vi*vi,vi*vi(vhZvi(vhZvgTvgR(vgTvgR(vh,vh*(vh,vh*(vg<vg:vg@vg>vg4vg2vh4vh2vhPvhNvhLvhJvhDvhBvh@v
+h>vhXvhV(vhTvhR(vhTvhR(vhPvhN(vi<vi:vi<vi:vhLvhJvhLvhJvi@vi>(vi@vi>(vi(vhZ(vi(vhZ(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vi0vi.(vi0
+vi.(vi8vi6(vi8vi6(vhTvhRvhTvhRvh0vh.vh0vh.vh@vh>(vh@vh>(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vg,vg*vg
+,vg*vgHvgFvgLvgJvgDvgBvgHvgFvg8vg6vg<vg:vgPvgNvgXvgVvg8vg6vgLvgJvg<vg:vgTvgRvg@vg>vh(vgZvgDvgB(vh,vh*(vgHvgFvh0vh.wtTwtR
+wtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtR -d,0-fTdaxL-*daxN-wuV -eM -C wtX-1wuB-ftY`,
+  ],
+  [
+    `
+fr_CA`,
+    "kb-true",
+    `
+,)xK,)+ oP--0-70--4--0-70--0-Y8-+0-78--4-94-?cD,b,,bD-*D-70--4-28,4-K4,D-5v(f,0-*1*-*c(-.c(-,<,d<,08<-*f,,08<-*bT,bX,dL,
+b,-+4,4--4--4-34,bf(0b8d4,bLHT@-*o4-*yDH4cP-/jH,0g@4cL-*4tD,clHi0g0-*epP4,1*4-*<-+<-*0,1+<-+0,0-*4,1*P-+<eiPcTe,8-*XH40-
+*X-cY0<-bMD-=4--4-M4--4-/1,-F4-b(0-.@-*0-.8-+4--<-4@-*0-.v0c0iwD,40-*0-,480<-*D1*-+0<-,8-*0,D5*-*@0D40,481+,yH0bT1341*D,
+0,0,0,0,bPPb,1341*D,0,0,0,0,bP4-+8m@-+1*-,4,8zP04D-+84-*85*D-,4080-,0P,4<,0cpr,tX-,<--b@-7g,byr80T-40-,1*,0,0-0gH,T,n,-0
+d@fHbX-*fD,ib@-Eb@vDhTq4481-41-@1+4<1,<1+eDL,@T0,8H0bDL,@T0,8H0cm<0b0dlX--wPb8exw<k{w:(c@( o,bz<bz:bz< 0)d=,)**)/,)3,(.)
+-,(*).,(,(*(*)I,)+*(,(*)1,*)-,*)bR,*)P0.);,(*)1,)+*)+,(*)7,(*)/,(*)9,)/*)/,(*)-,)-*)5,)+*)E,*)+,);*)-,)1*)/,);*)+,)1*)1,
+)-*(,)-*(,)+*(,)+*(,)-*(,)-*(,)-*(,)-*(,)+*(,)+*(,)-*,)**(,)-*(,)-*)5,(,)-*(,)-*(,)-*(,)-*(,)-*(,)-.(,*,*,*),,*,*,*).,(*
+,*)-,(*)*,*),,*,*,*)cB4(,.)+0.0(.,*0.-*.0(.(,*,*-*2,(-*6)E,*(,(*)cP g0g.g0g.g0g.g0g.g0g.g0g.i(hZjHjFjHjFjHjFjHjFnTnRnTnR
+nTnRnTnRiLiJs4s2t<t:t<t:t<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2baHbaFg0g.g0g.g0g.g0g.g0g.g0g.i(hZjHjFjHjFjHjFjHjFnTnRnTnRnTnRnT
+nRiLiJs4s2t<t:t<t:t<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2baHbaFbaHbaFg0g.g0g.g0g.g0g.g0g.g0g.i(hZi(hZi(hZi(hZi(hZi(hZi(hZi(hZiL
+iJiLiJiLiJiLiJjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFm,m*m,m*m,m*m,m*m,m*m,m*m,m*m,m*n(mZn(mZn(mZn(mZnTnRnTnRnTnRnTnRnT
+nRnTnRnTnRnTnRnTnRoLoJoLoJp4p2p4p2pXpVpXpVpXpVpXpVpXpVpXpVpXpVpXpVpXpVpXpVs4s2s4s2s4s2s4s2s4s2s4s2t<t:t<t:t<t:t<t:t<t:t<
+t:x(wZx(wZx(wZx(wZx(wZx(wZz4z2z4z2z4z2z4z2z4z2z4z2z4z2z4z2{<{:{<{:{<{:{<{:|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4
+|2~H~F~H~FbaHbaFbaHbaFbaHbaFbb0bb.bb0bb.bb0bb.bb0bb.bb0bb.bb0bb.z4z2t<t:t<t:|4|2|4|2iLw@bb.iLw@bb.iLw@bb.g0g.g0g.nTnRnTn
+Rt<t:t<t:|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(m,m*m,m*p4p2p4p2t<t:t<t:t<t:(
+t<t:(bc(bbZbc(bbZoLoJm,m*m,m*s4s2s4s2g0g.(g0g.(g0d@jF(g0d@jF(t<t:(t<t:(g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRt
+<t:t<t:t<t:t<t:x(wZx(wZx(wZx(wZ|4|2|4|2|4|2|4|2z4z2z4z2{<{:{<{:n(mZn(mZg0g.g0g.jHjFjHjFt<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(
+t<t:(baHbaFbaHbaF)*bfXbfVbg8bg6bgPbgNbgXbgVbhDbhBbiHbiFbj(biZbgXbgV(bgXbgVbiHbiFbfXbfVbg8bg6bgPbgNbgXbgVbiHbiF(bgXbgVbiH
+biFbhDbhBbiHbiFbj(biZbiHbiFbiHbiFbp8bp6bp8bp6bo<bo:bqPbqNbr0br.bqHbqFbuTbuRbp8bp6bp8bp6bo<bo:bqPbqNbr0br.bqHbqFbuTbuRbzL
+bzJbzLbzJbo<bo:bo<bo:bp@bp>bp@bp>bo(bnZbo(bnZbo(bnZbo(bnZbp8bp6bp8bp6bo,bo*bo,bo*bp@bp>bp@bp>bpPbpNbpPbpNbqHbqFbqHbqFbqH
+bqFbqHbqFbt@bt>bt@bt>btDbtBbtDbtBby<by:by<by:buTbuRbuTbuRbuTbuRbuTbuRbuTbuRbuTbuRbwHbwFbwHbwFby(bxZby(bxZdbTdbRdbHdbFde0
+de.crHcrFda<da:deDdeBdf0df.dfXdfVde@de>deDdeBdeLdeJdn0dn.dn4dn2dn<dn:e|Te|Re}De}Be}Le}Je{(ezZe{,e{*e{0e{.e{He{Fe|4e|2e|<
+e|:e}(e|Ze}<e}:fdLfdJfdPfdNfeLfeJfk(fjZfhHfhFfhXfhVfi(fhZfi<fi:fj@fj>fs8fs6fs<fs:kcPbPkeBkbPkbNkb,kb*kbLkbJkbTkbRps@ps>p
+sDpsBpsDpsBpsHpsFpsLpsJpsLpsJpsLpsJpsLpsJpt,pt*pt,pt*pt,pt*pt,pt*pt<pt:pt<pt:pt<pt:pt@pt>pt@pt>ptDptBptLptJptPptNpu,pu*p
+u,pu*pu,pu*pu,pu*pu4pu2pu4pu2pu8pu6pu8pu6ptXptVpuDpuBpuDpuBpuHpuFpuLpuJpvXpvVpvXpvVpt8pt6pu,pu*puD(puB(m,m*iLiJg0g.i(hZi
+LiJiLiJz4z2t<t:|4|2g0g.t<t:|4|2g0g.g0g.h0h.h0h.h0h.h0h.h0h.h0h.i(hZ(i(hZ(iLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJiLiJjHjF(jH
+jF(jHjF(jHjF(jHjFjHjFjHjFjHjFjHjF(jHjF(l<l:l<l:m,m*m,m*n(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZn(mZnTnRnTnRnTnR(nTnR(p4p2p4p
+2p4p2p4p2p4p2p4p2pXpVpXpVpXpV(pXpV(pXpVpXpVpXpVpXpVrDrBrDrBrDrBrDrBrDrBrDrBs4s2s4s2s4s2s4s2s4s2s4s2s4s2s4s2t<t:(t<t:(t<t
+:(t<t:(t<t:(t<t:(t<t:(t<t:(vHvFvHvFvHvFvHvFx(wZx(wZx(wZx(wZx(wZ(x(wZ(x(wZx(wZz4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(z4z2(z4
+z2({<{:{<{:{<{:{<{:{<{:{<{:{<{:{<{:|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(}X}V}X}V}X}V}X}V~H~F~H~F~H~F~H~F~H~F~H~F~
+H~F~H~F~H~F~H~F~X~V~X~V~X~V~X~VbaHbaFbaHbaFbb0bb.bb0bb.bb0bb.bb0bb.bb0bb.bb0bb.n(mZ{<{:~H~FbaHbaFz4z2(g0g.g0g.g0g.g0g.g0
+g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjFjH
+jFjHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(nTnRnTnRnTnRnTnRt<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t
+<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(
+|4|2(|4|2(baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbfXbfVbfXbfVbfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfVbf
+XbfVbfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bfXbfV(bg8bg6bg8bg6bg8bg6(bg8bg6(bg8bg6(bg8bg6(bg8bg6bg8bg6bg8bg6(bg8bg6(bg8bg6(b
+g8bg6(bgPbgNbgPbgNbgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgNbgPbgNbgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgPbgN(bgXbgV
+bgXbgVbgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgVbgXbgVbgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bgXbgV(bhDbhBbhDbhBbhDbhB
+(bhDbhB(bhDbhB(bhDbhB(bhDbhBbhDbhBbhDbhB(bhDbhB(bhDbhB(bhDbhB(biHbiFbiHbiFbiHbiF(biHbiF(biHbiF(biHbiF(biHbiF(biHbiF(biHb
+iFbiHbiF(biHbiF(biHbiF(bj(biZbj(biZbj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(biZbj(biZbj(biZ(bj(biZ(bj(biZ(bj(biZ(bj(
+biZ(bj(biZ(bfXbfVbfXbfVbg8bg6bg8bg6bgPbgNbgPbgNbgXbgVbgXbgVbhDbhBbhDbhBbiHbiFbiHbiFbj(biZbj(biZbfXbfV(bfXbfV(bfXbfV)*bfX
+bfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV(bfXbfV(bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bfXbfV)*bgPbgN(bgPbgN(bgPbgN)
+*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN(bgPbgN(bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bgPbgN)*bj(biZ(bj(biZ(bj(
+biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ(bj(biZ(bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bj(biZ)*bfXbfVbfXbfVb
+fXbfV(bfXbfVbfXbfV(bfXbfVbfXbfV(bfXbfVbfXbfVbfXbfVbfXbfVbfXbfVbgPbgN(bgPbgNbgPbgN(bgPbgNbgPbgN(bg8bg6bg8bg6bgPbgNbgPbgNb
+gPbgNbgXbgVbgXbgVbgXbgV(bgXbgV(bgXbgVbgXbgV(bgXbgVbgXbgVbgXbgVbgXbgVbiHbiFbiHbiFbiHbiF(biHbiF(bi(bhZbi(bhZbiHbiFbiHbiF(b
+iHbiFbiHbiFbiHbiFbiHbiFbi(bhZbj(biZ(bj(biZbj(biZ(bj(biZbj(biZ(bhDbhBbhDbhBbj(biZbj(biZbj(biZn(mZg0g.bff<bh8bh6br<br:bhPb
+hNbm0bm.bn<bn:bnDbnBbqTbqRbqXbqVb{Hb{Fb{Hb{Fb{Lb{Jb{Pb{Ncb,cb*cc4cc2cjLcjJckXckVco<co:cv4cv2cvTcvRcx,cx*czDczBc{Xc{Vc}Dc
+}Bdc,dc*df<df:df<df:df8df6dfPdfNdfPdfJb0b.b8b6c8c6d0d.d0d.jXjVn,n*o@o>o@o>p,p*s<s:tPtNw8w6wTwRxHxFy8y6zDzB|8|6|@|>|H|F|T
+|R|TbgbRb>bDbBt|4t|2t|8t|6t|<t|:t|@t|>t|Dt|Bt|Ht|Ft|Lt|Jt|Pt|Nt|Tt|Rt|Xt|Vt}(t|Zt},t}*t}0t}.t}4t}2t}8t}6t}Pt}Nt}Pt}Nt}Tt
+}Rt}Tt}Rt}Xt}Vt}Xt}Vt~(t}Zt~(t}Zt~,t~*t~,t~*t{Xt{VbLbJt|4t|2t|8t|6t|<t|:t|@t|>t|Dt|Bt|Ht|Ft|Lt|Jt|Pt|Nt|Tt|Rt|Xt|Vt}(t|Z
+t},t}*t}0t}.t}4t}2t}8t}6t}Pt}Nt}Pt}Nt}Tt}Rt}Tt}Rt}Xt}Vt}Xt}Vt~(t}Zt~(t}Zt~,t~*t~,t~*t{Xt{Vua4ua2ua8ua6ua<ua:ua@ua>bTbRua
+HuaFuc8uc6ubLubJub8ub6ud0ud.ucTucRue8ue6ucPucNue4ue2ue8ue6ud4ud2ud<ud:ue4ue2t{PdPbBc2t{Nt{TbHc,d.t|:t|,L:tzFt{Dt}6t|4cX<
+uaBt|4d8b:t~.t|8*t|2(t|8b0t{JbNt|8cTcNc@Bt~6t|<c@Bt~6t|<c@BZc4uaBt|<cHc.Zd8ua.t|DtzNt|8t~*t|Lc4Hd.t|:t}(t{2t{(t|Nt}Pt{Zt
+{,cLc2t}6t}Pt{Zt{<t}.t}Pt{Zt}8*t~Zt}Tc*b(DbLt~Zt}Tb>cHt~Zt}Xc.d,bJ0t}6t}XN>FcXt~Zt~(B<t}Rt~(bDcNt|Nt~(t|2tzXt|J(t~(t|2t{
+4t|Zt~,c2dLc2t}6t~,XbJt}6t~,b@c2t}6(t~4Lb.t{Zt}4t~Zt~<c.t|2t~Dt|Nt{Dt}6ua(b.t|*bNua(t}2t|0b,t~Zua,@c2Rd,uaBbqPbqNiLiJiLi
+Jl<l:l<l:m,m*x(wZx(wZz4z2z4z2{<{:{<{:g0g.g0g.t<t:t<t:|4|2|4|2m,m*m,m*p4p2p4p2s4s2s4s2x(wZx(wZz4z2z4z2n(mZcmXcmVcmX(cmVcn
+PcnNcnPcnNcnPcnN(cnPcnN(cm4cm2cm4cm2cm4cm2cm8cm6cm<cm:cm@cm>cmDcmBcmHcmFcmLcmJcmTcmRcmXcmVcn(cmZcn(cmZcn,cn*cn0cn.cn4cn2
+cn8cn6cn@cn>cn@cn>cnDcnBcnHcnFcnLcnJcnPcnNcnTcnRcmHcmFcm8cm6cn(cmZcn@cn>dbTdbRdbTdbRde0de.de0de.cw0cw.cx4cx2dd(dcZ)4dd(d
+cZdb@db>).csLcsJcsLcsJbds@bds>bdsDbdsBbdsHbdsFbdsLbdsJbdsPbdsNbdsTbdsRbdsXbdsVbdsXbdsVbdt(bdsZbdt,bdt*bdt0bdt.bdt0bdt.bd
+t4bdt2bdt4bdt2bdt8bdt6bdt8bdt6bdt<bdt:bdt@bdt>bdtDbdtBbdtHbdtFbdtHbdtFbdtLbdtJbdtPbdtNbdtTbdtRbdtXbdtVbdtXbdtVbdu(bdtZbd
+u(bdtZbdu,bdu*bdu0bdu.bdtHbdtF|w0|w.|jP|jNpz0pz.pz8pz6pzDpzBpzHpzFpzLpzJpzPpzNpzTpzRpzXpzVp{,p{*p{0p{.p{4p{2p{8p{6p{<p{:
+p{@p{>p{Tp{Rp{Xp{Vp|(p{Zp|,p|*p|4p|2p|Dp|Bp|Hp|Fp|Lp|Jp|Pp|Np|Tp|Rp}0p}.p}4p}2p}8p}6p}<p}:pw(pvZpwHpwFpwHpwFpx(pwZpxPpxN
+pxTpxRpxTpxRpy,py*pyHpyFpyLpyJpw(pvZpwHpwFpwHpwFpx(pwZpxPpxNpxTpxRpxTpxRpy,py*pyHpyFpyLpyJhcXhcVhd(hcZhdLhdJik@ik>ik@ik>
+ikDikBikHikFio0io.io4io2iy,iy*iz8iz6t}4t}2pXpVpXpVpXpVpXpV @:86DBb(ZTRLJb4b2<:86DBTR<:86DBTRs@s>b(Z<:86DBb(ZTRb0b.<:86DB
+TR86<:86DBb(ZTRLJb4b2<:86DBTR<:86DBTRs@s>b(Z<:86DBb(ZTRb0b.<:86DBTR86TRb<b:b<b:@>@>b8b6b8b68686DBDBb,b*b,b*HFHFHFHFbXbVb
+XbVb<b:b<b:@>@>b,b*b,b*b8b6b8b6HFHFDBDB@>@>b,b*b,b*b4b2b4b2DBDBbXbVbXbVb(Zb(Zb<b:b<b:@>@>b8b6b8b6b,b*DBDBb4b2b4b28686b4b
+2b4b2HFHFs@s>s@s>bXbVbXbV8686b4b2b4b2HFHFb<b:b<b:@>@>XVXV8686b4b2b4b2HFHF8686DBDBb4b2b4b2HFHFb4b2b4b2HFHFb(Zb(Zb<b:b<b:@
+>@>LJLJXVXVb8b6b8b6DBDBDBDBTR8686b,b*b,b*HFHFsDsBc<c:c<c:c<c:c<c:HF(HF(HF(HFHFHFHFHFHFHFHFb<BRb<BR8DR8DRH4RH4R<@R<@Rb<BR
+b<BRb<6b*b<6b*b<b:s@s>b<b:s@s>HFHFHFHFb8b6b8b6b<*b6b<*b6HFHFHF8686<:<:8<J8<J86s@s>86s@s>8Tb.8Tb.c0c.c0c.c8c6c8c6c0c.c0c.
+c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6cTcRcTcRcTcRcTcRHFHFb,b*b,b*b4b2b4b2b<BRb<BRb<:Z
+b<:Zb,b*b,b*b<6b*b<6b*b<b:b<b:8DB68686868686868DRTRTR868686868DRTRTR86868686TR<:TR86TR86<:@><:TR86TR86<:@>c0c.c0c.sDsBsD
+sB@>@>@>@>TRTR@>@>TRTRTRTRTRTRb<b:b<b:TRTRTRTRTRTRTRTRb<b:b<b:TRTRXVXVTRTRTRTRhHhFhHhFhHhFsDsBsDsBsDsBsDsBsDsBsTsRsTsRsT
+sRs@s>s@s>s@s>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>m@m>mHmF(sDsBsDsBsDsBs
+DsBs@s>s@s>sDsBs@s>s@s>sDsBsTsRsXsVs@s>sDsBsTsRsXsVs@s>sDsBsTsRs@s>sDsBs@s>s@s>s@s>s@s>sTsRsXsVt(sZs@s>sDsBs@s>sDsBs@s>s
+@s>sDsBs@s>s@s>s@s>sDsBs@s>sDsBs@s>s@s>sDsBs@s>s@s>b4b2sDsBs@s>sDsBbDbBbDbBTRTRTRcPcNcPcNb,b*b,b*cHcFcHcFd0d.d0d.8Xb28Xb
+2b,b*b,b*cHcFcHcFd0d.d0d.b4b2b4b2cXcVcXcV<b(b:<b(b:8b,b:8b,b:cXcVcXcVd,d*d,d*@Pb2@Pb2b,b*b,b*b<b:b<b:b,b*b,b*cHcFcHcFTRT
+Rb4b2b4b2d(cZd(cZd,d*d,d*8DR8DR8686cHcFcHcFd0d.d0d.cHcFcHcFb<b4cFb<b4cFd0d.d0d.cXcVcXcV8686b,b*b,b*cHcFcHcFb,b*b,b*cHcFc
+HcFd0d.d0d.cXcVcXcV8LZ8LZT0ZT0Z<b(b:<b(b:8b,b:8b,b:8686b,b*b,b*b,b*b,b*cHcFcHcFb<b4cFb<b4cFd0d.d0d.b,b*b,b*cHcFcHcFb,N6b
+,N6b,>Fb,>Fb,bDcFb,bDcFb,b*b,b*cHcFcHcFd0d.d0d.cXcVcXcVcLcJcLcJd,d*d,d*cXcVcXcV8LZ8LZTDb:TDb:b(Zb(ZcHcFcHcF<:<:8686TRTRb
+,b*b,b*cHcFcHcFb,b*b,b*TRTRb,b*b,b*DBDBcHcFcHcFd0d.d0d.d0d.TRLJLJb,r@sBcHcFcHcFc,c*c,c*84B84B<0B<0Bc,bBBc,bBBb(>Bb(>BDc,
+cFDc,cF80>80><,><,>c,bF>c,bF>b(B>b(B>@c0cF@c0cFcHcFcHcFc,c*c,c*b(Zb(Z84B84B<0B<0Bc,bBBc,bBBb(>Bb(>BDc,cFDc,cFc,c*c,c*cHc
+FcHcFcHcFcHcFc,c*c,c*84B84B<0B<0Bc,bBBc,bBBb(>Bb(>BDc,cFDc,cF8c,c:8c,c:<c(c:<c(c:c,8c:c,8c:b(b<c:b(b<c:cH2c:cH2c:cHcFcHc
+Fc,c*c,c*8c,c:8c,c:<c(c:<c(c:c,8c:c,8c:b(b<c:b(b<c:cH2c:cH2c:<:<:cHcFcHcFc,c*c,c*b(Zb(Z0.42<2.<.28/*8*2PF.PB20.42<2.<.28
+/*8*2PF.PB20.42<2.<.28/*8*20.42<2.<.28/*8*20.42<2.<.28/*8*2PF.PB20.42<2.<.28/*8*2PF.PB20.42<2.<.28/*8*2PF.PB20.42<2.<.28
+/*8*2PF.PB20.42<2.<.28/*8*20.42<2.<.28/*8*20.42<2.<.28/*8*2PF.PB242<.28*2PB20.42<2.<.28/*8*2PF.PB20.42<2.<.28/*8*2PF.PB2
+<:86<:86<:86<:86<:86<:86<:86d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*d<d**2d<cFF.d<cFB2d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*d<d**2d<cFF.d<cFB2
+d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*d<d**2d<cFF.d<cFB2d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*d<d**2d<cFF.d<cFB2d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*
+d<d**2d<cFF.d<cFB2d<d2.d<d.2d<cZ2.d<cZ.2d<d*/*d<d**2d<cFF.d<cFB2@>b<b:d<cZ:d<d:d<d*6PNd<cFN@>b<b:<:86d<d:d<cZ:d<d:d<d*6P
+Nd<cFN<:86<:86d<d:@>b<b:<@R8DRPNP,R@>b<b:<:86@>b<b:<@R8DR0.42PNP,R@>b<b:<:8642d<cZ:d<d:d<d*6PNd<cFN<:86<:86d<d:bXbVLJs@s
+>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>sDsBs@s>s@s
+>s@s>s@s>sDsBs@s>s@s>s@s>sDsBs@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>sDsBbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPb
+NbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbTbRbPbNbTbRbPbNbTbRbPbNbTbRbPbNbTbRbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPbNbPb
+NbPbNbPbNbPbNbPbNbPbNbTbRbPbNbTbRbPbNbTbRbPbNbTbRbPbNbTbRbPbNbPbNbPbNbPbNbPbNbPbNsDsBsDsBsDsBsDsBsDsBsDsBsTsRsDsBsDsBsDs
+BsDsBsDsBsDsB(bTbR)*bPbN)+bPbN).bPbN)*bPbNbPbNbPbN)*bPbN)*bPbN),bPbN),bPbN)*bPbN)*bTbR)*bPbN)-bPbN),bTbR)*bTbR)+bPbN),bT
+bR)*bTbRbPbN)0bPbN)*bTbR)*bTbRbPbN(bTbR)*bPbN)+bTbR)*bPbNbPbN(bTbR)*bPbN)*bPbN(bPbN)+bTbR)*bPbN)+bPbN)+TRsDsBsDsBsDsBsDs
+BsDsBsDsBsDsBsDsBsDsBsDsBsDsBTRTRTRTRTRTRbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbFbHbFbXbVe0e.e<e:(ePeNeLeJeP,eReL0eRe<e:e@e>
+eTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReTeReDeBeXeVeXeVeXeVhHhFhHhFhHhFhHhF
+j4j2j4j2j4j2h<b2b4Zb(NP>@2c,bRbTj2j4j2h<NP>@2b2fVfXfVs@s>s@s>s@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>s@s>sDsBs@s>sDsBs@s>sDsBs@s
+>s@s>s@s>sDsBsTsRs@s>s@s>s@s>s@s>sDsBs@s>sDsBs@s>s@s>s@s>sDsBs@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s
+>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>s@s>sDsBs@s>s@s>s@s>s@s>s@s>sDsBs@s>s@s>s@s
+>sDsBs@s>s@s>s@s>m@m>m@m>m@m>s@s>sDsBs@s>s@s>s@s>s@s>s@s>s@s>bPbNs@s>s@s>s@s>s@s> @:<:<:<:<:<:<:<:<:<:<:<:<:<:<:D:4:<:<:
+<:<:<:<:<:<:<:<:<:)F0(.)A<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)
+*<:<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<
+:)*<:<:)*<:)*<:)*0(4:)*<:)*D(:<:),4:)*<:)*<:)*<:)*<:),<:),<:),<:),<:),<:),D:<B0)*.<:)*<:)*<:)*<:),<:),<:)*<:)*<:),D:<B0)
+*.<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:),<:<:<:<:<:<:<:)+<:<:)=DBDB
+<:<:<:<:<:<:<:)6<:)*D:)*4:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)00)=.)S0)bNb0(b.);4:)*<:)*<:)
+*<:)*<:),<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)
+*<:)*<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:),<:),<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)
+*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)20(.<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),
+<:),<:),<:),<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)@<:<:<:(<
+:(<:(<:(<:(<:)9<:<:<:(<:(<:(<:)?<:<:<:(<:(<:(<:(<:(<:)?<:<:<:(<:(<:(<:(<:(<:)9<:<:<:(<:(<:(<:)?<:<:(<:(<:)?<:<:<:(<:(<:(
+<:(<:(<:)b/<:(<:(<:)*<:)*<:)*<:)*<:)*<:)H<:(<:(<:)*<:)*<:)*<:)*<:)*<:)H<:(<:(<:)*<:)*<:)*<:)*<:)*<:);<:<:<:<:<:)5<:<:<:<
+:<:)7<:<:<:<:);<:<:<:<:<:)5<:<:<:<:<:)*<:0)bY.)+TRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTRTR)*b,b*b,b*b,b*b,b*b,
+b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*b,b*)*0)?b8(<)d.bJ(<:)
+*<:)*<:<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*b0(b6(0(.)HbLbJ)2bLbJ)<bP(*(,(*(,)9*(.(,)-,(,(bF)c9<:<:<:<:<:<:<:<:<:
+<:)<.)-0)7bL(b>:<:), vg(vfZvfXvfVvg@vg>vh8vh6vh0vh.vgXvgVvg4vg2vg(vfZvfXvfVvg0vg.vgHvgFvg(vfZvfXvfVvg0vg.vg8vg6vg(vfZvg0
+vg.vg(vfZvfXvfVvg0vg.vgTvgRvgHvgFvh8vh6vg(vfZvfXvfVvg0vg.vg<vg:vfXvfVvg(vfZvfXvfVvg@vg>vh4vh2vh,vh*vgXvgVvg4vg2vg(vfZvfX
+vfVvg0vg.vgHvgFvg(vfZvfXvfVvg0vg.vg8vg6vg,vg*vg0vg.vg(vfZvfXvfVvg0vg.vgTvgRvgHvgFvh8vh6vg(vfZvfXvfVvg0vg.vg<vg:vfXvfVvg4
+vg2vhHvhFvhDvhBvg,vg*vg,vg*vhDvhBvh@vh>vfXvfVvfXvfVvg(vfZvg(vfZvg0vg.vg0vg.vg,vg*vg,vg*vfXvfVvfXvfVvg0vg.vg0vg.vh,vh*vh,
+vh*vg,vg*vg,vg*vgPvgNvgPvgNvh(vgZvh(vgZvgDvgBvgDvgBvg,vg*vg,vg*vg(vfZvg(vfZvg4vg2vg4vg2vg8vg6vg8vg6vfXvfVvfXvfVvg8vg6vg8
+vg6vg@vg>vg@vg>vgLvgJvgHvgFvg,vg*vg,vg*vgHvgFvgDvgBvgDvgBvfXvfVvfXvfVvg0vg.vg,vg*vfXvfVvfXvfVvg,vg*vg,vg*vg(vfZvg(vfZvgD
+vgBvgDvgBvg0vg.vg0vg.vfXvfVvfXvfVvg8vg6vg8vg6vg,vg*vg,vg*vhHvhFvhHvhFvg,vg*vg,vg*vgPvgNvgPvgNvfXvfVvfXvfVvg0vg.vg0vg.vg(
+vfZvg(vfZvfXvfVvfXvfVvg,vg*vg,vg*vg<vg:vg<vg:vg0vg.vg0vg.vg,vg*vg0vg.vfXvfVvfXvfVvgTvgRvgTvgRvh,vh*vh,vh*vg,vg*vg,vg*vg8
+vg6vg8vg6vgPvgNvgPvgNvh(vgZvh(vgZvg,vg*vg,vg*vg,vg*vg,vg*vg0vg.vfXvfVvfXvfVvg0vg.vg0vg.vg,vg*vg,vg*vg,vg*vi,vi*vi,vi*vh@
+vh>vh@vh>vg<vg:(vg8vg6(vgHvgF(vgTvgRvgTvgRvg4vg2vg4vg2vgDvgBvgDvgBvg4vg2vg4vg2vgLvgJ(vgLvgJ(vg@vg>(vg@vg>(vgHvgF(vgHvgF(
+vgDvgB(vgDvgB(vh4vh2(vh0vh.(vh@vh>(vh<vh:(vg8vg6)*vgHvgF)*vg0vg.vg0vg.vg,vg*vg(vfZvh@vh>vh@vh>vhDvhB(vhDvhB(vfXvfVvfXvfV
+vg(vfZvfXvfVvfXvfVvg(vfZvg(vfZvh,vh*(vh(vgZ(vg4vg2)*vgDvgB)*vh<vh:(vh<vh:(vhPvhNvhLvhJvhTvhRvhPvhNvh<vh:vh<vh:vh@vh>vh@v
+h>vgTvgRvgPvgNvgXvgVvgTvgRvhXvhVvhXvhVvi(vhZvi(vhZvg4vg2vg4vg2vg8vg6vg8vg6vh8vh6vh8vh6vh<vh:vh<vh:vgHvgFvgHvgFvg4vg2vg8v
+g6vg(vfZvg(vfZvh<vh:vh8vh6vgTvgRvgTvgRvgLvgJ(vgLvgJ(vh,vh*(vh,vh*(vh0vh.vh0vh.vh4vh2(vh4vh2(vg<vg:vg@vg>t{@t{>vh0vh.vg<v
+g:vh0vh.vgDvgBvg<vg:vg4vg2vh4vh2vh,vh*(vgTvgRvgDvgBvh0vh.vg<vg:vh0vh.vgHvgFvh(vgZ(vh(vgZvgXvgVvg<vg:vgDvgBvh0vh.vfXvfVvg
+(vfZvfXvfVvg,vg*vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg,vg*vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfTvfRvfXvfVvfXvfVvf
+XvfVvfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvfXvfVvfXvfVvg(vfZvg(vfZvfXvfVvfXvfVvg,vg*vg,vg*vg(vfZvg(vfZvfXvfVvfXvfVvfXvfVvf
+XvfVvfXvfVvfXvfVvg0vg.vg0vg.vg(vfZvg(vfZvg,vg*vg,vg*vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfTvfRvfTvfRvfTvfRvf
+TvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvf
+XvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfTvfR(vfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfXvfVv
+g(vfZvg,vg*vfTvfRvfXvfVvg(vfZvg,vg*vfTvfRvfXvfVvg(vfZvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvg(vfZvg,vg*vg0vg.vfTvfRvfXvfVv
+fTvfRvfXvfVvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfXvfVvg(vfZ)*vg,vg*vfXvfVvg0vg.vg,vg*vg4vg2vg0vg.vg0vg.vg0vg
+.vg0vg.vg(vfZvg(vfZvg(vfZvi0vi.vi,vi*vfXvfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg8vg6(vg8vg6(vg(vfZvg(vfZvg4vg2vg4vg2vg<vg:vg<
+vg:vg,vg*vg,vg*vg8vg6vg8vg6vh4vh2(vh4vh2(vh0vh.(vh0vh.(vhLvhJvhLvhJvhPvhNvhPvhNvgXvgV(vgXvgV(vfXvfVvfXvfVvg<vg:vg<vg:vg0
+vg.vg0vg.vg<vg:vg@vg>vg,vg*vg,vg*vg4vg2vg4vg2vg@vg>vgDvgBvh,vh*vh(vgZvg<vg:(vg<vg:(vg(vfZvfXvfVvg4vg2vg0vg.vg8vg6vg4vg2v
+g4vg2vg4vg2vg8vg6(vg8vg6(vg@vg>vg@vg>vg<vg:vg<vg:vfXvfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg4vg2vg4vg2vg<vg:vg<vg:vgDvgBvgDvg
+Bvg@vg>vg@vg>vgXvgV(vgXvgV(vh(vgZ(vh(vgZ(vhPvhN(vhPvhN(vhLvhJ(vhLvhJ(vfXvfVvfXvfVvg(vfZvg(vfZvg,vg*vg,vg*vg<vg:vg<vg:vg@
+vg>(vg@vg>(vgDvgBvgDvgBvg8vg6vg8vg6vg@vg>vg@vg>vg(vfZ(vg(vfZ(vg4vg2(vg4vg2(vgDvgB(vgDvgB(vg(vfZvg,vg*vg0vg.vg4vg2vg<vg:v
+g@vg>vg8vg6vg<vg:vi(vhZvi(vhZvi0vi.vi0vi.vi,vi*vi,vi*vgXvgV(vgXvgV(vh0vh.(vh0vh.(vfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvfX
+vfVvfXvfVvg0vg.vg4vg2vg4vg2vg8vg6vg8vg6vg<vg:vg(vfZvg(vfZvfXvfVvfXvfVvg8vg6vg<vg:vg(vfZvg(vfZvg4vg2vg4vg2vg8vg6vg8vg6vgH
+vgFvg(vfZvg0vg.vg0vg.vg8vg6(vhXvhVvhTvhRvhLvhJvhHvhFvgDvgB(vgDvgB(vgHvgF(vgHvgF(vgPvgN(vgPvgN(vgLvgJ(vgLvgJ(vi,vi*(vi(vh
+Z(vg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(vg<vg:(vg8vg6(vg8vg6(vi(vhZ(vhXvhV(vhDvhBvhDvhBvh8vh6vh8vh6vgLvgJvgLvgJvg4vg2(vg4vg
+2(vg8vg6(vg8vg6(vg@vg>(vg@vg>(vg<vg:(vg<vg:(vhHvhF(vhHvhF(vgPvgNvgLvgJvh(vgZvgXvgVviDviBviDviBvhTvhRvhTvhRvg4vg2(vg4vg2(
+vg8vg6(vg8vg6(vg@vg>(vg@vg>(vg<vg:(vg<vg:(viHviF(viHviF(vi0vi.(vi0vi.(vi4vi2(vi4vi2(vi<vi:(vi<vi:(vi8vi6(vi8vi6(vi@vi>(v
+i@vi>(vhXvhVvhXvhVvh4vh2vh4vh2vhDvhB(vhDvhB(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vhLvhJ(vhLvhJ(vhTvhR(vhTvhR(vg(vfZvg(vfZvgDvgBvg
+HvgFvg@vg>vgDvgBvg4vg2vg8vg6vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvg
+F(vg8vg6(vgXvgV(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvgDvgBvg0vg.(vgPvg
+N(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vfXvfVvgDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vg(vfZvg8vg6vg0vg.(vg@vg>(vg,vg*(vg<
+vg:(vg4vg2(vgDvgB(vfXvfVvg4vg2vg,vg*(vg<vg:(vg(vfZ(vg8vg6(vg0vg.(vg@vg>(vfXvfVvg0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg
+0vg.vg,vg*(vg8vg6(vg(vfZ(vg4vg2(vfXvfVvg4vg2vg,vg*(vg<vg:(vg(vfZ(vg8vg6(vg0vg.(vg@vg>(vfXvfVvg,vg*(vg(vfZ(vg0vg.(vfXvfVv
+gDvgBvg0vg.(vgPvgN(vg(vfZ(vgHvgF(vg8vg6(vgXvgV(vg(vfZvgHvgFvg4vg2(vgTvgR(vg,vg*(vgLvgJ(vg<vg:(vh(vgZ(vh<vh:vh4vh2vgDvgBv
+g@vg>vh<vh:vh4vh2vgPvgNvgLvgJvgDvgBvg@vg>vgLvgJvgHvgFvh<vh:vh4vh2vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*v
+h(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg
+:)*vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*vg<vg:)*vh(vgZ)*vg@vg>(vh,vh*(vg4vg2)*vgTvgR)*vg,vg*)*vgLvgJ)*v
+g<vg:)*vh(vgZ)*vgDvgB(vh0vh.(vg8vg6)*vgXvgV)*vg0vg.)*vgPvgN)*vg@vg>)*vh,vh*)*vhDvhBvhPvhNvh@vh>(vhTvhRvh8vh6(vhHvhFvhLvh
+J(vh<vh:vh@vh>vh8vh6vh4vh2vhDvhBvh@vh>(vhLvhJvh8vh6(vhDvhBvhHvhF(vgDvgBvg@vg>vh8vh6vh4vh2vh<vh:vgTvgRvh<vh:vh4vh2(vh0vh.
+(vgXvgVvh8vh6(vgPvgNvgXvgVvgLvgJvgHvgFvgPvgNvh8vh6vh0vh.(vh,vh*(vfXvfVvg(vfZvgTvgRvh4vh2(vg@vg>vgHvgFvg<vg:vg8vg6vfXvfVv
+h@vh>(vhLvhJvh8vh6(vhDvhBvhHvhF(vgDvgBvg@vg>vh<vh:vh8vh6vh@vh>vg<vg:vh(vgZvg@vg>vk<vk:vgLvgJvi8vi6viHviFviTviRvk,vk*vk4v
+k2vm,vm*vm0vm.vm<vm:vmDvmBvnXvnVvo8vo6vpPvpNvq,vq*vqPvqNvs4vs2vsPvsNvt4vt2vtTvtRvuDvuBvuXvuVvvLvvJvw@vw>vwDvwBvw8vw6vwLv
+wJvwPvwNvg8vg6vgDvgBvh,vh*vhLvhJvhPvhNviXviVvk(vjZvkHvkFvkLvkJvkTvkRvlXvlVvm8vm6vnPvnNvo(vnZvo<vo:voXvoVvp<vp:vqLvqJvqXv
+qVvr0vr.vr<vr:vr@vr>vfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXv
+fVvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXv
+fVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvg(vfZvfXvfVvfXvfVvfXv
+fVvfXvfVvfXvfVvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvg,vg*)+vfTvfR)+vfXvfV
+),vg,vg*)*vg0vg.)*vfTvfR)*vfXvfV)*vg4vg2),vfTvfR)*vfXvfV),vg(vfZ),vfTvfR)*vfTvfR)+vfTvfR)*vfTvfR),vfXvfV)*vg(vfZ)+vfTvfR
+),vfXvfV)*vfTvfR),vg(vfZ),vg0vg.)*vg8vg6)*vfTvfR)+vfXvfV)*vg(vfZ)+vg0vg.)*vg8vg6)+vg(vfZ),vfXvfV(vfTvfR)*vfXvfV)*vfTvfR)
++vfXvfV),vfTvfRvg,vg*vg8vg6vg,vg*vg(vfZvg(vfZvg,vg*vg0vg.vg,vg*vg4vg2vg(vfZvg(vfZvg(vfZvg,vg*vfXvfVvg,vg*vfXvfVvg,vg*vfX
+vfVvg(vfZvfXvfVvg(vfZvg(vfZvg(vfZvg(vfZvg,vg*vg(vfZvg(vfZvfXvfVvfXvfVvfXvfV(vg(vfZvfXvfVvg4vg2(vg0vg.(vfXvfVvg(vfZvg,vg*
+vfXvfVvfXvfVvfXvfVvfXvfVvg(vfZvfXvfVvfXvfVvg(vfZvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVvg,vg*
+vfXvfVvfXvfVvg(vfZvg(vfZvg(vfZvfTvfRvfTvfRvfXvfVvfXvfVvfXvfVvfXvfVvfXvfVun@un>unTunRuo<uo:up(uoZupDupBuq,uq*vfXvfVvfXvfV
+uo8uo6uoXuoVup@up>vfXvfVvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfXvfVvfTvfR
+vfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvg(vfZvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfR
+vfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfR
+vfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfXvfVvfTvfR
+vfTvfRvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfXvfVvfXvfVvfXvfVvfTvfRvfXvfVvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvfTvfRvgHvgFvgLvgJ
+vgHvgFvgLvgJ -w~U -eJ8-* @:-,0-< -ftZ`,
+  ],
+  [
+    `
+hu_HU`,
+    "",
+    `
+,)bY,)G,)b;,)7 q<,08bX,08g0,4,bP-+<-+d@,b,,cT-/b,-+b8,b(-+<-+b@-/sn@-/c<-1g4-+L-Aue.(,(4(<(0(<(,(@(L(,(4(<(0(<(,(@(e2)+,
+)/4)+<)+0)+<)+,)+@)+L)+,)/4)+<)+0)+<)+,)+@)+e.)/c@)/ g<c@bVc@cBc@c>c@c>c@c:c@cBc@cVc@c>c@bVc@cBc@c>c@c>c@c:c@cBc@cVc@dJb
+4b2dLb3*b5*dFbLbJe0bJNPbLc>BDbXDcZd(Bd:b<b:dTb:b*b,b<d>b(Zd@Zb>b@b(d6TRd8RbFbHTcVDBd(BbVbXDcV<:cT:c*c,<c:BDbXDcZd(BdJb4b
+2dLb3*b5*dFbLbJe0bJNPbLc>BDbXDcZd(Bd:b<b:dTb:b*b,b<d>b(Zd@Zb>b@b(d6TRd8RbFbHTcVDBd(BbVbXDcV<:cT:c*c,<c:BDbXDcZd(BdFbLBb.
+bLbXdFe0cZb.e0Bb.NBb8NbXb.bLcZb8bLBdFbLBb.bLbXdFe0cZb.e0Bb.NBb8NbXb.bLcZb8bLB 0*,*,*,*,(*(,)+*(,)-,)/*(,)+*)/,)+*(,)1*)-
+,)+*)+,)3*)+,)1.)G,)/*)+,)G*)+,)O t<t:dca(dbkFt:dca4dbkRt:dca(dbkFt:dca4dbkRt:t<t:dca((dbcN|2|4|2|4|2|4|2dca4(dbcZ|2|4|2
+t<t:t<t:|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2t<t:
+(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(t<
+t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(
+|4|2(|4|2(|4|2(|4|2(db~D(,(0(,(,(0(,(0(N(,(0(,(,(0(,(0(N)/,)/,)+,)/,)/,)/0)/,)/0)/N)/,)/,)+,)/,)/,)/0)/,)/0)/F)G ,b(.Rb0
+6Rb(.Rb06Rb<b:b<>(Vb(Zb(Zb<b:b<>(Vb8b6b8b6c<c:c<c:c<c:c<c:TDb:TDb:TB6TB6T2FT2FT>:T>:b8b6b8b6b8,b:b8,b:b0R6b0R6c0c.c0c.c8
+c6c8c6c0c.c0c.c8c6c8c6TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6
+b(J6b<BRb<BRcHcFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c
+<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4q8)G*,*,*,*,*,*,*,*,),*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,),
+*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*,*, @:<(:<:)-<:)*<:<:)*<:)*<:<:)*<:)*<:)*<:
+),<:),<:),<:),<:)*<:),<:),<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:),<:),<:),<:
+),<:),<:)*<:)*<:),<:),<:),<:),<:),cH*,*,*,*,*,*,*,*:*,*,*,*,*,*,*,*bJc4c2c0c.bPbNbLbJc4c2c0c.bPbNbLT++c6c4c2c0c.bPbNbLbJ
+c4c2c0c.bPbNbLbJc4c2c0c.bPbNbLbJc4c2c0c.bPbNbLbJc4c2c0c.bPbNbLbJc4c2c0c.bPbNbLc*cHcFcDcBc0c.c,c*cHcFcDcBc0c.c,<++c2cHcFc
+DcBc0c.c,c*cHcFcDcBc0c.c,c*cHcFcDcBc0c.c,c*cHcFcDcBc0c.c,c*cHcFcDcBc0c.c,c*cHcFcDcBc0c.c,bJcDcBc@c>c<c:c8c6c,c*c(bZbXbVb
+Tc2cXcVcTcRcPcNcLcJc@c>c<c:c8c6c4 vgLvgJwtTbmJvh.wtTbn.vgJwtTbmJvh.wtTbm:vh>vh@vh>wtT(bn.vgJvgLvgJvgXvgVvgXvgVwtT(bmZvgR
+vgTvgRvhXvhVvhXvhVvh8vh6vh8vh6vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgDvgB(vg@vg>(vg@vg>(vh8vh6vh8vh6vh<vh:(vh<vh:(vh4vh2(v
+h4vh2(vhPvhNvhPvhNvhTvhRvhTvhRvh0vh.vh0vh.vh4vh2vh4vh2vgHvgF(vgHvgF(vgXvgV(vgXvgV(vh(vgZvh(vgZvh,vh*(vh,vh*(vgPvgN(vgPvg
+N(vgTvgR(vgTvgR(vhHvhF(vhHvhF(vhDvhB(vhDvhB(vhTvhRvhTvhRvi(vhZvi(vhZvhXvhVvhXvhVvgPvgN(vgPvgN(vh(vgZ(vh(vgZ(vi<vi:vi<vi:
+vhLvhJvhLvhJvi@vi>(vi@vi>(vi(vhZ(vi(vhZ(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vi0vi.(vi0vi.(vi8vi6(vi8vi6(vhPvhNvhPvhNvh,vh*vh,vh*
+vh<vh:(vh<vh:(vh@vh>(vh@vh>(vhHvhF(vhHvhF(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(wtT)HwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtR
+wtT),wtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTw
+tRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtT),wtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwt
+TwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwt
+TwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtRwtTwtR -c0dbuXdbuR-3dbu,,dbu*-SdbqTdbqN-b.dbm<dbm6
+-?dbkHdbkB-Ddbi@dbi:-b1dbdPdbdJ-2dbd(dbcV-=dbb<dbb6-Oda}<da}6-wvU ,8D,rX,sR-*0--4-e? ,c,--c:-,c0--c>-< -ftZ`,
+  ],
+  [
+    `
+is_IS`,
+    "",
+    `
+,)gA oP-.0-00-,0-.0-.0-00-,0-5T-3b(-0c0--bP-34-*d,,b,,bD-*D-70--D-+8-*D-=<-+b0-5<i4-*rz8-*0,d(,T-+4-3b0-+c4-/c<-1b@,P,@-
+bMbk(d4c|~@-1eH,  0)c,,)**)/,)3,(.(,(*)*,(,(*(*)?,)+*(,(*)-,*)3,)+*)+,(*(,)1*)-,)+*)/,);*)-,)1*)/,);*)+,)1*)7,(*)+ g0g.d
+b~Ddb~Bg0g.g0g.dca4dca2dca@dca>dca0dca.jHjFdb~Pdb~NjHjFjHjFnTnRdb~Tdb~RnTnRnTnRdb~Ldb~Jt<t:db~Xdb~Vt<t:t<t:dca8dca6dca<d
+ca:|4|2dca(db~Z|4|2|4|2dca,dca*bc@bc>g0g.db~Ddb~Bg0g.g0g.dca4dca2dca@dca>dca0dca.jHjFdb~Pdb~NjHjFjHjFnTnRdb~Tdb~RnTnRnTn
+Rdb~Ldb~Jt<t:db~Xdb~Vt<t:t<t:dca8dca6dca<dca:|4|2dca(db~Z|4|2|4|2dca,dca*bc@bc>baHbaFg0g.g0g.g0g.g0g.g0g.g0g.db~Hdb~Fdb~
+Hdb~FjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRnTnRnTnRnTnRnTnRnTnRt<t:t<t:t<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|
+2|4|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2baHbaFbaHbaFbaHbaFt<t:t<t:|4|2|4|2iLw@bb.iLw@bb.iLw@bb.g0g.g0g.nTnRnTnRt<t:t<t:|4|2|4|2
+|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(t<t:t<t:t<t:(t<t:(iLw@w>w@w>w@yZg.(g0g.(g0d@jF
+(g0d@jF(t<t:(t<t:(g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnRt<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2g0g.g0g.jHjFjHjFt<t:(t
+<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(baHbaFbaHbaFiLbBbDw@w>x8x6x(zBd@jFg0n4n2wPu2iJiLiJg0g.g0g.iLiJiLiJiLiJiLiJiLiJiLiJjHjF(j
+HjF(jHjF(jHjF(jHjFjHjFjHjFjHjFjHjF(jHjF(nTnRnTnRnTnR(nTnR(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4
+|2|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFg0}0}.g.g0g.g0g.g0g.g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(
+g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjFjHjFjHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(nTnRnT
+nRnTnRnTnRt<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:
+(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaF
+g0t,t*g.g0n4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y>y@vViJiLiJ ,<:)*DBb(Z).<:)*DBTR<:)*DBTR)*<:)*DBb(Z),<:)*DBTR),<:)*DBb(
+Z).<:)*DBTR<:)*DBTR)*<:)*DBb(Z),<:)*DBTR),TRb<b:b<b:@>@>b8b6b8b6),b<b:b<b:@>@>b,b*b,b*b8b6b8b6HFHFb(Zb(Zb<b:b<b:@>@>b8b6
+b8b6b,b*b<b:b<b:@>@>XVXVb(Zb(Zb<b:b<b:@>@>LJLJXVXVb8b6b8b6DBDBTRc<c:c<c:c<c:c<c:(HF(HF(HFHFHFHFHFHFHFHFHFTDb:TDb:TB6TB6T
+2FT2FT>:T>:TDb:TDb:b,8b:b,8b:s@s>b<b:s@s>b<b:b8b6b8b6b8,b:b8,b:).L:6L:6s@s>86s@s>86b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c
+8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6b,b*b,b*b4b2b4b2TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b<b:b<b:)0s@s>)-s
+DsBs@s>cPcNcPcNcHcFcHcFd0d.d0d.cXcVcXcVb<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*b4N>b4N>d,d*d,d*TB6TB6b(J6b(J6b(.Rb(.Rb<Z:b<Z:b
+<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb,b*b,b*LJ)*cHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*B@.6@.
+6@*:@*:@bHc*@bHc*@DZ@DZcHc.>cHc.>cHcFcHcFc,c*c,c*b(Zb(ZD26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc,c*c,c*cHcFcHcFcHcFcHcFc,c
+*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c
+<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)*LJ)4s@s>(s@s>)-sDsBsD @:<:<:<:<:<:<)*:<:<:<:<:<:<:<:<
+:<:<:<:<:<:<:<:<:<:<:<:<:)b.<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:
+)*<:<:)*<:)*D(:<:),4:)*<:)*<:)*<:)*<:),<:),<:),<:),<:),<:),D:<B0)*.<:)*<:),D)*:)*4:),D:<B0)*.<:),<:)*<:)*<:)*<:)*<:)*<:)
+*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*0):4:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*
+<:),<:),<:),0(4:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*<:),<:),<:
+),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*0(4:D(:(<(:(<(:(<:<:)*<(:(<:)* vfXvfVwtTwtRvg<
+vg:vh,vh*wtTwtRwtTwtRwtTwtRvfXvfVwtTwtRvg,vg*vgDvgBvfXvfVwtTwtRvg,vg*vg4vg2wtTwtRvfXvfVwtTwtRvg,vg*vgLvgJwtTwtRwtTwtRvfX
+vfVwtTwtRvg,vg*vg8vg6wtTwtRwtTwtRvfXvfVwtTwtRvg<vg:vh(vgZwtTwtRwtTwtRwtTwtRvfXvfVwtTwtRvg,vg*vgDvgBvfXvfVwtTwtRvg,vg*vg4
+vg2wtTwtRvfXvfVwtTwtRvg,vg*vgLvgJwtTwtRwtTwtRvfXvfVwtTwtRvg,vg*vg8vg6wtTwtRwtTwtRvg0vg.vh<vh:vh8vh6vg(vfZvg(vfZvh8vh6vh4
+vh2wtTwtRwtTwtRvh(vgZvh(vgZvg(vfZvg(vfZvgLvgJvgLvgJvgXvgVvgXvgVvg@vg>vg@vg>vg<vg:vg<vg:vgHvgFvgDvgBvg(vfZvg(vfZvgDvgBvg@
+vg>vg@vg>vh<vh:vh<vh:vg(vfZvg(vfZvgHvgFvgHvgFvgPvgNvgPvgNvh(vgZvh(vgZvg(vfZvg(vfZvg4vg2vg4vg2vgLvgJvgLvgJvgXvgVvgXvgVvg(
+vfZvg(vfZvg,vg*vhTvhRvhTvhRvh<vh:vh<vh:vg8vg6(vg4vg2(vgDvgB(vgPvgNvgPvgNvg0vg.vg0vg.vg@vg>vg@vg>vg0vg.vg0vg.vgHvgF(vgHvg
+F(vg<vg:(vg<vg:(vgDvgB(vgDvgB(vg@vg>(vg@vg>(vh(vgZ(vgXvgV(vh4vh2(vh0vh.(vg4vg2)*vgDvgB)*vh4vh2vh4vh2vh8vh6(vh8vh6(vg0vg.
+vg,vg*vg<vg:vgXvgV(vgTvgR(vg0vg.)*vg@vg>)*vh0vh.(vh0vh.(vhDvhBvh@vh>vhHvhFvhDvhBvh8vh6vh8vh6vh<vh:vh<vh:vgPvgNvgLvgJvgTv
+gRvgPvgNvhLvhJvhLvhJvhPvhNvhPvhNvh4vh2vh4vh2vh8vh6vh8vh6vh0vh.vh,vh*vgPvgNvgPvgNvgDvgB(vgDvgB(vgXvgV(vgXvgV(vh(vgZvh(vgZ
+vh,vh*(vh,vh*(vg8vg6vg<vg:vg8vg6vg@vg>vgLvgJvgHvgFvg<vg:(vgHvgFvgXvgVvg0vg.vg,vg*vhXvhVvhTvhRvg0vg.vg0vg.vg8vg6vg8vg6vg4
+vg2vg4vg2vh0vh.(vh0vh.(vh,vh*(vh,vh*(vhHvhFvhHvhFvhLvhJvhLvhJvgTvgR(vgTvgR(vh(vgZvgXvgVvg8vg6(vg8vg6(vgPvgN(vgPvgN(vgTvg
+R(vgTvgR(vhDvhB(vhDvhB(vh@vh>(vh@vh>(vhXvhVvhXvhVvi,vi*vi,vi*vi(vhZvi(vhZvgTvgR(vgTvgR(vh,vh*(vh,vh*(vg4vg2vg8vg6vg,vg*v
+h4vh2vhLvhJvhHvhFvh@vh>vh<vh:vg@vg>(vg@vg>(vgDvgB(vgDvgB(vgLvgJ(vgLvgJ(vgHvgF(vgHvgF(vhTvhR(vhPvhN(vg,vg*(vg,vg*(vg0vg.(
+vg0vg.(vg8vg6(vg8vg6(vg4vg2(vg4vg2(vhPvhN(vhLvhJ(vh@vh>vh@vh>vh4vh2vh4vh2vgHvgFvgHvgFvg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(
+vg<vg:(vg8vg6(vg8vg6(vhDvhB(vhDvhB(vgLvgJvgHvgFvgXvgVvgTvgRvi8vi6vi8vi6vhHvhFvhHvhFvg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(vg
+<vg:(vg8vg6(vg8vg6(vi<vi:(vi<vi:(vhXvhV(vhXvhV(vi(vhZ(vi(vhZ(vi0vi.(vi0vi.(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vhTvhRvhTvhRvh0vh
+.vh0vh.vh@vh>(vh@vh>(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vfXvfVvfXvfVvg@vg>vgDvgBvg<vg:vg@vg>vg0vg.v
+g4vg2vgPvgNvgTvgRvg8vg6vgLvgJvg<vg:vgTvgRvg@vg>vh(vgZvgDvgB(vh,vh*(vgHvgFvh0vh.vg(vfZvg4vg2 -bPdbw@dbw:-Gdbu,,dbu*->dbs@
+dbs:-Rdbp4dbp.-bMdbi<dbi6-bRdbb0dbb*-Dda~(da}V-9da|L-,da|V-wvN -eM -C -ftZ`,
+  ],
+  [
+    `
+lt_LT`,
+    "",
+    `
+,)c9 p8c@bX,4,<-+<,4-+b8,4,dH-+L,D,H-+dP,g0-3L--b0,si4,D,T-1b0,dX-+4-+L--4,bP-+T-+L,L--T--bX-5  0)+*(,(*(,(*)+,(*(,(*)-,
+(*(,)?,)-*)+,(*)-,)+*)-,(*)/,)+*)+,(*)/,)1 i(hZi(hZg0g.g0g.db~D(dbvBhZi(hZdb~H(dbtZjFjHjFdb~P(*(dbpRnRnTnRdb~T(dbeFz2z4z
+2db~X(0(*(da}Rbb.bb0bb.dca0(dbcV|2|4|2g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFnTnRnTnRnTnRnTnR|4|2|4|2|4|2|4|2z4z2z4z2jHjFjHjFg0
+g.g0g.i(hZ(i(hZ(jHjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFjHjFjHjF(jHjF(nTnRnTnRz4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(|4|2|4|2|4|2|4
+|2|4|2|4|2|4|2(|4|2(bb0bb.bb0bb.bb0bb.bb0bb.g0g.g0g.g0g.g0g.g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjF(jHjF(nTnRnTnRnTnRnT
+nR|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2( ,b4b2b4b2b<b:b<b:)*b,b*b,b*)*b<b:b<b:),b<b:b<b:)*b4
+b2b4b2).b,b*b,b*)*c<c:c<c:c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6cTcRcTcRb4b2b4b2cPcNcPcNb4V6b4
+V6b<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*b4N>b4N>d,d*d,d*b,b*b,b*cHcFcHcFH@b*H@b*cHbBb*cHbBb*cLcJcLcJd,d*d,d*cXcVcXcVb<BRb<BR
+cHcFcHcFd0d.d0d.cHcFcHcFc,c*c,c*cHc*BcHc*BcHc.>cHc.>cHcFcHcFc,c*c,c*cHc*BcHc*Bc,c*c,c*cHcFcHcFcHcFcHcFc,c*c,c*c<c*6c<c*6
+c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4 @:)*<:)*<:<:)*<:<:)*<:<:<:)*<:<:)*<:<:<:<:)*<:<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)
+*<:)*<:)*<:)*<:),<:),<:),<:)*<:)*<:),<:)*<:)*<:)*<:),<:),<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:)
+*<:)*<:),<:),<:),<:),<:), vg0vg.vg0vg.vhDvhBvh@vh>wtT(bnNvg*vg,vg*wtT(bmVvgVvgXvgVwtT)+bn2vgFvgDvgBwtT(bnBvg6vg8vg6wtT)-
+bnNvg*vg,vg*wtT(bmBvh6vh8vh6vhLvhJvhHvhFvhPvhNvhLvhJvh4vh2vh4vh2vh8vh6vh8vh6vgPvgNvgLvgJvgTvgRvgPvgNvh0vh.vh0vh.vh4vh2vh
+4vh2vgDvgBvgDvgBvgPvgNvgPvgNvi,vi*vi(vhZvg4vg2(vg4vg2(vh,vh*(vh,vh*(vh(vgZ(vh(vgZ(vhDvhBvhDvhBvhHvhFvhHvhFvgTvgR(vgTvgR(
+vh(vgZvgXvgVvg4vg2vg4vg2vg<vg:vg<vg:vg0vg.(vg0vg.(vg@vg>(vg@vg>(vhTvhRvhTvhRvi(vhZvi(vhZvhXvhVvhXvhVvh(vgZ(vh(vgZ(vg0vg.
+vg0vg.vg4vg2vg4vg2vhTvhRvhPvhNvhHvhFvhDvhBvi(vhZ(vhXvhV(vhXvhV(vhTvhR(vh<vh:vh<vh:vh0vh.vh0vh.vh@vh>(vh@vh>(vgLvgJvgHvgF
+vgXvgVvgTvgRvhPvhNvhPvhNvh,vh*vh,vh*vh<vh:(vh<vh:(vh@vh>(vh@vh>(vhHvhF(vhHvhF(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ( -bPdbw@dbw:-;
+dbv(dbuV-Jdbs<,dbs:-Rdbp4da~2pV-cWdbdHdbdB-Hdbb0,dbb.-=0-8da}4da}.-wvU -eM -C -ftZ`,
+  ],
+  [
+    `
+lv_LV`,
+    "",
+    `
+,)bR,)+ gTc@g(bLPbL0T-+bH,b@,8,4-+4,b4,D-+bH-*4-+l4-+<,bX,si,,bP,b8-3L--b0-14-+cT,4-+8gT-/ue*(c@( o,bz<bz:bz< ,(,).*)/,)
++*)+,(*(,),*(,)/,(*)/,(*)3,(*)-,)+*): nT(fRhZbaHbaFi(hZbaHbaFbaHbaFi(hZi(hZdb~D(,(,(,(dbnRpVpXpVpXpVpXpVdb~T(,(dbeJz2z4z
+2dca((da~:baFbaHbaFbaHbaFbb0bb.bb0bb.dca,(dbh*wZx(wZx(wZx(wZz4z2z4z2baHbaFbaHbaFi(hZ(i(hZ(m,m*m,m*p4p2p4p2p4p2p4p2pXpVpX
+pVpXpV(pXpV(pXpVpXpVpXpVpXpVs4s2s4s2s4s2s4s2s4s2s4s2x(wZx(wZx(wZ(x(wZ(x(wZx(wZz4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(baHbaF
+baHbaFbb0bb.bb0bb.bb0bb.bb0bb.baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFpXpVpXpVpXpVpXpV 0(*b4b286b4b286TRb,
+b*b,b*)0s@s>s@s>bXbVbXbV),b4b2b4b2)*DBDBTRb,b*b,b*)*c0c.c0c.c8c6c8c6cTcRcTcRb<b:b<b:b4V6b4V6b<b:b<b:cHcFcHcFd0d.d0d.cHcF
+cHcFcHb2b:cHb2b:d0d.d0d.cXcVcXcVcHcFcHcFd0d.d0d.cXcVcXcVcHcFcHcFcHb2b:cHb2b:d0d.d0d.b,b*b,b*cHcFcHcFH@b*H@b*cHbBb*cHbBb*
+b,b*b,b*cHcFcHcFd0d.d0d.LJ<:<:cHcFcHcFc,c*c,c*b(Zb(Zs@s>s@s>s@s>s@ @:<:<:).<:)*<:<:<:<:<:)*<:)*<:<:<:)*<:<:)*<:<:)*<:<:)
+*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:)*<:)*<:)*<:),<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:)*<:)*<:<:), 
+wtT(bnJvg.vfTvfRvg0vg.vfTvfRvg0vg.vg,vg*vg,vg*wtT)/bn:vg>vg@vg>vg,vg*vg,vg*wtT)+bnBvg6vg8vg6wtT(bnRvfZvg(vfZvg,vg*vg,vg*
+vg,vg*wtT(bnJvg.vg0vg.vg4vg2vg4vg2vgDvgBvgDvgBvg8vg6vg<vg:vg4vg2(vg4vg2(vg8vg6vg8vg6vg0vg.vg,vg*vg4vg2vg0vg.vg0vg.vg0vg.
+vg4vg2(vg4vg2(vg<vg:vg<vg:vg8vg6vg8vg6vg8vg6vg8vg6vg@vg>vg@vg>vg<vg:vg<vg:vg8vg6vg8vg6vg<vg:(vg<vg:(vg@vg>vg@vg>vg4vg2vg
+4vg2vg<vg:vg<vg:vg0vg.(vg0vg.(vg@vg>(vg@vg>(vg4vg2vg8vg6vg0vg.vg0vg.vg4vg2vg4vg2vg,vg*vfXvfVvfXvfVvg@vg>vgDvgBvg<vg:vg@v
+g>vg0vg.vg4vg2vgDvgBvgHvgFvgDvgBvgHvgF -c0dbuXdbuR-b+dbqLdbqF-MdbnTdbnN-<dbm8dbm2-?dbkDdbk>-b?dbePdbeJ-6dbdLdbdF-b<da}0d
+a}*-wvU -eM -C -ftZ`,
+  ],
+  [
+    `
+nb_NO nn_NO`,
+    "",
+    `
+,)eB,)+ f4bHTbHfL-+P<,08-*<-+P<,08--4,L--<,dX,4-+bH-+<-+4-*d,,b,,b,bP-/0--D-+b(-5<-+<-+b0,4-1iT-*oT8rd(gX-*d4,L,<,4-/dP-
+/c<-1b@,P,@-+L,L--T,<-+L-Ibk(c@Pf0b4cbHb4czt8,T-1b8,e4,hgjDb4k{eN(c@( f(c@(c> ,)+,)b,,)3*)+,)+*)=,)+*(,(*),*(0(*)/,)+*)+
+,)/*)-,)+*)/,)+*)+,(*)+,)3*)+,)1*)0,+*)+,)/,(*)-*(,)+ iLvXvVvXy>g.db~Ddb~Bdb~Ldb~Jdb~Ddb~BiLiJt<t:db~Hdb~Fdb~Hdb~FbaHbaF
+baHbaF{<n:gRg.db~Ddb~Bdb~Ldb~Jdb~Ddb~BiLiJt<t:db~Hdb~Fdb~Hdb~FbaHbaFbaHbaF{<n:rHbaFg0g.g0g.g0g.g0g.iLiJiLiJiLiJiLiJjHjFj
+HjFdb~Ddb~Bdb~Ddb~Bt<t:t<t:db~Hdb~Fdb~Hdb~Fdb~Hdb~Fdb~Hdb~F|4|2|4|2|4|2|4|2baHbaFbaHbaF|4|2|4|2baHbaFbaHbaFbaHbaFt<t:t<t
+:|4|2|4|2{<b.c(|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.(g0g.(g0g.(g0g.(db~Ddb~Bdb~Ddb~Bt<t:t<t:t<t:(t<t:(g0g.(g0g.(db~
+Ddb~Bdb~Ddb~Bdb~Hdb~Fdb~Hdb~Fg0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFt<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2g0g.g0g.t<t:(t<t:(t<t:(t<t:
+(t<t:t<t:t<t:(t<t:(baHbaFbaHbaF{<b.b0BDrV4rL(n:mZg0d@jFg0n4n2wPwNg.g0g.iLiJiLiJiLiJiLiJjHjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFj
+HjFt<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFg0}0}.g.g0g.g0g
+.g0g.g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjF(jHjF(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t
+:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHba
+Fg0t,b0qNg8jNg.iL)*rL(ePeNePyZn4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y>y@l2)+h({:{<{:iLrLdbd8db~Jdb~Ldb~Jdb~Ldb~Jdb~Ldb~J
+ ,),b(Zs@s>),s@s>b(ZsDsB)*TR86)*b(Zs@s>),s@s>b(ZsDsB)*TR86)*TRb<b:b<b:b8b6b8b6HFHFbXbVbXbVb<b:b<b:sDsBsDsBb<b:b<b:sHsFsH
+sFsLsJsLsJb(Zb(Zb<b:b<b:XVXVb8b6b8b6DBDBTRc<c:c<c:c<c:c<c:)*TDb:TDb:TB6TB6T2FT2FT>:T>:TDb:TDb:b,8b:b,8b:sLsJsLsJb8b6b8b6
+b8,b:b8,b:L:6L:6sHsFsHsFs@s>s@s>c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6b,b*b,b*TDb:TDb:b(<b:b(<
+b:b,b*b,b*b,8b:b,8b:b<b:b<b:)0s@s>(s@s>)-cPcNcPcNb,b*b,b*b4b2b4b2b<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*b(J6b(J6b(.Rb(.Rb<Z:b
+<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb,b*b,b*LJ)*cHcFcHcFc,c*c,c*cHc*BcHc*BcHc.>cHc.>cHcFcHcFc,c*c,c*cHc
+*BcHc*BcHcFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:c
+<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)-LJ)<s@s>(s@s>)1sDsBsDsB)*s@s>s@s>s@s>s@ @(:(<:<:D),:4:<:D(.:<:D
+(B)+0)-.)+0(.)+0(.(<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*0(4:),<:),<:),<:),<:),<:),<:)*<:)*<
+:),<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*0)94:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:),<:),<:),<:
+)*<:)*<:)*<:),<:),<:),0(4:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*
+<:)*<:)*0(<)*.:D:)*<:)*<(:(<(:(<(:(<:<:)*<(:(<(:(<:)*<(.)*:)+< vfX,*,b0vh.wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJwtTwtRwtTwtRwtTw
+tRvg,vg*wtTwtRvh,vh*wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJwtTwtRwtTwtRwtTwtRvg,vg*wtTwtRvg<vg:vh@vh>vh<vh:vh<vh:vh8vh6vg(vfZvg(v
+fZwtTwtRwtTwtRvh(vgZvh(vgZwtTwtRwtTwtRvh8vh6vh8vh6wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJvgLvgJvgXvgVvgXvgVwtTwtRwtTwtRvgTvgRvgTv
+gRvg4vg2vg4vg2vg8vg6vhPvhNvhPvhNvh8vh6vh8vh6vg8vg6vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgDvgB(vg@vg>(vg@vg>(vh,vh*(vh(vgZ(
+vh8vh6(vh4vh2(wtTwtRwtTwtRvh0vh.vh0vh.vh4vh2(vh4vh2(vh(vgZ(vgXvgV(wtTwtRwtTwtRwtTwtRwtTwtRvhHvhFvhDvhBvhLvhJvhHvhFvh8vh6
+vh8vh6vh<vh:vh<vh:vhHvhFvhHvhFvhLvhJvhLvhJvh0vh.vh0vh.vh4vh2vh4vh2vh4vh2vh0vh.vgHvgF(vgHvgF(vgXvgV(vgXvgV(vh(vgZvh(vgZvh
+,vh*(vh,vh*(vgDvgBvgHvgFvg<vg:vg@vg>vg0vg.vfX(8vg2(vg<vg:(vg@vg>vgPvgNvi(vhZvhXvhVvg,vg*vg,vg*vg0vg.vg0vg.vh0vh.(vh0vh.(
+vh,vh*(vh,vh*(vhHvhFvhHvhFvhLvhJvhLvhJvgPvgN(vgPvgN(vgTvgR(vgTvgR(vh@vh>(vh@vh>(vh<vh:(vh<vh:(vhTvhRvhTvhRvi(vhZvi(vhZvh
+XvhVvhXvhVvgPvgN(vgPvgN(vh(vgZ(vh(vgZ(vg@vg>vgDvgBvg8vg6vh,vh*vhPvhNvhLvhJvhDvhBvh@vh>vhXvhV(vhTvhR(vhTvhR(vhPvhN(vh@vh>
+vh@vh>vh4vh2vh4vh2vhDvhB(vhDvhB(vi4vi2vi4vi2vhDvhBvhDvhBvi8vi6(vi8vi6(vhTvhR(vhTvhR(vhXvhV(vhXvhV(vi,vi*(vi,vi*(vi(vhZ(v
+i(vhZ(vi0vi.(vi0vi.(vhPvhNvhPvhNvh,vh*vh,vh*vh<vh:(vh<vh:(vh@vh>(vh@vh>(vhHvhF(vhHvhF(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vg0vg.
+vg0vg.vgLvgJvgPvgNvgHvgFvgLvgJvg<vg:vg@vg>vgHvgFvfXvfV(vgXvgVvfX-**0vg.vgDvgBvg0vg.vgDvgBvg4vg2vgLvgJvg8vg6vgTvgRvg<vg:(
+vgXvgV(vg@vg>vh(vgZvg(vfZvg4vg2vg,vg*vg,vg*vg((bnTwtRwtTwtRwtTwtRwtTwtR -h[da|H-*da|J--0-wvN -eM H.2.,0,1*-: -ftZ`,
+  ],
+  [
+    `
+pl_PL`,
+    "",
+    `
+,)dG,)+ c@jTd(P--0b0P--0H,4-1<,<,cX-18--L-/bT--cH,dL,bT-+T,<-1<-+L,b8-/shH,D,T-/c,-/D-7b(-1d(--T-+L,L--T,<-?uc:(c@( o,bz
+<bz:bz< ,(,)**,).*,)-*)+,)/*(,(*)+,)1*(,)-*)+,)/,(*(,(*)5,)+*(,(*(,)-*)-,(*)3,)/*)+,)-*)1,)+*)+,(*)+,);*)+ db~D(dbvBhZs4
+s2t<t:dca(dbkFt:t<t:t<t:t<t:i(hZs4s2t<t:dca(dbkFt:t<t:t<t:t<t:g0g.g0g.db~H(,(dbvJhZi(hZi(hZi(hZi(hZi(hZjHjFjHjFdb~P(dbnR
+pVpXpVdb~T(,(dblJs2s4s2s4s2s4s2t<t:t<t:t<t:t<t:t<t:t<t:dca,(dbeRz2z4z2z4z2z4z2z4z2z4z2dca0(,(da~*bb.bb0bb.t<t:t<t:t<t:t<
+t:t<t:t<t:t<t:(t<t:(s4s2s4s2t<t:(t<t:(g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFt<t:t<t:t<t:t<t:z4z2z4z2t<t:(t<t:(t<t:(t<t:(t<t:t<
+t:t<t:(t<t:(g0g.g0g.i(hZ(i(hZ(jHjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFjHjFpXpVpXpVpXpV(pXpV(pXpVpXpVpXpVpXpVs4s2s4s2s4s2s4s2s4s2
+s4s2s4s2s4s2t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(z4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(z4z2(z4z2(bb0bb.bb0bb.bb0bb.bb0b
+b.bb0bb.bb0bb.g0g.g0g.g0g.g0g.g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjF(jHjF(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t
+:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(pXpVpXpVpXpVpXpV )*,b4b2b(Z<:(DBb(ZTRb0b.b4b2b(Z
+<:(DBb(ZTRb0b.b<b:b<b:),DBDBb,b*b,b*HFHFb<b:b<b:)*s@s>s@s>),b4b2b4b2HFHFb<b:b<b:@>@>XVXV)*DBDBb4b2b4b2HFHF),HFHFc<c:c<c:
+HFHFb8b6b8b6b8,b:b8,b:<:<:b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6cTcRcTcRTDb:TDb:b(<b:b(<b:b,b*b,b*b,8b
+:b,8b:cPcNcPcNb4V6b4V6b<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*cHcFcHcFcHb2b:cHb2b:d0d.d0d.cXcVcXcVb,b*b,b*cHcFcHcFd0d.d0d.cXcV
+cXcVb(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6b,b*b,b*cHcFcHcF8Pb*8Pb*H@b*H@b*cHbBb*cHbBb*DBDBcHcFcHcFd0d.d0d.cHcFcHcFc,c*c,c*cH
+c*BcHc*BcHc.>cHc.>cHcFcHcFc,c*c,c*cHc*BcHc*BcHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<
+6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFs@s>s@s>s@s>s@ )*@:<:<:<(:<:<:<:)7<:)*<:<:<:)*<:)*<:)*<:)*<:<:)*<:<:<:)*<:)*<:)*<:)*<:)*<:<:
+)*<:)*<:)*<:<:<:)*<:)*<:)*<:)*<:),<:)*<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*<:),<:),<:),<:)*<:)*<:)*<:),<:
+)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:),<:),<:),<:
+),<:),<:),<:),<:),<:),<:),<:<:), bfHcDt}(vg.vg,vg*vfXvfVwtTbnNvg*vgPvgNvgDvgBvh4vh2vg0vg.vg,vg*vfXvfVwtTbnNvg*vgPvgNvgDv
+gBvh4vh2vhDvhBvh@vh>wtT)+bnVvfVvfXvfVvg,vg*vg,vg*vg(vfZvg(vfZvh(vgZvh(vgZwtT(bn:vg>vg@vg>wtT)+bnFvg2vg4vg2vg(vfZvg(vfZvh
+DvhBvhDvhBvg(vfZvg(vfZvgLvgJvgLvgJwtT(bnRvfZvg(vfZvg8vg6vg8vg6vg,vg*vg,vg*wtT)+bnRvfZvg(vfZvi(vhZvi(vhZvg@vg>vg@vg>vh<vh
+:vh<vh:vh@vh>(vh@vh>(vfXvfVvfXvfVvh8vh6(vh8vh6(vhLvhJvhHvhFvhPvhNvhLvhJvh8vh6vh8vh6vh<vh:vh<vh:vhTvhRvhTvhRvhXvhVvhXvhVv
+gDvgBvgDvgBvgHvgF(vgHvgF(vh(vgZ(vh(vgZ(vh,vh*vh,vh*vh0vh.(vh0vh.(vi,vi*vi(vhZvg4vg2(vg4vg2(vh0vh.(vh0vh.(vh,vh*(vh,vh*(v
+hHvhFvhHvhFvhLvhJvhLvhJvg0vg.vg0vg.vg4vg2(vg4vg2(vg<vg:vg<vg:vg8vg6vg8vg6vg0vg.vg0vg.vg8vg6vg8vg6vg@vg>vg@vg>vg<vg:vg<vg
+:vgTvgR(vgTvgR(vgXvgV(vgXvgV(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vg4vg2vg4vg2vg<vg:vg<vg:vfXvfV(vfXvfV(vg0vg.(vg0vg.(vg@vg>(vg@v
+g>(vfXvfVvfXvfVvg,vg*vg,vg*vg0vg.vg0vg.vhTvhRvhPvhNvhHvhFvhDvhBvi(vhZ(vhXvhV(vhXvhV(vhTvhR(vh@vh>vh@vh>vh4vh2vh4vh2vhDvh
+B(vhDvhB(vi@vi>vi@vi>vhPvhNvhPvhNvg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(vg<vg:(vg8vg6(vg8vg6(viDviB(viDviB(vi,vi*(vi,vi*(vi0
+vi.(vi0vi.(vi8vi6(vi8vi6(vi4vi2(vi4vi2(vi<vi:(vi<vi:(vgDvgBvgHvgFvgDvgBvgHvgF db~Ddb~>-bOdbwDdbw>-;dbv,dbuZ-Jdbs@dbs:-bC
+dbm<dbm6-?dbkHdbkB-Ddbi@dbi:-b1dbdPdbdJ-b<da}4,da}2-wvU -eM -C bfHcDbi*-iU0-G0-fk=`,
+  ],
+  [
+    `
+ro_RO`,
+    "",
+    `
+,)bU oX-+L,b@-+L,b8--cL-+4-*dD,4,i0-+b,-+bX,<-+<-+b(-+T,si<,d8-+dX,<,4--dH-?b8-+bqP  0)H,)-*)9,(*(,(*)1,);*), db~Hdb~Fg0
+g.g0g.g0g.db~Ldb~JnTnRdb~Hdb~Fg0g.g0g.g0g.db~Ldb~JnTnRg0g.g0g.db~Ddb~Bdb~Ddb~Bg0g.g0g.nTnRnTnRnTnRnTnRnTnRnTnRnTnRdb~Pdb
+~Ndb~Pdb~Ndb~Tdb~Rdb~Tdb~Rg0g.g0g.nTnRnTnRg0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.g0g.g0g.g0g.nTnRnTnRnTnRnTnRdb~Pdb~Ndb~Pdb~N
+db~Tdb~Rdb~Tdb~Rg0g.g0g.g0g.g0g.nTnRnTnRnTnR(nTnR(z4z2z4z2z4z2(z4z2({<{:{<{:{<{:{<{:{<{:{<{:g0g.g0g.g0g.g0g.g0g.(g0g.(g0
+g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(nTnRnTnRnTnRnTnRg0g. ,)*b(ZTRLJ)
+*TR)*b(ZTRLJ)*TRb<b:b<b:),b8b6b8b6b(Zb(Zb<b:b<b:b8b6b8b6b,b*)0HFHFHFHFTDb:TDb:b,8b:b,8b:L:6L:6c0c.c0c.c8c6c8c6c0c.c0c.c8
+c6c8c6)0b,b*b,b*cPcNcPcNd,d*d,d*TB6TB6cHcFcHcFcHbBb*cHbBb*cHcFcHcFd0d.d0d.cXcVcXcVcHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*
+D@ZD@ZcHc*BcHc*B@.6@.6@*:@*:@bHc*@bHc*@DZ@DZcHc.>cHc.>c,c*c,c*cHcFcHcFL @:<:<:<:<:<:)4<:)*<:)*<:)*<:)*<:)*<:)*<:<:)*<:)*
+<:)*<:)*<:),<:),<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:)*<:),<:)*<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),
+<:),<:),<:)*<:)*<: wu0wu.vh0vh.vh(vgZvgPvgNwu8wu6vg4vg2wu,wu*vh,vh*vgXvgVvgPvgNwu4wu2vg4vg2vh@vh>vh<vh:wu(wtZwtXwtVvh<vh
+:vh8vh6vg<vg:vg<vg:vgHvgFvgDvgBvgDvgBvg@vg>vg@vg>wuDwuBwu<wu:wuTwuRwuLwuJvgLvgJvgLvgJvg0vg.vg0vg.vh,vh*(vh(vgZ(vh8vh6(vh
+4vh2(vgXvgV(vgTvgR(vhHvhFvhDvhBvhLvhJvhHvhFvgPvgNvgLvgJvgTvgRvgPvgNwuHwuFwu@wu>wuXwuVwuPwuNvh4vh2vh0vh.vi(vhZvhXvhVvh(vg
+ZvgXvgVvg8vg6(vg8vg6(vg<vg:vg<vg:vg@vg>(vg@vg>(vg,vg*vg0vg.vg4vg2vg8vg6vg0vg.vg4vg2vhPvhNvhLvhJvhDvhBvh@vh>vg<vg:(vg<vg:
+(vg@vg>(vg@vg>(vgHvgF(vgHvgF(vgDvgB(vgDvgB(vhXvhV(vhTvhR(vg,vg*(vg,vg*(vg0vg.(vg0vg.(vg8vg6(vg8vg6(vg4vg2(vg4vg2(vhTvhR(
+vhPvhN(vgLvgJvgHvgFvgXvgVvgTvgRvgTvgR -bPdbw@,dbw>-bUdbp,dboZ-cWdbd@dbd:-2dbcLdbcF-wx+ -eM -C wtX-5wuR-ftY`,
+  ],
+  [
+    `
+sl_SI`,
+    "",
+    `
+,)E p8c@cL-+g4-+c(-+lT,sk,,gL-+4-+d0-+  0)+*(,(*(,(*(,(,(*)+,)+*)+ i(hZi(hZi(hZi(hZdb~D(dbe6z2z4z2db~H(da}>bb.bb0bb.db~L
+(dbe>z2z4z2i(hZ(i(hZ(z4z2z4z2z4z2z4z2z4z2(z4z2(z4z2(z4z2(bb0bb.bb0bb.bb0bb.bb0bb. ,b4b2b4b2b,b*b,b*)*b4b2b4b2)*b,b*b,b*)
+*cTcRcTcRb4V6b4V6b,b*b,b*cHcFcHcFH@b*H@b*cHbBb*cHbBb*cHcFcHcFd0d.d0 @:)*<:)*<:<:)*<:<:)*<:<:)*<:),<:)*<:)*<:),<:),<:)*<:
+)* vg0vg.vg0vg.vg,vg*vg,vg*wtT(bnBvg6vg8vg6wtT(bnNvg*vg,vg*wtT(bn6vgBvgDvgBvg4vg2(vg4vg2(vg4vg2vg4vg2vg<vg:vg<vg:vg0vg.(
+vg0vg.(vg@vg>(vg@vg>(vg0vg.vg0vg.vg4vg2vg4vg2 -c0dbuXdbuR-e=dbd8dbd2-b<da|Pda|J-wvU -eM -C -ftZ`,
+  ],
+  [
+    `
+sv_FI sv_SE`,
+    "",
+    `
+,)eN f4bHTbHfL-+P8-*08-*<-+P8-*08--4,L--<,dX,4-+bH-+<-+4-*d,,b,,b,b@,4-/0--D-+b(-5<-+<-+b0,4-1iT-*oT8rd(gX-*d4,L,<,4-/dP
+-/c<-1b@,P,@-+L,L--T,<-Ubk(c@Pf0b4cbHb4czt8,T-1b8,e4,hgjDb4  ,)+,)b0,)3,(.(,)+,(*(*)9,)+*(,(*),*(0(*)/,)+*)+,)/*)-,)+*)/
+,)+*)+,(*)+,);*)+,)1*)0,+*)+,)/,(*)-*( iLvXvVvXy>g.db~Hdb~Fdb~Ddb~Bdb~Hdb~FiLiJdb~Ldb~Jt<t:db~Ldb~Jdb~Ldb~JbaHbaFbaHbaF{
+<n:gRg.db~Hdb~Fdb~Ddb~Bdb~Hdb~FiLiJdb~Ldb~Jt<t:db~Ldb~Jdb~Ldb~JbaHbaFbaHbaF{<n:rHbaFg0g.g0g.g0g.g0g.iLiJiLiJiLiJiLiJjHjF
+jHjFdb~Hdb~Fdb~Hdb~Ft<t:t<t:db~Ldb~Jdb~Ldb~Jdb~Ldb~Jdb~Ldb~J|4|2|4|2|4|2|4|2baHbaFbaHbaF|4|2|4|2baHbaFbaHbaFbaHbaFt<t:t<
+t:|4|2|4|2{<b.fRt:t<t:|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g.(g0g.(g0g.(g0g.(g0d@jF(g0d@jF(t<t:t<t:t<t:(t<t:(g0g.(g
+0g.(g0d@jF(g0d@jF(t<t:(t<t:(g0g.g0g.g0g.g0g.jHjFjHjFjHjFjHjFt<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2g0g.g0g.t<t:(t<t:(t<t:(t<t:(
+t<t:t<t:t<t:(t<t:(baHbaFbaHbaF{<b.b0BDrV4rL(n:mZg0d@jFg0n4n2wPwNg.g0g.iLiJiLiJiLiJiLiJjHjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFjH
+jFt<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(baHbaFbaHbaFbaHbaFg0}0}.g.g0g.g0g.
+g0g.g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHjFjHjF(jHjF(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:
+(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(baHbaFba
+HbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFbaHbaFg0t,b0qNg8jNg.iL)*rL(ePeNePyZn4n2n4n2v,v*v,v*wPwNwPwNwP}Vg0wP}Vg0y@y>y@l2)+h({:{
+<{:iLrL ,),b(Z),s@s>s@s>sLsJb(Z)*s@s>TR86)*b(Z),s@s>s@s>sLsJb(Z)*s@s>TR86)*TRb<b:b<b:b8b6b8b6HFHFbXbVbXbVb<b:b<b:sDsBsDs
+Bb<b:b<b:sDsBsDsBsHsFsHsFb(Zb(Zb<b:b<b:XVXVb8b6b8b6DBDBTRc<c:c<c:c<c:c<c:)*HFHFTDb:TDb:TB6TB6T2FT2FT>:T>:TDb:TDb:b,8b:b,
+8b:s@s>b<b:s@s>b<b:b8b6b8b6b8,b:b8,b:L:6L:6s@s>86s@s>86b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c
+8c6c8c6b,b*b,b*TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b<b:b<b:)0s@s>(s@s>)-cPcNcPcNb,b*b,b*b4b2b4b2b<Z:b<Z:b<b*6b<b*6cXcVcX
+cVd,d*d,d*b(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRb,b*b,b*LJ)*cHcFcHcFc,c*c,c*cHc*BcHc
+*BcHc.>cHc.>cHcFcHcFc,c*c,c*cHc*BcHc*BcHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6
+c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF<:<:cHcFcHcFc,c*c,c*b(Zb(Z)-LJ)<
+s@s>(s@s>)1sDsBsDsB( @(:(<:<:D),:4:<:<:D(.:<:D(B)+0)-.)-0(.)+0(.(<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)
+*<:<:)*<:)*0(4:)*<:),<:),<:),<:),<:),<:),D:<B0)*.<:)*<:),<:),D:<B0)*.<:),<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)
+*<:),<:)*0)94:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),0(4:)*<:)*<:),<:),<:)*<:)*<:),<:)*<:)*<:
+),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*0(<)*.:D:)*<:)*<(:(<(:(<(:(<:<:)*<(:(<
+(:(<:)*<( vfX,*,b0vh.wtTwtRwtTwtRwtTwtRwtTwtRwtTwtRvgHvgFwtTwtRwtTwtRwtTwtRvg,vg*wtTwtRvh,vh*wtTwtRwtTwtRwtTwtRwtTwtRwtT
+wtRvgHvgFwtTwtRwtTwtRwtTwtRvg,vg*wtTwtRvg<vg:vh@vh>vh<vh:vh<vh:vh8vh6vg(vfZvg(vfZwtTwtRwtTwtRvh(vgZvh(vgZwtTwtRwtTwtRvh8
+vh6vh8vh6wtTwtRwtTwtRwtTwtRwtTwtRvgLvgJvgLvgJvgXvgVvgXvgVwtTwtRwtTwtRvgTvgRvgTvgRvg4vg2vg4vg2vg8vg6vhPvhNvhPvhNvh8vh6vh8
+vh6vg8vg6vg@vg>vg@vg>vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vgDvgB(vg@vg>(vg@vg>(vh,vh*(vh(vgZ(vh8vh6(vh4vh2(vg4vg2)*vgDvgB)
+*vh0vh.vh0vh.vh4vh2(vh4vh2(vh(vgZ(vgXvgV(vg0vg.)*vg@vg>)*vh,vh*(vh,vh*(vhHvhFvhDvhBvhLvhJvhHvhFvh8vh6vh8vh6vh<vh:vh<vh:v
+hHvhFvhHvhFvhLvhJvhLvhJvh0vh.vh0vh.vh4vh2vh4vh2vh4vh2vh0vh.vgDvgB(vgDvgB(vgTvgR(vgTvgR(vgXvgVvgXvgVvh(vgZ(vh(vgZ(vgDvgBv
+gHvgFvg<vg:vg@vg>vg0vg.vfX(8vg2(vg<vg:(vgHvgFvgXvgVvi(vhZvhXvhVvg,vg*vg,vg*vg0vg.vg0vg.vh0vh.(vh0vh.(vh,vh*(vh,vh*(vhHvh
+FvhHvhFvhLvhJvhLvhJvgLvgJ(vgLvgJ(vgPvgN(vgPvgN(vh@vh>(vh@vh>(vh<vh:(vh<vh:(vhTvhRvhTvhRvi(vhZvi(vhZvhXvhVvhXvhVvgPvgN(vg
+PvgN(vh(vgZ(vh(vgZ(vg@vg>vgDvgBvg8vg6vh4vh2vhPvhNvhLvhJvhDvhBvh@vh>vhXvhV(vhTvhR(vhTvhR(vhPvhN(vh@vh>vh@vh>vh4vh2vh4vh2v
+hDvhB(vhDvhB(vi4vi2vi4vi2vhDvhBvhDvhBvg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:(vg<vg:(vg8vg6(vg8vg6(vi8vi6(vi8vi6(vhTvhR(vhTvhR
+(vhXvhV(vhXvhV(vi,vi*(vi,vi*(vi(vhZ(vi(vhZ(vi0vi.(vi0vi.(vhPvhNvhPvhNvh,vh*vh,vh*vh<vh:(vh<vh:(vh@vh>(vh@vh>(vhHvhF(vhHv
+hF(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vg0vg.vg0vg.vgLvgJvgPvgNvgHvgFvgLvgJvg<vg:vg@vg>vgPvgNvfXvfV(vgXvgVvfX-**0vg.vgDvgBvg8vg6
+vgLvgJvg<vg:vgTvgRvg@vg>vh(vgZvgDvgB(vh,vh*(vgHvgFvh0vh.vg(vfZvg4vg2vg,vg*vg,vg*vg(( -h[da|H-*da|J--0-wvN -eM -C -ftZ`,
+  ],
+  [
+    `
+tr_CY tr_TR`,
+    "",
+    `
+,)cI fHc@h4b,,08Tb,,08c@-/D80,c,,4,b(,L-+<-+d@,b,,cT-/P,4-+b8,L1*-+<--b8-/si4,bP,Tc@-/b0,<,L-1fX1*-+L-AjssL  ,)*,*,*(,*,
+*,(*(,)-*(,)+*(,)3,)/*)+,)+*)3,)+*(,)+*)*,)/*(,(*)-,)+*)-,)3*)+,)1. nX*dbpLdbk.t:db~Pdbk:t:db~X:dbk.t:db~Pdbk:t:db~XdbrR
+m*m,m*db~H(dbrBm*m,m*m,m*m,m*nTnRnTnRnT,f@t:t<t:t<t:t<t:db~T(dbcF|2|4|2|4|2|4|2|4|2|4|2|4|2|4|2t<t:t<t:|4|2|4|2|4|2(|4|2
+(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(m,m*m,m*t<t:t<t:t<t:(t<t:(t<t:(t<t:(nTnRnTnRt<t:t<t:t<t:t<t:|4|2|4|2|4|2|4|2z4z2z4z2t<t:(
+t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(i(hZ(i(hZ(m,m*m,m*nTnRt<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(z4z2z4z2z4z2(z4z2(|4|2|4|
+2|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(nTnRnTnRt<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:
+(|4|2|4|2|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(db~L ,)+b(Z(b0b.)*b(Z(b0b.(DBDB)*b,b*b,b*b4b2b4b2b<b:
+b8b6)*b<b:b<b:XVXV)*b(Zb(Zb<b:b<b:XVXVb8b6b8b6c<c:c<c:c<c:c<c:TDb:TDb:TB6TB6T2FT2FT>:T>:HFHFb8b6b8b6b8,b:b8,b:b0R6b0R6c0
+c.c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6cTcRcTcRTDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:b4V6b4V6b<b:b<b:d,d*b(J6b(J6b(.Rb(.Rb<
+Z:b<Z:b<b*6b<b*6cHcFcHcFcHbBb*cHbBb*cLcJcLcJd,d*d,d*cXcVcXcVb(J6b(J6b<BRb<BRc,c*cHcFcHcFcHcFc,c*c,c*cHc*BcHc*Bc<c*6c<c*6
+c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc,c*c,c*c<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cF @:<(:<(:<:).<
+:)*<:<:)*<:)*<:<:<:<:)*<:)*<:<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:),<:),<:)*<:)*<:),<:),<:<:<:)*<:)*<:)*<:)*<:)*<:),<:),<:)
+*<:),<:),<:)*<:<:),<:),<:),<:),<:)*<:),<:)*<:)*<:)*<:),<:),<:<:<:)*<:)*<:),<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<
+:),4 wtT)*bn*vgNwtTbmFvh2wtT(bn*vgNwtTbmFvh2wtTbnRvfZvg(vfZwtT(bnJvg.vg0vg.vg4vg2vg4vg2vgHvgFvgDvgBwtT(bm6vhBvhDvhBvgLvg
+JvgLvgJwtT(bn*vgNvgPvgNvh(vgZvh(vgZvgLvgJvgLvgJvgXvgVvgXvgVvi(vhZvi(vhZvh<vh:vh<vh:vgHvgF(vgHvgF(vg<vg:(vg<vg:(vgDvgB(vg
+DvgB(vg@vg>(vg@vg>(vg,vg*vg,vg*vh<vh:vh<vh:vh@vh>(vh@vh>(vh8vh6(vh8vh6(vgPvgNvgTvgRvhTvhRvhTvhRvhXvhVvhXvhVvh4vh2vh4vh2v
+h8vh6vh8vh6vgDvgBvgDvgBvgHvgF(vgHvgF(vh(vgZ(vh(vgZ(vh,vh*vh,vh*vh0vh.(vh0vh.(vg4vg2(vg4vg2(vg8vg6vg8vg6vh(vgZvgTvgR(vgTv
+gR(vgXvgV(vgXvgV(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vg<vg:vg<vg:vg@vg>(vg@vg>(vhXvhVvhXvhVvi,vi*vi,vi*vi(vhZvi(vhZvgTvgR(vgTvgR
+(vh,vh*(vh,vh*(vgLvgJvgXvgVvi@vi>vi@vi>vhPvhNvhPvhNviDviB(viDviB(vi,vi*(vi,vi*(vi0vi.(vi0vi.(vi8vi6(vi8vi6(vi4vi2(vi4vi2
+(vi<vi:(vi<vi:(vhTvhRvhTvhRvh0vh.vh0vh.vh@vh>(vh@vh>(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vfT -c0dbuX
+dbuR-b+dbqLdbqF-20*dbpTdbpJ-bVdbi4dbi.-b1dbdDdbd>-Hdbb,dbaZ-wwI -eM @:-,0-< -ftZ`,
+  ],
+  [
+    `
+uk_UA`,
+    "",
+    `
+,)/ bxTz<,g,,e<,dqi,  ,)/ (db~HdamRdamTdamRdamP(damN (,). (@(:(<:0 wu8bo>bo<bo:bo4+*4 -bCbhX--dap0dap*-EdamXdamN*0-c6btR
+-j?m0-wpT -eM H.2.,0,1*-: wtX-,vo.bu(ty4wu2-i[0-m@0-e}>`,
+  ],
+  [
+    `
+vi_VN`,
+    "",
+    `
+,)dL oX-+<,L-*0P-+<,L-*0H--T-+4--dP,4,g,,b,,c4,4,X-+L-+b(,4-1<-+bP-3shH,T-+4-3dH-/c<--d0-O<-A4-1bnT  0)W,)+*(,)-*)7,)+*(
+,(*)/,)+*)+,)1*)1,);*)-,)1*)+,);*(,)1* db~Hdb~Fg0g.g0g.g0g.db~Pdb~NjHjFdb~Tdb~Rt<t:t<t:t<t:db~Hdb~Fg0g.g0g.g0g.db~Pdb~Nj
+HjFdb~Tdb~Rt<t:t<t:t<t:g0g.g0g.db~Ddb~Bdb~Ddb~Bg0g.g0g.db~Ldb~Jdb~Ldb~JjHjFjHjFjHjFjHjFjHjFjHjFjHjFjHjFt<t:t<t:t<t:t<t:d
+b~Xdb~Vdb~Xdb~Vdca(db~Zdca(db~Zg0g.g0g.t<t:t<t:g0g.(g0g.(g0g.(g0g.(t<t:t<t:t<t:(t<t:(g0g.(g0g.(t<t:(t<t:(g0g.g0g.g0g.g0g
+.jHjFjHjFjHjFjHjFt<t:t<t:t<t:t<t:g0g.g0g.jHjFjHjFt<t:(t<t:(t<t:(t<t:(t<t:t<t:t<t:(t<t:(g0g.g0g.iLiJiLiJiLiJiLiJiLiJiLiJj
+HjF(jHjF(jHjF(jHjF(jHjFjHjFjHjFjHjFjHjF(jHjF(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2|4|2|4|2|4|2g0g.g0g.g0g
+.g0g.g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(g0g.(jHjFjHjFjHjFjHj
+FjHjFjHjFjHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(jHjF(t<t:t<t:t<t:t<t:t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(
+t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(t<t:(|4|2|4|2|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(|4|2(g0g. ,D
+Bb(ZTRLJDBTRDBb(ZTRb0b.DBb(ZTRLJDBTRDBb(ZTRb0b.b<b:b<b:@>@>b8b6b8b6bXbVbXbVb<b:b<b:b,b*b,b*b8b6b8b6HFHFb<b:b<b:XVXVc<c:c
+<c:c<c:c<c:HFHFHFHFTDb:TDb:b,8b:b,8b:b8b6b8b6b8,b:b8,b:L:6L:6b0R6b0R6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6c0c.c0c.c8c6c8c6b,b
+*b,b*b4b2b4b2TDb:TDb:b(<b:b(<b:b,b*b,b*b,8b:b,8b:cPcNcPcNcHcFcHcFd0d.d0d.cXcVcXcVb<Z:b<Z:b<b*6b<b*6cXcVcXcVd,d*d,d*b4N>b
+4N>b(J6b(J6b(.Rb(.Rb<Z:b<Z:b<b*6b<b*6cLcJcLcJd,d*d,d*cXcVcXcVcHcFcHcFc,c*c,c*D26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*B@.6@.
+6@*:@*:@bHc*@bHc*@DZ@DZcHc.>cHc.>cHcFcHcFc,c*c,c*b(Zb(ZD26D26D.:D.:DbDc*DbDc*D@ZD@ZcHc*BcHc*BcHcFcHcFc,c*c,c*D26D26D.:D.
+:DbDc*DbDc*D@ZD@ZcHc*BcHc*Bc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Zc<b:Zc<4cFc<4cFcHcFcHcFc<c*6c<c*6c<bZ:c<bZ:c<6c*c<6c*c<b:Z
+c<b:Zc<4cFc<4cFL @:<:<:<:<:<:<:<:<:<:)<<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:),<:),<
+:)*<:)*<:)*<:)*<:)*<:)*<:)*<:)*<:),<:),<:)*<:),<:)*<:)*<:)*<:)*<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:)*<:)*<:)*<
+:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<:)*<:)*<:)*<:),<:),<:),<:),<:),<:)*<:)*<:),<:),<:),<:),<:),<:),<:),<:),<:),<:),<
+:)*<:),<:),<:),<:),<:),<: wu0wu.vh0vh.vh(vgZvgPvgNwu@wu>vgDvgBwuHwuFvgPvgNvgDvgBvh4vh2wu,wu*vh,vh*vgXvgVvgPvgNwu<wu:vgDv
+gBwuDwuBvgPvgNvgDvgBvh4vh2vh@vh>vh<vh:wu(wtZwtXwtVvh<vh:vh8vh6wu8wu6wu4wu2vh(vgZvh(vgZvgLvgJvgLvgJvgXvgVvgXvgVvg@vg>vg@v
+g>vhDvhBvhDvhBvgLvgJvgLvgJwuPwuNwuLwuJwuXwuVwuTwuRvgLvgJvgLvgJvg@vg>vg@vg>vh,vh*(vh(vgZ(vh8vh6(vh4vh2(vh<vh:vh<vh:vh@vh>
+(vh@vh>(vgXvgV(vgTvgR(vh8vh6(vh8vh6(vhHvhFvhDvhBvhLvhJvhHvhFvh8vh6vh8vh6vh<vh:vh<vh:vhTvhRvhTvhRvhXvhVvhXvhVvh4vh2vh0vh.
+vgPvgNvgPvgNvgHvgF(vgHvgF(vh(vgZ(vh(vgZ(vh,vh*vh,vh*vh0vh.(vh0vh.(vi(vhZvhXvhVvg0vg.vg0vg.vg8vg6vg8vg6vg4vg2vg4vg2vh0vh.
+(vh0vh.(vh,vh*(vh,vh*(vhHvhFvhHvhFvhLvhJvhLvhJvgTvgR(vgTvgR(vgTvgR(vgTvgR(vgXvgV(vgXvgV(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vhXv
+hVvhXvhVvi,vi*vi,vi*vi(vhZvi(vhZvhPvhNvhLvhJvhDvhBvh@vh>vg<vg:(vg<vg:(vg@vg>(vg@vg>(vgHvgF(vgHvgF(vgDvgB(vgDvgB(vhXvhV(v
+hTvhR(vg,vg*(vg,vg*(vg0vg.(vg0vg.(vg8vg6(vg8vg6(vg4vg2(vg4vg2(vhTvhR(vhPvhN(vh@vh>vh@vh>vh4vh2vh4vh2vgHvgFvgHvgFvg0vg.(v
+g0vg.(vg4vg2(vg4vg2(vg<vg:(vg<vg:(vg8vg6(vg8vg6(vhDvhB(vhDvhB(vi<vi:vi<vi:vhPvhNvhPvhNvg0vg.(vg0vg.(vg4vg2(vg4vg2(vg<vg:
+(vg<vg:(vg8vg6(vg8vg6(vi@vi>(vi@vi>(vi(vhZ(vi(vhZ(vi,vi*(vi,vi*(vi4vi2(vi4vi2(vi0vi.(vi0vi.(vi8vi6(vi8vi6(vhTvhRvhTvhRvh
+@vh>(vh@vh>(vhDvhB(vhDvhB(vhLvhJ(vhLvhJ(vhHvhF(vhHvhF(vhPvhN(vhPvhN(vgTvgR -bPdbw@,dbw>-Gdbu0dbu*->dbs@dbs:-cDdbi8,dbi6-
+bRdbb0dbb*-wwI ,<bLb*Jc8cB-*4-.0-40--0-e) -C wtX-5wuR-ftY`,
+  ],
+];
