@@ -132,7 +132,8 @@ export function encodeObject(object: CatalogObject): Uint8Array {
 
 /** `text`: the object as JSON, where quotes within strings are escaped. */
 function usesCollations(object: CatalogObject, text: string): boolean {
-  if (object.kind !== "collation") return /"order":"(icu|libc) |"collation":"([a-z]+_[A-Z]{2}|C\.utf8)/.test(text);
+  if (object.kind !== "collation")
+    return /"order":"(icu|libc) |"isHashed":true|"collation":"([a-z]+_[A-Z]{2}|C\.utf8)/.test(text);
   return object.ctype !== undefined || object.isNondeterministic === true;
 }
 

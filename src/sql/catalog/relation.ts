@@ -303,6 +303,8 @@ export interface IndexPart {
   readonly collation?: CollationId | undefined;
   /** The name of the order of its keys (collation/frozen-tables). Absent: by code points, whatever its collation. */
   readonly order?: string | undefined;
+  /** In a hash index: the key of a long value is a digest. So the keys have no order. */
+  readonly isHashed?: true | undefined;
   /** undefined: the default class of the type for the index's access method. */
   readonly operatorClass?: string | undefined;
   /** `gist_trgm_ops (siglen = 32)`. Only recorded in the catalog. */

@@ -35,11 +35,12 @@ const layouts = new WeakMap<StoredIndex, KeyLayout>();
 function layoutOf(index: StoredIndex, types: SqlTypes): KeyLayout {
   const cached = layouts.get(index);
   if (cached?.types === types) return cached;
-  const columns = index.key.map(({ type, isDescending, nullsFirst, order }) => ({
+  const columns = index.key.map(({ type, isDescending, nullsFirst, order, isHashed }) => ({
     type: requireType(types, type),
     isDescending,
     areNullsFirst: nullsFirst,
     order: orderNamed(order),
+    isHashed,
   }));
   const layout = { types, prefix: storagePrefix(index.storage), columns };
   layouts.set(index, layout);

@@ -10,7 +10,6 @@ import { inOidOrder, referencingTables } from "../catalog/catalog-indexes.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import { possibleUsers } from "../catalog/name-mentions.ts";
 import {
-  accessMethodOf,
   type Column,
   type Constraint,
   definitionOf,
@@ -45,7 +44,7 @@ import { objectsWithin } from "./dependency-graph.ts";
 import { dropPart } from "./drop-objects.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
 import { checkRetyped } from "./index-methods.ts";
-import { withOrder } from "./key-orders.ts";
+import { indexPartFor } from "./key-orders.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
 import { attachOrDetach } from "./partitions/attach.ts";
@@ -479,7 +478,7 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
   };
   // New values rebuild all indexes. Otherwise their keys keep the order in which they are stored.
   const ordered = (index: Index, part: IndexPart): IndexPart =>
-    work.values.size === 0 ? part : withOrder(ddl, table, accessMethodOf(index), part);
+    work.values.size === 0 ? part : indexPartFor(ddl, table, index, part);
   const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map((it) => ordered(index, retyped(it))) }));
   for (const index of indexes) {
     checkRetyped(ddl, index);

@@ -13,7 +13,7 @@ import { requireType } from "../values/sql-type.ts";
 import { columnOf, isConstraintTaken, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { checkFeatures, checkOwnEquality, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
-import { withOrder } from "./key-orders.ts";
+import { indexPartFor } from "./key-orders.ts";
 import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
 import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
@@ -107,7 +107,7 @@ export async function defineIndex(
     throw ddl.error("54011", `cannot use more than ${INDEX_COLUMNS_MAX} columns in an index`);
   const parts: IndexPart[] = [];
   for (const element of elements) {
-    parts.push(withOrder(ddl, table, method, partOf(ddl, table, method, element)));
+    parts.push(indexPartFor(ddl, table, { method, exclusionOperators }, partOf(ddl, table, method, element)));
     await ddl.pace(PART_WORK);
   }
   const included = others.map(({ name }) => {

@@ -1,4 +1,4 @@
-/** Chooses the order in which an index or a partition key encodes a string. */
+/** Chooses how an index or a partition key encodes a value: in the order of a locale, or as a digest. */
 import { collationById, databaseCollation } from "../catalog/collations.ts";
 import type { AccessMethod, CollationId, IndexPart, Partitioning, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -8,6 +8,7 @@ import { isCollatable } from "../values/collation.ts";
 import { builtinNameOf, requireType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
+type IndexKind = { readonly method?: AccessMethod; readonly exclusionOperators?: readonly string[] | undefined };
 type KeyPart = Partitioning["key"][number];
 
 /** The order of the part's collation: its own, or else that of its column, its expression or the database. */
@@ -24,6 +25,14 @@ export function localeOrderOf(ddl: DdlContext, table: Table, part: KeyPart): Tex
     type.collationUse?.collation.id ??
     (builtinNameOf(type.element ?? type) === "name" ? "C" : "default");
   return (id === "default" ? databaseCollation(catalog) : collationById(catalog, id))?.order;
+}
+
+/** A hash index accepts values of any length. That of an EXCLUDE constraint has other entries. */
+export function indexPartFor(ddl: DdlContext, table: Table, index: IndexKind, part: IndexPart): IndexPart {
+  const { method = "btree" } = index;
+  const isLong = requireType(ddl.change.catalog.types, part.type).length < 0 && ddl.change.store.hasCollations;
+  const isHashed = isLong && method === "hash" && index.exclusionOperators === undefined;
+  return { ...withOrder(ddl, table, method, part), isHashed: isHashed ? true : undefined };
 }
 
 /** Keys that serve only equality stay bytewise, which is shorter, unless the collation has another equality. */

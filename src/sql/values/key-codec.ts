@@ -23,6 +23,7 @@
  */
 
 import { ByteWriter, concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { sha256 } from "../../base/sha256.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TextOrder } from "./collation/locale-order.ts";
 import { comparedText } from "./collation.ts";
@@ -40,6 +41,8 @@ export interface KeyColumn {
   readonly areNullsFirst: boolean;
   /** For strings and their arrays. Absent: by code points, whatever the collation of `type`. */
   readonly order?: TextOrder | undefined;
+  /** A long value is replaced by a digest of its key. Then only sql-key/canonical holds. */
+  readonly isHashed?: true | undefined;
 }
 
 export const NULL_FIRST = 0x02;
@@ -63,6 +66,10 @@ export const NUMERIC = {
 } as const;
 const JSON_SCALARS = { null: 0x50, string: 0x51, number: 0x52, boolean: 0x53, list: 0x54, object: 0x55 } as const;
 const CUSTOM = 0x60;
+export const DIGEST = 0x68;
+const UNHASHED_BYTES_MAX = 128;
+/** Longer values may share a digest, so a lookup tests its rows again. */
+const HASHED_BYTES_MAX = 64 * 1024;
 /** In arrays and records NULL comes last. */
 const ITEM_NULL = 0x70;
 
@@ -71,13 +78,16 @@ export function writeKey(out: ByteWriter, value: SqlValue, column: KeyColumn, ty
     out.u8(column.areNullsFirst ? NULL_FIRST : NULL_LAST);
     return;
   }
-  if (!column.isDescending) {
+  if (!column.isDescending && column.isHashed !== true) {
     writeValue(out, value, column.type, types, column.order);
     return;
   }
   const inner = new ByteWriter(32);
   writeValue(inner, value, column.type, types, column.order);
-  for (const byte of inner.finish()) out.u8(0xff - byte);
+  const key = inner.finish();
+  if (column.isDescending) for (const byte of key) out.u8(0xff - byte);
+  else if (key.length <= UNHASHED_BYTES_MAX) out.raw(key);
+  else out.u8(DIGEST).raw(sha256(key.subarray(0, HASHED_BYTES_MAX)));
 }
 
 /** Reused for every key, and replaced after a long key has grown it. */
@@ -129,14 +139,14 @@ export function encodeKey(
  * Returns the end of its output, or −1 if it leaves this value to `writeKey`.
  */
 export function putStoredKey(
-  { type: { representation }, isDescending, order }: KeyColumn,
+  { type: { representation }, isDescending, order, isHashed }: KeyColumn,
   row: Uint8Array,
   from: number,
   to: number,
   out: Uint8Array,
   at: number,
 ): number {
-  if (at + to - from + 2 > out.length || order !== undefined) return -1;
+  if (at + to - from + 2 > out.length || order !== undefined || isHashed === true) return -1;
   let end = at + 1;
   if (representation === "integer" || representation === "bigint") {
     const value = to - from < 8 || representation === "integer" ? readInteger(row, from, to) : readSafe(row, from);

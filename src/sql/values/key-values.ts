@@ -3,7 +3,7 @@
  * compares equal to the one that was encoded, but may be written differently (sql-key/canonical).
  */
 import { ByteReader, BytesError, fromUtf8 } from "../../base/bytes.ts";
-import { INTEGER, type KeyColumn, NULL_FIRST, NULL_LAST, NUMERIC, TRUE } from "./key-codec.ts";
+import { DIGEST, INTEGER, type KeyColumn, NULL_FIRST, NULL_LAST, NUMERIC, TRUE } from "./key-codec.ts";
 import { Numeric } from "./numeric.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
@@ -17,6 +17,7 @@ export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[])
   const values: (SqlValue | undefined)[] = [];
   let rest = key;
   for (const { type, isDescending, order } of columns) {
+    if (rest[0] === DIGEST && !isDescending) break;
     const isNull = rest[0] === NULL_FIRST || rest[0] === NULL_LAST;
     const input = new ByteReader(isDescending ? rest.map((byte) => 0xff - byte) : rest);
     try {

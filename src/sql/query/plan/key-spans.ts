@@ -83,6 +83,7 @@ export interface IndexColumn {
   readonly key: string;
   /** As in `IndexPart`. */
   readonly order?: string | undefined;
+  readonly isHashed?: true | undefined;
 }
 
 /** The operator of a call, if the column's keys have its order, or for `=` its equality (collation/deterministic). */
@@ -304,7 +305,8 @@ export function spanOf(
   for (const column of columns) {
     const found = conditions
       .flatMap((condition) => comparisonsOf(condition, column, tableIds))
-      .filter(({ values }) => !values.some(isVolatile) || !isGuarded());
+      .filter(({ values }) => !values.some(isVolatile) || !isGuarded())
+      .flatMap((it) => (column.isHashed !== true ? it : isEquality(it) ? { ...it, isLossy: true } : []));
     const same =
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {

@@ -387,7 +387,7 @@ function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredInd
     if (expression === undefined) break;
     // When inverted, the key of `61` is a prefix of the key of `61 00`, and may sort before it.
     if (part.isDescending && expression.dataType.representation === "bytes") break;
-    found.push({ expression, key: keyOf(expression), order: part.order });
+    found.push({ expression, key: keyOf(expression), order: part.order, isHashed: part.isHashed });
   }
   return found;
 }
@@ -468,7 +468,7 @@ function directionOf(
   ) {
     return undefined;
   }
-  const fixed = columns.slice(0, span.equal.length);
+  const fixed = columns.slice(0, span.equal.length).filter(({ isHashed }) => isHashed !== true);
   let at = span.equal.length;
   let direction: Path["direction"];
   for (const sortKey of order) {
@@ -481,7 +481,7 @@ function directionOf(
     // all columns of a unique index are used, so no ties remain
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
     const column = columns[at];
-    if (column === undefined || !isColumn(column) || column.order !== own) return undefined;
+    if (column === undefined || column.isHashed === true || !isColumn(column) || column.order !== own) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isOpposite = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
     const next = isSame ? "forward" : isOpposite ? "reversed" : undefined;
