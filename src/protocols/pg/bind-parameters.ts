@@ -1,4 +1,5 @@
 /** Decodes the parameters of a Bind message. */
+
 import { LONG_VALUE_LENGTH, PIECE_LENGTH, type Steps } from "../../sql/budget/steps.ts";
 import type { StatementDescription } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -6,6 +7,7 @@ import { readSteps } from "../../sql/values/long-input.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
+import { checkConvertible, convertBinary } from "./binary-text.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { formatOf } from "./server-messages.ts";
 
@@ -16,12 +18,26 @@ const isLong = (value: Bind["parameters"][number]): boolean => value !== null &&
 /** Such a message needs `longParametersOf`. */
 export const hasLongParameter = ({ parameters }: Bind): boolean => parameters.some(isLong);
 
+/** The message with its text in UTF-8. */
+function converted(message: Bind, { parameterTypes }: StatementDescription, { types }: SqlEnvironment): Bind {
+  const { encoding, parameterFormats } = message;
+  if (encoding === undefined) return message;
+  const parameters = message.parameters.map((value, i) => {
+    const type = parameterTypes[i];
+    if (!(value instanceof Uint8Array) || type === undefined) return value;
+    const isBinary = formatOf(parameterFormats, i) === 1;
+    return isBinary ? convertBinary(value, type, types, encoding.toUtf8) : encoding.toUtf8(checkConvertible(value));
+  });
+  return { ...message, parameters, encoding: undefined };
+}
+
 /** `parametersOf` with pauses. */
 export function* longParametersOf(
-  message: Bind,
+  given: Bind,
   description: StatementDescription,
   environment: SqlEnvironment,
 ): Steps<readonly SqlValue[]> {
+  const message = converted(given, description, environment);
   const short = message.parameters.map((value) => (isLong(value) ? null : value));
   const values = [...parametersOf({ ...message, parameters: short }, description, environment)];
   for (const [i, value] of message.parameters.entries()) {
@@ -35,10 +51,12 @@ export function* longParametersOf(
 
 /** Fails with 08P01, 22023, or the error of an invalid value. */
 export function parametersOf(
-  { parameters, parameterFormats, resultFormats }: Bind,
-  { parameterTypes, columns }: StatementDescription,
+  message: Bind,
+  description: StatementDescription,
   environment: SqlEnvironment,
 ): readonly SqlValue[] {
+  const { parameters, parameterFormats, resultFormats } = converted(message, description, environment);
+  const { parameterTypes, columns } = description;
   checkFormats(parameterFormats, parameters.length, parameterCountMessage);
   checkFormats(resultFormats, columns?.length ?? resultFormats.length, resultCountMessage);
   return parameters.map((value, i): SqlValue => {

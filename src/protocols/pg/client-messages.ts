@@ -10,8 +10,10 @@ import { VALUE_BYTES_MAX } from "../../sql/budget/size-limits.ts";
 import { LONG_VALUE_LENGTH } from "../../sql/budget/steps.ts";
 import type { ResultLimits } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import type { ClientEncoding } from "../../sql/values/client-encodings.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import { SAFE_INTEGER_ROWS } from "../../wire/pg-startup.ts";
+import { checkConvertible } from "./binary-text.ts";
 import { formatOf } from "./server-messages.ts";
 
 /** Bounds one step of `appendCopyData`, because messages may be empty. */
@@ -50,6 +52,8 @@ interface BindMessage {
   /** A short ASCII value in text format is a string. */
   readonly parameters: readonly (Uint8Array | string | null)[];
   readonly resultFormats: readonly number[];
+  /** That of the text in `parameters`. Undefined: UTF-8. */
+  readonly encoding?: ClientEncoding | undefined;
 }
 
 interface ExecuteMessage {
@@ -134,6 +138,8 @@ export class MessageReader {
   #huge: Buffer | undefined;
   /** Long messages are accepted only after authentication. */
   isTrusted = false;
+  /** Undefined: UTF-8. */
+  encoding: ClientEncoding | undefined;
   /** The server sends ReadyForQuery after the last message, so a call may follow. */
   #isAfterReady = true;
   /** The offset after the last call that was found. */
@@ -209,7 +215,7 @@ export class MessageReader {
     this.#isAfterReady = typeCode === "S" || typeCode === "Q" || typeCode === "p";
     if (huge !== undefined) [this.#huge, this.#from] = [undefined, 0]; // the chunks are what follows it
     try {
-      return decode(typeCode, new Fields(all, from + 5, from + length));
+      return decode(typeCode, new Fields(all, from + 5, from + length, this.encoding));
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", typeCode, error, isLast: false };
@@ -237,8 +243,8 @@ export class MessageReader {
     let parse: ParseMessage | undefined;
     let bind: BindMessage;
     try {
-      if (bindAt > from) parse = decode("P", new Fields(bytes, from + 5, bindAt)) as ParseMessage; // it is short
-      const fields = new Fields(bytes, bindAt + 5, bindEnd);
+      if (bindAt > from) parse = decode("P", new Fields(bytes, from + 5, bindAt, this.encoding)) as ParseMessage; // it is short
+      const fields = new Fields(bytes, bindAt + 5, bindEnd, this.encoding);
       bind = decodeBind(fields);
       fields.end();
     } catch (error) {
@@ -311,8 +317,10 @@ class Fields {
   readonly #bytes: Buffer;
   readonly #end: number;
   #at: number;
+  readonly encoding: ClientEncoding | undefined;
 
-  constructor(bytes: Buffer, from: number, end: number) {
+  constructor(bytes: Buffer, from: number, end: number, encoding: ClientEncoding | undefined) {
+    this.encoding = encoding;
     this.#bytes = bytes;
     this.#at = from;
     this.#end = end;
@@ -328,7 +336,11 @@ class Fields {
     // A longer statement goes through `longText`. Decoding such a name would block the event loop.
     if (end - from > HUGE_BYTES) throw new SqlError("42622", `a name in a message is longer than ${HUGE_BYTES} bytes`);
     this.#at = end + 1;
-    return this.#shortText(from, end) ?? textOfBytes(bytes.subarray(from, end));
+    return this.#shortText(from, end) ?? textOfBytes(this.#asUtf8(bytes.subarray(from, end)));
+  }
+
+  #asUtf8(bytes: Uint8Array): Uint8Array {
+    return this.encoding?.toUtf8(checkConvertible(bytes)) ?? bytes;
   }
 
   /** The bytes of the next string, unless it is short enough for `text`. */
@@ -336,7 +348,7 @@ class Fields {
     if (this.#end - this.#at <= HUGE_BYTES) return undefined;
     const end = this.#bytes.indexOf(0, this.#at);
     if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
-    return this.raw(end + 1 - this.#at).subarray(0, -1);
+    return this.#asUtf8(this.raw(end + 1 - this.#at).subarray(0, -1));
   }
 
   /** Returns undefined unless the bytes are few, and are ASCII characters other than NUL. */
@@ -478,5 +490,6 @@ function decodeBind(fields: Fields): BindMessage {
     const length = fields.i32();
     parameters[i] = length === -1 ? null : fields.value(length, formatOf(parameterFormats, i) === 0);
   }
-  return { type: "bind", portal, statement, parameterFormats, parameters, resultFormats: fields.numbers() };
+  const { encoding } = fields;
+  return { type: "bind", portal, statement, parameterFormats, parameters, resultFormats: fields.numbers(), encoding };
 }

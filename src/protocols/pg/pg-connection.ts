@@ -39,8 +39,9 @@ import {
   rejected,
   runCoroutine,
 } from "../../sql/maybe-promise.ts";
-import { cancelledByUser, hasState, isRaised, SqlError, transactionFailed } from "../../sql/sql-error.ts";
+import { cancelledByUser, hasState, isRaised, notSupported, SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
+import { clientEncoding } from "../../sql/values/client-encodings.ts";
 import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
@@ -205,7 +206,7 @@ export class PgConnection {
         notice: (notice) => this.#stream.writer.notice(notice),
         flush: () => this.#stream.flush(),
         notification: (notification) => this.#notified(notification),
-        setting: (name, value) => this.#stream.writer.parameterStatus(name, value),
+        setting: (name, value) => this.#settingChanged(name, value),
         terminated: (error) => void this.shutDown(error),
       },
     });
@@ -219,6 +220,12 @@ export class PgConnection {
     this.#stream.acceptsProbes = true;
     this.#stream.writer.backendKey(session.processId, session.cancelKey);
     await this.#ready(session);
+  }
+
+  #settingChanged(name: string, value: string): void {
+    const { reader, writer } = this.#stream;
+    if (name === "client_encoding") reader.encoding = writer.encoding = clientEncoding(value);
+    writer.parameterStatus(name, value);
   }
 
   /** Undefined: `main`. Fails with 28000. */
@@ -469,6 +476,8 @@ export class PgConnection {
 
   async #replicate(command: ReplicationCommand, session: SqlSession): Promise<void> {
     this.#beganMs = undefined; // a stream has no latency
+    if (command.type === "start" && this.#stream.writer.encoding !== undefined)
+      throw notSupported("a replication stream in another encoding than UTF8");
     if (command.type === "start") this.#replication = "streaming";
     try {
       await runReplicationCommand(command, session, this.#stream, (error) => this.#sqlErrorOf(error));
@@ -615,7 +624,8 @@ export class PgConnection {
     formats: readonly number[],
     environment: SqlEnvironment,
   ): Promise<void> | undefined {
-    if (isLongRow(row) && row[0] !== ENCODED_ROW) return sendLongRow(this.#stream, row, columns, formats, environment);
+    if (isLongRow(row) && row[0] !== ENCODED_ROW && this.#stream.writer.encoding === undefined)
+      return sendLongRow(this.#stream, row, columns, formats, environment);
     this.#stream.writer.dataRow(row, columns, formats, environment);
     return undefined;
   }

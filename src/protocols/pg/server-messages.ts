@@ -3,13 +3,16 @@
  * Source  PostgreSQL's documentation, section 55.7 (message formats) and 55.8 (fields of errors).
  */
 
+import { fromUtf8 } from "../../base/bytes.ts";
 import { BYTE_WORK } from "../../sql/budget/budget.ts";
 import { checkRowLength } from "../../sql/budget/size-limits.ts";
 import type { SqlNotification } from "../../sql/contract/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
+import type { ClientEncoding } from "../../sql/values/client-encodings.ts";
 import type { Piece } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlNotice, type SqlRow } from "../../sql/values/sql-row.ts";
+import { checkConvertible, convertBinary } from "./binary-text.ts";
 
 const INITIAL_BYTES = 2_048;
 /** One row may exceed this, but no further row is written. */
@@ -44,6 +47,8 @@ export class MessageWriter {
   #start = 0;
   /** The offset of the last BindComplete, if at most its portal's description has followed. */
   #bound: number | undefined;
+  /** Undefined: UTF-8. COPY converts its own lines. */
+  encoding: ClientEncoding | undefined;
 
   get length(): number {
     return this.#length - this.#from;
@@ -136,8 +141,9 @@ export class MessageWriter {
     return text.length;
   }
 
-  /** Ends with a zero byte. */
-  #text(text: string): this {
+  /** Ends with a zero byte. An error or a notification must be sent, even if the client lacks one of its characters. */
+  #text(text: string, isLossy = true): this {
+    if (this.encoding !== undefined) return this.#raw(this.encoding.encode(text, isLossy)).#u8(0);
     this.#reserve(bytesMaxOf(text) + 1);
     this.#length += this.#write(text, this.#length);
     this.#buffer[this.#length++] = 0;
@@ -146,6 +152,7 @@ export class MessageWriter {
 
   /** Prefixed with its length. */
   #value(text: string): this {
+    if (this.encoding !== undefined) return this.#u32(text.length).#raw(this.encoding.encode(checkConvertible(text)));
     this.#reserve(bytesMaxOf(text) + 4);
     const bytes = this.#write(text, this.#length + 4);
     put32(this.#buffer, this.#length, bytes);
@@ -198,13 +205,13 @@ export class MessageWriter {
 
   /** `formats`: as in Bind. Before that, all are 0. */
   rowDescription(columns: readonly ResultColumn[], formats: readonly number[]): void {
-    const known = formats.length > 1 ? undefined : descriptions[formats[0] ?? 0];
+    const known = formats.length > 1 || this.encoding !== undefined ? undefined : descriptions[formats[0] ?? 0];
     const fields = known?.get(columns);
     if (fields !== undefined) return this.#begin("T").#raw(fields).#end();
     this.#begin("T").#i16(columns.length);
     for (let i = 0; i < columns.length; i++) {
       const { name, type, typmod, tableOid, columnNumber } = columns[i] as ResultColumn; // in bounds
-      this.#text(name)
+      this.#text(name, false)
         .#u32(tableOid)
         .#i16(columnNumber)
         .#u32((type.base ?? type).oid)
@@ -245,7 +252,10 @@ export class MessageWriter {
       // The binary format of a string type is its UTF-8, which needs no array of its own.
       else if (column.type.category === "S" && typeof value === "string") this.#value(value);
       else {
-        const bytes = column.type.binaryOf(value, environment);
+        const { encoding } = this;
+        let bytes = column.type.binaryOf(value, environment);
+        if (encoding)
+          bytes = convertBinary(bytes, column.type, environment.types, (it) => encoding.encode(fromUtf8(it)));
         this.#u32(bytes.length).#raw(bytes);
       }
       checkRowLength(this.#length - start);

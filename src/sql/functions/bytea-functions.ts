@@ -3,8 +3,9 @@
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { chunksOf, mapChunks, replaceEach } from "../budget/long-strings.ts";
 import { PIECE_LENGTH } from "../budget/steps.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
+import { type ClientEncoding, clientEncoding, encodingNameOf } from "../values/client-encodings.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { escapeBytes, parseEscapedBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
 import { type FunctionDefinition, fn, operator } from "./define-function.ts";
@@ -89,12 +90,10 @@ function overlay(bytes: Uint8Array, part: Uint8Array, start: number, length: num
   return concatBytes([slice(bytes, 1, start - 1), part, slice(bytes, start + length)]);
 }
 
-function checkUtf8(encoding: string): void {
-  if (!/^(utf-?8|unicode)$/i.test(encoding)) {
-    if (/^(latin|win|iso|euc|koi|sql_ascii|sjis|big5|gb)/i.test(encoding))
-      throw notSupported(`the encoding ${encoding}`);
-    throw new SqlError("22023", `invalid source encoding name "${encoding}"`);
-  }
+function encodingFor(given: string, role: "source" | "destination"): ClientEncoding | undefined {
+  const name = encodingNameOf(given);
+  if (name === undefined) throw new SqlError("22023", `invalid ${role} encoding name "${given}"`);
+  return clientEncoding(name);
 }
 
 /** Version 4: random except for six bits. */
@@ -157,13 +156,12 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
   fn("overlay(bytea, bytea, int4, int4=) bytea", (_, bytes: Uint8Array, part: Uint8Array, start: number, length) =>
     overlay(bytes, part, start, typeof length === "number" ? length : part.length),
   ),
-  fn("convert_from(bytea, name) text", (_, bytes: Uint8Array, encoding: string) => {
-    checkUtf8(encoding);
-    return textOfBytes(bytes);
-  }),
-  fn("convert_to(text, name) bytea", (_, text: string, encoding: string) => {
-    checkUtf8(encoding);
-    return utf8(text);
-  }),
+  fn("convert_from(bytea, name) text", (_, bytes: Uint8Array, encoding: string) =>
+    textOfBytes(encodingFor(encoding, "source")?.toUtf8(bytes) ?? bytes),
+  ),
+  fn(
+    "convert_to(text, name) bytea",
+    (_, text: string, encoding: string) => encodingFor(encoding, "destination")?.encode(text) ?? utf8(text),
+  ),
   fn("gen_random_uuid() uuid", ({ random }) => randomUuid(random.bytes(16)), { volatility: "volatile" }),
 ];

@@ -105,7 +105,7 @@ export const settingDefinitions: readonly Definition[] = [
     "What a name means that is both a variable and a column.",
   ),
   define("plpgsql.check_asserts", boolean, "on", "Whether ASSERT checks its condition."),
-  define("client_encoding", text, "UTF8", "UTF8, or SQL_ASCII for no conversion.", reported),
+  define("client_encoding", text, "UTF8", "UTF8, a single-byte encoding, or SQL_ASCII for no conversion.", reported),
   define("client_min_messages", choice(...messages), "notice", "Which messages the client gets."),
   define("data_directory_mode", text, "0700", "Has no effect. pg_recvlogical reads it.", fixed),
   define("DateStyle", { type: "date-style" }, "ISO, MDY", "How dates are written and read.", reported),

@@ -1,16 +1,5 @@
-/** Parses and formats the values of session settings: encodings, numbers with units, date styles and paths. */
-import { SqlError } from "../sql-error.ts";
+/** Parses and formats the values of session settings: numbers with units, date styles and paths. */
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
-
-/** As in PostgreSQL, punctuation in the name is ignored. undefined: PostgreSQL has no such encoding either. */
-export function encodingOf(value: string): string | undefined {
-  const name = value.toLowerCase().replace(/[^a-z0-9]/g, "");
-  if (name === "utf8" || name === "unicode") return "UTF8";
-  if (name === "sqlascii") return "SQL_ASCII";
-  if (!/^(abc|alt|big5|euc|gb|iso8859|johab|koi8|latin|mskanji|mule|shiftjis|sjis|tcvn|uhc|vscii|win)/.test(name))
-    return undefined;
-  throw new SqlError("0A000", `client_encoding ${value} is not supported`, { hint: "Use UTF8." });
-}
 
 const units: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   ms: { us: 0.001, ms: 1, s: 1_000, min: 60_000, h: 3_600_000, d: 86_400_000 },

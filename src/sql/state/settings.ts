@@ -6,11 +6,13 @@
  * A settings object is immutable, so a savepoint can keep it and a rollback can restore it. `SET LOCAL` overrides other
  * values until the transaction ends.
  */
+
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { trimSpaces } from "../values/ascii.ts";
+import { encodingNameOf } from "../values/client-encodings.ts";
 import { booleanOf } from "../values/number-types.ts";
 import { configurationSetting } from "../values/text-search/search-objects.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
@@ -25,7 +27,7 @@ import {
   settingDefinitions,
   settingsByName,
 } from "./setting-definitions.ts";
-import { dateStyleOf, encodingOf, numberWithUnit, schemasOf, withUnit } from "./setting-values.ts";
+import { dateStyleOf, numberWithUnit, schemasOf, withUnit } from "./setting-values.ts";
 import { zoneSetting } from "./zone-setting.ts";
 
 export interface SettingRow {
@@ -294,7 +296,7 @@ export class SessionSettings {
     switch (kind.type) {
       case "text":
         if (onlyValues.get(name)?.includes(value) === false) throw notSupported(`SET ${name} = ${value}`);
-        return name === "client_encoding" ? (encodingOf(value) ?? raise(invalid())) : value;
+        return name === "client_encoding" ? (encodingNameOf(value) ?? raise(invalid())) : value;
       case "boolean": {
         const isOn = booleanOf(value);
         if (isOn === undefined) throw new SqlError("22023", `parameter "${name}" requires a Boolean value`);

@@ -4,6 +4,7 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import { PLAIN_LOCALE } from "../catalog/collations.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
+import { encodingNameOf, encodingNumbers } from "../values/client-encodings.ts";
 import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
 import { databasesOf } from "./role-rows.ts";
@@ -89,13 +90,17 @@ export const clusterPart: SystemPart = {
       ),
   },
   functions: [
-    systemFunction("pg_encoding_to_char(int4) name", (_, code) =>
-      code === UTF8 ? "UTF8" : code === 0 ? "SQL_ASCII" : "",
+    systemFunction(
+      "pg_encoding_to_char(int4) name",
+      (_, code) => encodingNumbers.entries().find(([, number]) => number === code)?.[0] ?? "",
     ),
-    systemFunction("pg_char_to_encoding(name) int4", (_, name: string) =>
-      /^(utf-?8|unicode)$/i.test(name) ? UTF8 : /^sql_?ascii$/i.test(name) ? 0 : -1,
+    systemFunction(
+      "pg_char_to_encoding(name) int4",
+      (_, name: string) => encodingNumbers.get(encodingNameOf(name) ?? "") ?? -1,
     ),
-    systemFunction("pg_encoding_max_length(int4) int4", (_, code) => (code === UTF8 ? 4 : code === 0 ? 1 : null)),
+    systemFunction("pg_encoding_max_length(int4) int4", (_, code) =>
+      code === UTF8 ? 4 : encodingNumbers.values().some((it) => it === code) ? 1 : null,
+    ),
     systemFunction("pg_tablespace_location(oid) text", () => ""),
   ],
 };

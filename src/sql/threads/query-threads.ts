@@ -120,7 +120,8 @@ class MovableQuery implements QueryRows {
     this.#plan = plan;
     this.#statement = statement;
     this.#execution = execution;
-    this.#formats = execution.owner.acceptsDataRows ? options.formats : undefined;
+    const { acceptsDataRows, settings } = execution.owner;
+    this.#formats = acceptsDataRows && settings.get("client_encoding") === "UTF8" ? options.formats : undefined;
   }
 
   next(maxRows?: number): MaybePromise<Batch | undefined> {

@@ -2,12 +2,13 @@
  * The options of COPY.
  * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
  */
+
 import type { CopyStmt, Node } from "@pgsql/types";
 import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
-import { type CopyEncoding, copyEncodingOf } from "./copy-encoding.ts";
+import { type ClientEncoding, clientEncoding, encodingNameOf } from "../values/client-encodings.ts";
 import type { CopyFormat } from "./copy-fields.ts";
 import { formatOfName, parquetCodecOf } from "./copy-files.ts";
 
@@ -16,7 +17,7 @@ export interface CopyOptions extends CopyFormat {
   readonly records: "json" | "parquet" | undefined;
   /** Neither an option nor the suffix of the path has chosen the format. */
   readonly isDefault: boolean;
-  readonly encoding: CopyEncoding | undefined;
+  readonly encoding: ClientEncoding | undefined;
   readonly codec: ParquetWriterOptions["codec"];
 }
 
@@ -57,7 +58,7 @@ export function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat,
   }
 }
 
-export function formatOf({ options = [], filename, is_from: isFrom = false }: CopyStmt): CopyOptions {
+export function formatOf({ options = [], filename, is_from: isFrom = false }: CopyStmt, ofClient: string): CopyOptions {
   const given = new Map<string, Node | undefined>();
   for (const node of options) {
     const { defname = "", arg } = as(node, "DefElem") ?? {};
@@ -100,7 +101,10 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
       throw new SqlError("42601", `cannot specify ${name.toUpperCase()} in ${records.toUpperCase()} mode`);
   }
   if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
-  const encoding = copyEncodingOf(text("encoding") ?? "UTF8");
+  const encodingName = encodingNameOf(text("encoding") ?? (records === undefined ? ofClient : "UTF8"));
+  if (encodingName === undefined)
+    throw new SqlError("22023", 'argument to option "encoding" must be a valid encoding name');
+  const encoding = clientEncoding(encodingName);
   const single = (name: string, fallback: string): string => {
     const value = text(name) ?? fallback;
     if (value.length !== 1 || value > "\x7f")

@@ -19,7 +19,6 @@ import { isLongRow, textPieces } from "../values/long-output.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { binaryCopyOut } from "./copy-binary.ts";
-import { outputConverter } from "./copy-encoding.ts";
 import { checkTarget, parquetChunks, textChunks, writeFile } from "./copy-files.ts";
 import { formatLine, linePieces } from "./copy-format.ts";
 import { type CopyOptions, checkForced } from "./copy-options.ts";
@@ -63,7 +62,7 @@ async function runQuery(session: SessionContext, node: CopyStmt, enclosing: Pars
 function copyOut(session: SessionContext, run: Rows, format: CopyOptions): CopyOutResult & { close(): Promise<void> } {
   const written = { rows: 0 };
   const lines = linesOf(session, run, format, written);
-  const encode = format.encoding === undefined ? undefined : outputConverter(format.encoding);
+  const encode = format.encoding?.encode;
   const whole = (line: string | LongLine): string => {
     let text = "";
     for (const piece of typeof line === "string" ? [line] : line(session.environment)) {
@@ -96,11 +95,7 @@ async function copyToFile(session: SessionContext, run: Rows, format: CopyOption
     const chunks =
       format.records === "parquet"
         ? parquetChunks(context, run, { url: files.url, codec: format.codec, written })
-        : textChunks(
-            context,
-            linesOf(session, run, format, written),
-            format.encoding === undefined ? undefined : outputConverter(format.encoding),
-          );
+        : textChunks(context, linesOf(session, run, format, written), format.encoding?.encode);
     await writeFile(context, files.url, chunks);
     return written.rows;
   } finally {

@@ -26,7 +26,6 @@ import { LongInput } from "../values/long-input.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { binaryCopyIn } from "./copy-binary.ts";
-import { inputConverter } from "./copy-encoding.ts";
 import { checkText } from "./copy-files.ts";
 import { CopyParser } from "./copy-format.ts";
 import { CopyLines, countLines } from "./copy-lines.ts";
@@ -46,7 +45,7 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
   const { filename: url } = node;
   if (url !== undefined && !url.startsWith(SCHEME))
     throw notSupported("COPY with a file of the server", { hint: "Use s3://BUCKET/KEY, or \\copy in psql." });
-  const format = formatOf(node);
+  const format = formatOf(node, session.settings.get("client_encoding"));
   checkFormat(format, node);
   const seen = new Set<string>();
   for (const name of namesOf(node.attlist)) {
@@ -248,16 +247,16 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
       await add(bytes.subarray(from, at));
     }
   };
-  const convert = format.encoding === undefined ? undefined : inputConverter(format.encoding);
+  const { encoding } = format;
   const writeEncoded = async (bytes: Uint8Array): Promise<void> => {
-    for (let at = 0; convert !== undefined && at < bytes.length; at += LINES_BYTES) {
-      const { converted, error } = convert(bytes.subarray(at, at + LINES_BYTES));
+    for (let at = 0; encoding !== undefined && at < bytes.length; at += LINES_BYTES) {
+      const { converted, error } = encoding.convert(bytes.subarray(at, at + LINES_BYTES));
       await write(converted);
       if (error !== undefined) throw error.with({ where: whereOf(parser.line) });
     }
   };
   return {
-    write: convert === undefined ? write : writeEncoded,
+    write: encoding === undefined ? write : writeEncoded,
     end: () => add(undefined),
     close: () => pending.charge(0),
   };
