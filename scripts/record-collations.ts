@@ -47,7 +47,7 @@ function tableOf(observed: Units, root: Units): { readonly units: Units; readonl
     .map(([unit, elements]) => [unit, elements.map(renamed)] as const)
     .filter(([unit, elements]) => !isSame(elements, root.get(unit)))
     .map(([unit, elements]) => ({ unit, elements, points: Array.from(unit, (it) => it.codePointAt(0) ?? 0) }))
-    .sort((a, b) => a.points.length - b.points.length || (a.points[0] ?? 0) - (b.points[0] ?? 0));
+    .sort((a, b) => (a.points.length - b.points.length) * 2 ** 21 + (a.points[0] ?? 0) - (b.points[0] ?? 0));
   const lists = [
     changed.map(({ points }) => points.length),
     changed.map(({ points }) => points[0] ?? 0),

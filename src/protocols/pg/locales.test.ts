@@ -15,9 +15,9 @@ const run = promisify(execFile);
 const isInstalled = postgresBinDirectory !== undefined && existsSync("/usr/share/i18n/locales/en_US");
 
 const SCRIPTS = [
-  [..."aAbBcChHlLzZ0129 -_.,@'/", "ch", "aa"],
-  [..."aAeEoOsSiIzZ -äÄåáàéÉèêöøßæœñčšžłıİ€$", "e\u0301"],
-  [..."aZ 1-еЕёиийЙяαάΩωאبก中文字あアか가나😀🙂"],
+  [...Array.from("aAbBcChHlLzZ0129 -_.,@'/"), "ch", "aa"],
+  [...Array.from("aAeEoOsSiIzZ -äÄåáàéÉèêöøßæœñčšžłıİ€$"), "e\u0301"],
+  [...Array.from("aZ 1-еЕёиийЙяαάΩωאبก中文字あアか가나😀🙂")],
 ];
 
 function words(count: number): readonly string[] {

@@ -70,6 +70,23 @@ const SHOP = `create type mood as enum ('ok', 'süß'); create table customers (
   create trigger stamp before insert on orders for each row execute function stamp()`;
 const ORDERS = "select id, mood, moods, code, md5(note) from";
 
+test("a restored database keeps its locale, and a table with keys needs the same one", async () => {
+  const { server } = await start("create database shop locale 'en_US.UTF-8'");
+  const shop = await server.connect(server.server, "shop");
+  await shop.run("create table t (v text primary key); insert into t values ('B'), ('a'), ('c')");
+  const source = sourceOf(await allRows(server));
+  await restore(server, source, { database: "shop", newName: "again" });
+  const again = await server.connect(server.server, "again");
+  expect(await again.run("select v from t where v < 'C' order by v; show lc_collate")).toEqual([
+    "a\nB\nc",
+    "en_US.UTF-8",
+  ]);
+  const other = await start("create database shop");
+  await expect(restore(other.server, source, { database: "shop", ...table("t") })).rejects.toThrow(
+    "the collation of the database has changed",
+  );
+});
+
 test("restored objects act as the roles that have their owners' names in this cluster", async () => {
   const { backup } = await start(`create role ann; create table t (id int); create view v as table t;
     create function f() returns name security definer return current_user; grant select on v to public;

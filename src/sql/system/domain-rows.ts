@@ -1,6 +1,7 @@
 /** Domains and range types in `pg_type`, `pg_constraint`, `pg_range` and `information_schema`. */
 
 import type { Catalog } from "../catalog/catalog.ts";
+import { DEFAULT_COLLATION } from "../catalog/collations.ts";
 import { type Domain, isDomain } from "../catalog/domains.ts";
 import { defaultClassOf } from "../catalog/operator-classes.ts";
 import type { DomainCheck } from "../catalog/relation.ts";
@@ -13,7 +14,6 @@ import { collationOid } from "./class-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
-import { DEFAULT_COLLATION } from "./object-ids.ts";
 import { databaseName, numberIn, schemaName } from "./row-values.ts";
 import { dataTypeColumns } from "./standard-types.ts";
 import type { CatalogRows, SystemPart, SystemRow, ViewInput } from "./system-part.ts";

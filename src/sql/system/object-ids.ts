@@ -9,7 +9,6 @@ import type { Oid } from "../catalog/relation.ts";
 import { systemRelation } from "../catalog/system-relations.ts";
 
 export const BOOTSTRAP_USER: Oid = 10;
-export { DEFAULT_COLLATION } from "../catalog/collations.ts";
 export const C_COLLATION: Oid = 950;
 export const DEFAULT_TABLESPACE: Oid = 1663;
 

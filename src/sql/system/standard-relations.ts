@@ -7,13 +7,14 @@
 
 import { BOOTSTRAP_ROLE, DATABASE_OWNER, oidOfRole } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { DEFAULT_COLLATION } from "../catalog/collations.ts";
 import type { Column, Oid } from "../catalog/relation.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { hasInsteadTrigger } from "../query/view-targets.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import { treeText, viewDefinition } from "./definition-functions.ts";
-import { classOid, DEFAULT_COLLATION } from "./object-ids.ts";
+import { classOid } from "./object-ids.ts";
 import { ObjectRows } from "./row-cache.ts";
 import { databaseName, numberIn, schemaName, textIn, yesOrNo } from "./row-values.ts";
 import { dataTypeColumns, standardTypeFunctions } from "./standard-types.ts";

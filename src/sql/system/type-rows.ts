@@ -4,12 +4,13 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import type { Owned } from "../catalog/acl.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { DEFAULT_COLLATION } from "../catalog/collations.ts";
 import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
 import { aclCell } from "./acl-text.ts";
-import { BOOTSTRAP_USER, C_COLLATION, DEFAULT_COLLATION, partOid } from "./object-ids.ts";
+import { BOOTSTRAP_USER, C_COLLATION, partOid } from "./object-ids.ts";
 import { ObjectRows } from "./row-cache.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 

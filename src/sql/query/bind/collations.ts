@@ -238,8 +238,10 @@ export function collatedCall(binding: Binding, call: ResolvedCall, inputs: reado
   if (operator !== undefined) return collatedComparison(binding, call, operator, inputs);
   if (!isCollatable(type)) return call;
   const merged = mergedCollation(binding, inputs);
-  const search = merged?.collation.order?.isDeterministic === false && SEARCHES.find(([names]) => names.test(name));
-  if (search) throw new SqlError("0A000", `nondeterministic collations are not supported for ${search[1]}`);
+  const search =
+    merged?.collation.order?.isDeterministic === false ? SEARCHES.find(([names]) => names.test(name)) : undefined;
+  if (search !== undefined)
+    throw new SqlError("0A000", `nondeterministic collations are not supported for ${search[1]}`);
   if (/^(width_bucket|bttextcmp|bpcharcmp|citext_cmp|(text|bpchar|citext)_(larger|smaller))$/.test(name)) {
     const ordered = typeUnder(binding, type, inputs);
     if (ordered === undefined) return call;

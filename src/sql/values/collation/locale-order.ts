@@ -105,7 +105,8 @@ export class TextOrder {
 
   readonly compare = (a: string, b: string): number => {
     if (a === b) return 0;
-    const order = this.#comparePrimaries(a, b) || compareBytes(this.#keyOf(a), this.#keyOf(b));
+    let order = this.#comparePrimaries(a, b);
+    if (order === 0) order = compareBytes(this.#keyOf(a), this.#keyOf(b));
     return order === 0 ? compareText(this.tailOf(a), this.tailOf(b)) : order;
   };
 

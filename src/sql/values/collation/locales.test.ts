@@ -15,7 +15,12 @@ const orderOf = (locale: Locale): TextOrder => orderNamed(orderNameOf(locale)) ?
 const keyOf = (order: TextOrder, text: string, isDescending = false): Uint8Array =>
   encodeKey([text], [{ type: textType, isDescending, areNullsFirst: false, order }], builtinTypes);
 
-const PIECES = [..."aAbchHlLzZ019 -_.,·äÄåáßæøñčıİийЙαΩ中文あアー가😀\u0301\u0001\u0378", "a".repeat(99), "ch", "aa"];
+const PIECES = [
+  ...Array.from("aAbchHlLzZ019 -_.,·äÄåáßæøñčıİийЙαΩ中文あアー가😀\u0301\u0001\u0378"),
+  "a".repeat(99),
+  "ch",
+  "aa",
+];
 
 /** Many differ in one piece only, so that the lower levels decide. */
 function pairs(random: Prng, count: number): readonly (readonly [string, string])[] {
