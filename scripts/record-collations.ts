@@ -74,13 +74,16 @@ function source(name: string, { locales }: Recorder): string {
   return `\nexport const ${name}: readonly RecordedTable[] = [\n${tables.join("")}];\n`;
 }
 
-const [icuPath = "", directory = ""] = process.argv.slice(2);
 const header = `/** Written by \`scripts/record-collations.ts\` from ICU 78 and glibc 2.36. Never change it (collation/frozen-tables). */
 
 /** The first of a list is the root, and the others have their differences from it. */
 export type RecordedTable = readonly [locales: string, options: string, weights: string];
 `;
-writeFileSync(
-  join(import.meta.dirname, "../src/sql/values/collation/recorded-tables.ts"),
-  header + source("icuTables", icuRecorder(icuPath)) + source("libcTables", libcRecorder(directory)),
-);
+
+if (import.meta.main) {
+  const [icuPath = "", directory = ""] = process.argv.slice(2);
+  writeFileSync(
+    join(import.meta.dirname, "../src/sql/values/collation/recorded-tables.ts"),
+    header + source("icuTables", icuRecorder(icuPath)) + source("libcTables", libcRecorder(directory)),
+  );
+}

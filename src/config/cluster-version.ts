@@ -16,7 +16,7 @@ export const featureVersions = {
   "safe-defaults": 3,
   /** The tablets, directory entries and calls of branches. */
   branches: 3,
-  /** The locales of databases, those of the C library, nondeterministic collations, keys in their order, and hashed keys. */
+  /** Locales of databases and of the C library, nondeterministic collations, keys in their order, and hashed keys. */
   collations: 3,
 } as const;
 

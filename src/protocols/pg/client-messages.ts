@@ -243,7 +243,8 @@ export class MessageReader {
     let parse: ParseMessage | undefined;
     let bind: BindMessage;
     try {
-      if (bindAt > from) parse = decode("P", new Fields(bytes, from + 5, bindAt, this.encoding)) as ParseMessage; // it is short
+      // It is too short to be a "long-text".
+      if (bindAt > from) parse = decode("P", new Fields(bytes, from + 5, bindAt, this.encoding)) as ParseMessage;
       const fields = new Fields(bytes, bindAt + 5, bindEnd, this.encoding);
       bind = decodeBind(fields);
       fields.end();

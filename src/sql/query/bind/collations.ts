@@ -220,7 +220,8 @@ function collatedComparison(
   const [first, second] = call.argumentTypes;
   if (first === undefined || first.category !== second?.category) return call;
   mergedCollation(binding, inputs); // fails if two are explicit
-  if (isEquality && !inputs.some(({ dataType }) => isNondeterministic(dataType))) return call; // collation/deterministic
+  // collation/deterministic
+  if (isEquality && !inputs.some(({ dataType }) => isNondeterministic(dataType))) return call;
   const type = typeUnder(binding, first, inputs);
   if (type === undefined || (isEquality && !isNondeterministic(type))) return call;
   const evaluate = byOrder((_, a, b) => type.compare(a, b))[name];

@@ -214,7 +214,7 @@ export class TextOrder {
     }
   }
 
-  /** Returns the length of the character. ICU orders those that it does not know by code points; the C library ignores them. */
+  /** Returns the length of the character. ICU orders unknown ones by code points, and the C library ignores them. */
   #addUnlisted(elements: number[], point: number): number {
     const { plain, longer } = this.#table;
     const [syllable, isIgnored] = [point - HANGUL, this.#options.strength === LEVELS];

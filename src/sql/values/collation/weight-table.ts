@@ -1,6 +1,6 @@
 /**
  * The weights of one locale, decoded from `recorded-tables.ts`. A *unit* is a character or a contraction, such as the
- * Czech `ch`. It has a list of *elements*, each with a weight on four levels: letter, accent, variant, and then the kind
+ * Czech `ch`. It has a list of *elements*, each with a weight on four levels: letter, accent, variant, and the kind
  * of character (ICU) or the punctuation (C library). A weight is a rank from 1, or 0 if the level ignores the element.
  * Source  Unicode Technical Standard 10.
  *
@@ -22,7 +22,7 @@ export class WeightTable {
   /** By UTF-16 code unit, like `roles`: the position in `weights`, or 0. */
   readonly plain: Int32Array = new Int32Array(PLANE);
   readonly roles: Uint8Array = new Uint8Array(PLANE);
-  /** The positions of longer units, and of `\0unlisted`, `\0number`, `\0gap` and `\0variable` (the last punctuation). */
+  /** The positions of longer units, and `\0unlisted`, `\0number`, `\0gap` and `\0variable` (last punctuation). */
   readonly longer: Map<string, number> = new Map();
   /** In code units. */
   readonly longest: number = 0;
