@@ -113,6 +113,12 @@ export function storedRowSource({ scan, timeZones, random, kernels }: TablePorts
   return { reads: { get }, environment };
 }
 
+/** Call before a row is formatted, for the bounds of its ranges and the fields of its records. */
+export function allowEscapesOf(values: readonly SqlValue[], { budget }: SqlEnvironment): void {
+  const bytes = values.reduce<number>((sum, value) => sum + sizeOf(value), SMALL_ROW_BYTES);
+  budget.allowEscapes(Math.min(ESCAPES_MAX, ESCAPES_PER_CHARACTER * bytes));
+}
+
 export function storedColumnOf(column: Column, types: SqlTypes): StoredColumn {
   const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
   const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
@@ -139,8 +145,7 @@ function newFormatter(columns: readonly LineColumn[], source: RowSource): Format
   const { environment } = source;
   const loader = new RowLoader(columns, environment.types);
   const format = (values: readonly SqlValue[]): string => {
-    const bytes = values.reduce<number>((sum, value) => sum + sizeOf(value), SMALL_ROW_BYTES);
-    environment.budget.allowEscapes(Math.min(ESCAPES_MAX, ESCAPES_PER_CHARACTER * bytes)); // for the bounds of ranges
+    allowEscapesOf(values, environment);
     const members = new Array<string>(columns.length);
     for (const [i, { prefix, type, position }] of columns.entries())
       members[position] = prefix + exact(toJsonText(values[i] ?? null, type, environment), type);

@@ -91,7 +91,7 @@ export class ItemPrinter {
       ...{ id: idOf(oid), name: object.name, scope: schema === 0 ? undefined : idOf(schema), needs: new Set() },
       drop: `DROP ${target}`,
       settings: { owner: this.owner(target, object), comment: commentOn(target, object) },
-      grants: kind && { kind, target: `${granted} ${name}`, owner, acl },
+      grants: kind === undefined ? undefined : { kind, target: `${granted} ${name}`, owner, acl },
       roles: [owner, ...acl.map(({ grantee }) => grantee)],
     };
   }

@@ -223,7 +223,7 @@ function searchItem(p: ItemPrinter, object: SearchObject): SchemaItem {
     return { ...p.common(object, keyword, name), kind: "dictionary", ...create };
   }
   const keyword = "TEXT SEARCH CONFIGURATION";
-  const mappings = Object.entries(object.mappings).flatMap(([token, dictionaries = []]) =>
+  const mappings = Object.entries(object.mappings).flatMap(([token, dictionaries]) =>
     dictionaries.length === 0
       ? []
       : `ALTER ${keyword} ${name} ADD MAPPING FOR ${token} WITH ${dictionaries.map(nameOf).join(", ")}`,

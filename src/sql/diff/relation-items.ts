@@ -297,7 +297,7 @@ function policyItem(holder: Holder<Table>, policy: Policy): SchemaItem {
   };
 }
 
-export function* sequenceItems(p: ItemPrinter, sequence: Sequence): Iterable<SchemaItem> {
+export function* sequenceItems(p: ItemPrinter, sequence: Sequence): Generator<SchemaItem, void, void> {
   const { start, increment, min, max, cache, isCycled, ownedBy } = sequence;
   const name = p.name(sequence);
   const common = p.common(sequence, "SEQUENCE", name);

@@ -14,13 +14,14 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Row } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Column, Table } from "../catalog/relation.ts";
-import { storedColumnOf, storedRowSource, type TablePorts } from "../catalog/table-lines.ts";
+import { allowEscapesOf, storedColumnOf, storedRowSource, type TablePorts } from "../catalog/table-lines.ts";
 import { definerOf } from "../catalog/user-types.ts";
 import type { RowCounts } from "../contract/sql-diff.ts";
 import { ExternalSort, type SortContext } from "../storage/external-sort.ts";
 import { RowLoader } from "../storage/large-values.ts";
 import { PREFIX_BYTES, tableRange } from "../storage/row-keys.ts";
 import { isLargeRow } from "../values/large-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
 
 export interface TableSide extends TablePorts {
   readonly catalog: Catalog;
@@ -160,10 +161,12 @@ function readerOf(side: TableSide, columns: readonly Column[]) {
   const source = storedRowSource(side, types);
   const stored = columns.map((column) => storedColumnOf(column, types));
   const loader = new RowLoader(stored, types);
-  const textsOf = (values: Awaited<ReturnType<RowLoader["values"]>>): Texts =>
-    stored.map(({ type }, i) =>
-      (values[i] ?? null) === null ? null : type.textOf(values[i] ?? null, source.environment),
+  const textsOf = (values: readonly SqlValue[]): Texts => {
+    allowEscapesOf(values, source.environment);
+    return values.map((value, i) =>
+      value === null ? null : (stored[i]?.type.textOf(value, source.environment) ?? null),
     );
+  };
   return {
     missing: textsOf(stored.map(({ missing }) => missing ?? null)),
     texts: async (row: Uint8Array): Promise<Texts> => textsOf(await loader.values(row, source)),
