@@ -2,6 +2,7 @@
 // @slow
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Client, start } from "../althing.ts";
@@ -168,9 +169,11 @@ test("triggers, and files that SQL writes and deletes, stay in the branch", asyn
 
 test("event-dispatch/no-webhook-in-branch: only main's files notify a webhook", async () => {
   const keys: unknown[] = [];
-  const hook = createServer(async (request, response) => {
-    keys.push(JSON.parse(Buffer.concat(await request.toArray()).toString()).Key);
-    response.end();
+  const hook = createServer((request, response) => {
+    void json(request).then((event) => {
+      keys.push((event as { Key: unknown }).Key);
+      response.end();
+    });
   });
   await new Promise<void>((resolve) => hook.listen(0, "127.0.0.1", resolve));
   scope.defer(() => void hook.close());

@@ -4,6 +4,7 @@ import { accessMutants } from "./access.ts";
 import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
+import { branchIsolationMutants } from "./branch-isolation.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { changeFeedMutants } from "./change-feed.ts";
 import { confinementMutants } from "./confinement.ts";
@@ -107,6 +108,7 @@ export const mutants: readonly Mutant[] = [
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,
+  ...branchIsolationMutants,
   ...diskMutants,
   ...inodeMutants,
   ...encryptionMutants,

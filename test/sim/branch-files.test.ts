@@ -155,10 +155,9 @@ test("file-history/covered: gc.file_history retains deleted contents for that lo
     const { client } = cluster;
     await cluster.createBucket();
     await cluster.store(INHERITED);
-    await cluster.until(
-      "a setting is changed",
-      async ({ node }) => void (await node.coordination.settings.set("gc.file_history", "2m")),
-    );
+    await cluster.until("a setting is changed", async ({ node }) => {
+      await node.coordination.settings.set("gc.file_history", "2m");
+    });
     await client.sleep(1_000);
     const before = await now(cluster);
     await cluster.removeFiles({ isHeld: true });

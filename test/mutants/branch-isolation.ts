@@ -1,0 +1,211 @@
+/** Bugs that let a branch lose its blobs, or act for its parent. */
+import type { Mutant } from "./mutant.ts";
+
+const BLOBS = "src/node/files/branch-blobs.ts";
+const UPKEEP = "src/fs/upkeep/upkeep.ts";
+const RUNS = "src/saga/journals/inherited-runs.ts";
+const OF_BLOBS = "src/node/files/branch-blobs.test.ts";
+const OF_UPKEEP = "src/fs/upkeep/upkeep.test.ts";
+const OF_CONTENTS = "src/fs/contents/contents.test.ts";
+const ON_NODES = "test/sim/branch-files.test.ts";
+const OF_ISOLATION = "src/embedded/branch-isolation.test.ts";
+
+type Case = readonly [
+  name: string,
+  invariant: string,
+  test: string,
+  file: string,
+  find: string,
+  replace: string,
+  why: string,
+];
+
+const cases: readonly Case[] = [
+  [
+    "release-despite-a-branch",
+    "branch-blob/audit-only",
+    OF_CONTENTS,
+    "src/fs/contents/releases.ts",
+    "new Set(branches?.hasBranches === true ? referenced : [])",
+    "new Set<Release>()",
+    "main deletes the contents of a file that a branch has",
+  ],
+  [
+    "release-during-a-fork",
+    "blob-hold/new-branch",
+    OF_CONTENTS,
+    "src/fs/contents/releases.ts",
+    "if (holds.some(isBranchHold))",
+    "if (false)",
+    "a branch of a past time lacks the contents that the history had retained",
+  ],
+  [
+    "branch-releases-blobs",
+    "branch-blob/never-released",
+    ON_NODES,
+    "src/fs/contents/branch-contents.ts",
+    "shared.requestAudit(); // branch-blob/never-released",
+    "shared.release(contents);",
+    "a branch that ends right after a deletion takes main's contents with it",
+  ],
+  [
+    "audit-skips-branches",
+    "branch-blob/every-keyspace",
+    ON_NODES,
+    BLOBS,
+    "          exclusive?.add(id, page);\n          yield page;",
+    "          exclusive?.add(id, page);",
+    "the audit deletes the files that only branches have",
+  ],
+  [
+    "audit-ignores-an-unreadable-branch",
+    "branch-blob/every-keyspace",
+    OF_BLOBS,
+    BLOBS,
+    "if (branches.byId(id) !== undefined) failures.push(error);",
+    "void error;",
+    "a branch without a quorum loses its files",
+  ],
+  [
+    "branches-listed-before-holds",
+    "branch-blob/listed-after-holds",
+    OF_BLOBS,
+    BLOBS,
+    "await this.#refresh(); // branch-blob/listed-after-holds",
+    "",
+    "a node sees neither the hold of a new branch nor its record",
+  ],
+  [
+    "audit-misses-a-nested-branch",
+    "branch-blob/revival",
+    OF_BLOBS,
+    BLOBS,
+    "parent !== MAIN_NAME || at <= this.#mainScannedAt",
+    "at <= this.#mainScannedAt",
+    "a branch of a branch that was not scanned yet loses its files",
+  ],
+  [
+    "stale-scan-deletes",
+    "branch-blob/revival",
+    OF_UPKEEP,
+    UPKEEP,
+    " || branches?.isScanCurrent === false",
+    "",
+    "a branch that is created during an audit loses its files",
+  ],
+  [
+    "old-garbage-ignores-a-revival",
+    "branch-blob/revival",
+    OF_UPKEEP,
+    UPKEEP,
+    "revivals === before.revivals ?",
+    "true ?",
+    "the history of a branch lacks the files that it has deleted",
+  ],
+  [
+    "no-audit-after-a-branch",
+    "blob-upkeep/audit-triggers",
+    ON_NODES,
+    UPKEEP,
+    "sessions + (this.#options.branches?.deletions ?? 0)",
+    "sessions",
+    "the space of a deleted branch returns only after a day",
+  ],
+  [
+    "ended-session-commits-in-a-branch",
+    "blob-session/joined",
+    OF_BLOBS,
+    BLOBS,
+    "await endJoinedSessions(branch, database);",
+    "",
+    "a hung node commits a file whose blobs the audit has deleted",
+  ],
+  [
+    "fence-only-in-main",
+    "blob-session/fence",
+    OF_BLOBS,
+    BLOBS,
+    "await this.#forEach((branch) => fenceSession(branch, session));",
+    "",
+    "a commit with an unknown outcome arrives after its blobs were deleted",
+  ],
+  [
+    "horizon-not-raised",
+    "file-history/horizon",
+    ON_NODES,
+    BLOBS,
+    "await this.#options.history.raise(unreferencedMs);",
+    "",
+    "a branch of a past time has files without contents",
+  ],
+  [
+    "history-ends-early",
+    "file-history/overlapping",
+    ON_NODES,
+    "src/fs/upkeep/file-history.ts",
+    "next + historyUs + 1_000 * HEARTBEAT_MS <= at",
+    "next < at",
+    "a time within gc.file_history is rejected",
+  ],
+  [
+    "branch-files-not-encoded",
+    "erasure/main-decides",
+    ON_NODES,
+    "src/fs/erasure/shard-upkeep.ts",
+    "this.#plan(buckets, stored, pace, ofBranches)",
+    "this.#plan(buckets, stored, pace)",
+    "the files that only a branch has return to three copies",
+  ],
+  [
+    "inherited-runs-continue",
+    "saga-branch/paused-runs",
+    OF_ISOLATION,
+    RUNS,
+    "resumesRuns ? journal.endWorkers() : journal.pauseRuns()",
+    "journal.endWorkers()",
+    "a branch ships the parent's orders a second time",
+  ],
+  [
+    "workers-before-the-pause",
+    "branch-opening/before-workers",
+    OF_ISOLATION,
+    "src/node/events/branch-opening.ts",
+    "let isPaused = false;",
+    "let isPaused = true;",
+    "a worker claims inherited runs before they are paused",
+  ],
+  [
+    "inherited-schedules-fire",
+    "saga-branch/paused-schedules",
+    OF_ISOLATION,
+    RUNS,
+    "{ paused: true, nextMs: undefined }",
+    "{}",
+    "every branch sends the nightly report",
+  ],
+  [
+    "resumed-without-its-lock",
+    "saga-branch/readmitted",
+    OF_ISOLATION,
+    RUNS,
+    "rows.put(inheritedLockRow(owner, name), steps);",
+    "void steps;",
+    "a resumed run and a new one both act under one lock",
+  ],
+  [
+    "webhook-in-a-branch",
+    "event-dispatch/no-webhook-in-branch",
+    OF_ISOLATION,
+    "src/node/events/node-events.ts",
+    "isBranch: branch !== undefined,",
+    "isBranch: false,",
+    "a preview calls the production webhook",
+  ],
+];
+
+export const branchIsolationMutants: readonly Mutant[] = cases.map(
+  ([name, invariant, test, file, find, replace, why]) => ({
+    ...{ name, engine: "unit", invariant, test, why },
+    edits: [{ file, find, replace }],
+  }),
+);
