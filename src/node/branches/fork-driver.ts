@@ -44,7 +44,7 @@ const STALLED_MS = 20_000;
 const FORK_MS = 15_000;
 /** After a majority, the other members are waited for this long. One that is left out needs a full copy. */
 const STRAGGLER_MS = 2_000;
-const LEADERS_MS = 3_000;
+const LEADERS_MS = 200;
 const CONCURRENT_MAX = 64;
 const LEADER_POLLS = { initialDelayMs: 1, maxDelayMs: 20 };
 const BACKOFF = { initialDelayMs: 20, maxDelayMs: 500 };
@@ -171,13 +171,13 @@ export class ForkDriver {
     return forked >= needed;
   }
 
-  /** So that the first request finds a leader. The branch is complete without one. */
+  /** A request that finds no leader backs off. But the first query needs few tablets, so the wait is short. */
   async #awaitLeaders(forks: readonly TabletDescriptor[], signal: AbortSignal): Promise<void> {
     const { clock, tabletCalls } = this.#options;
     const untilMs = clock.monotonicMs() + LEADERS_MS;
     for (const { tablet, replicas } of forks) {
       for (let polls = 1; clock.monotonicMs() < untilMs && !signal.aborted; polls++) {
-        if ((await tabletCalls.call(replicas, { type: "info", tablet }, LEADERS_MS / 6)) !== undefined) break;
+        if ((await tabletCalls.call(replicas, { type: "info", tablet }, LEADERS_MS)) !== undefined) break;
         await sleep(clock, backoffMs(LEADER_POLLS, polls), signal);
       }
     }
