@@ -8,7 +8,7 @@ import { Client } from "pg";
 import { branchRoutes } from "../src/api/branches.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { figure, table } from "./lib/sql-report.ts";
-import { allocatedBytes, apiOf, settleLeaders, startAlthing, startAlthingIn } from "./lib/sql-servers.ts";
+import { allocatedBytes, apiOf, settleLeaders, splitInto, startAlthing, startAlthingIn } from "./lib/sql-servers.ts";
 import { execute, pgbench, type System } from "./lib/sql-system.ts";
 import { median } from "./lib/stats.ts";
 
@@ -36,13 +36,15 @@ export async function benchBranches(args: readonly string[]): Promise<void> {
       seconds: { type: "string", default: "5" },
       rounds: { type: "string", default: "5" },
       clients: { type: "string", default: "16" },
+      tablets: { type: "string", default: "1" },
       nodes: { type: "string", default: "1" },
       only: { type: "string", default: PARTS.join() },
     },
   });
   const [sizes, parts] = [values.megabytes.split(",").map(Number), values.only.split(",")];
   const [idle, seconds, rounds] = [Number(values.idle), Number(values.seconds), Number(values.rounds)];
-  const options = { idle, seconds, rounds, clients: Number(values.clients), nodes: Number(values.nodes) };
+  const [clients, nodes, tablets] = [Number(values.clients), Number(values.nodes), Number(values.tablets)];
+  const options = { idle, seconds, rounds, clients, nodes, tablets };
   if (![...sizes, ...Object.values(options)].every((value) => value >= 1))
     throw new Error("Cannot use the flags: every size and count is a number of at least 1");
   if (!parts.every((part) => PARTS.includes(part)))
@@ -59,7 +61,7 @@ export async function benchBranches(args: readonly string[]): Promise<void> {
   }
 }
 
-type Options = Readonly<Record<"idle" | "seconds" | "rounds" | "clients" | "nodes", number>>;
+type Options = Readonly<Record<"idle" | "seconds" | "rounds" | "clients" | "nodes" | "tablets", number>>;
 
 /** Creates a branch, connects to it, and returns the result of its first query. */
 async function createAndQuery(system: System, branch: string, text: string): Promise<unknown> {
@@ -96,7 +98,11 @@ async function settledBytes(directory: string, nodes: number): Promise<number> {
   }
 }
 
-async function createRows(parent: string, megabytes: number, { nodes, rounds }: Options): Promise<readonly Row[]> {
+async function createRows(
+  parent: string,
+  megabytes: number,
+  { nodes, rounds, tablets }: Options,
+): Promise<readonly Row[]> {
   const [[port = 0], directory] = [await freePorts(1), mkdtempSync(join(parent, "nodes-"))];
   const system = await startAlthingIn({ nodes, port, directory });
   try {
@@ -111,6 +117,7 @@ async function createRows(parent: string, megabytes: number, { nodes, rounds }: 
         `loaded ${Math.round((to * ROW_BYTES) / 1e6)} of ${megabytes} MB in ${figure((performance.now() - beganMs) / 1_000)} s\n`,
       );
     }
+    await splitInto(system, tablets);
     const before = await settledBytes(directory, nodes);
     const times: number[] = [];
     let extraPercent = 0;
@@ -133,7 +140,7 @@ async function createRows(parent: string, megabytes: number, { nodes, rounds }: 
   }
 }
 
-/** Two servers take turns, so that a change in the machine's speed affects all three rates. */
+/** Two servers take equal turns, so that the machine's speed and the compiler's warm-up affect all rates alike. */
 async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients }: Options): Promise<readonly Row[]> {
   await using servers = new AsyncDisposableStack();
   const start = async (): Promise<System> => {
@@ -151,6 +158,7 @@ async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients 
   const targets = [
     [plain, "althing"],
     [branched, "althing"],
+    [plain, "althing"],
     [branched, "althing~busy"],
   ] as const;
   for (const target of targets) await settleLeaders(target[0], () => rateOf(target));
@@ -161,7 +169,8 @@ async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients 
       `round ${round}: ${rates.map((all) => figure(all.at(-1) ?? 0)).join(", ")} transactions a second\n`,
     );
   }
-  const [base = 0, inParent = 0, inBranch = 0] = rates.map(median);
+  const [first = [], parentRates = [], second = [], branchRates = []] = rates;
+  const [base, inParent, inBranch] = [median([...first, ...second]), median(parentRates), median(branchRates)];
   return [
     row("TPC-B without branches, transactions a second", base, "", true),
     row(`TPC-B of the parent with ${idle} idle branches, ratio`, inParent / base, "≥ 0.95", inParent / base >= 0.95),
