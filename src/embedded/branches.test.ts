@@ -106,7 +106,8 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await using other = await open(credentials.url, { client: { token: credentials.token } });
     await other.sql`insert into items (name) values ('by URL')`;
     expect([await namesIn(branch), await namesIn(main)]).toEqual([["by URL", "inherited"], ["inherited"]]);
-    const orm = drizzle(credentials.connectionString);
+    const orm = drizzle(new pg.Client(credentials.connectionString));
+    await orm.$client.connect();
     const { rows } = await orm.execute("select name from items order by name");
     await orm.$client.end();
     expect(rows).toEqual([{ name: "by URL" }, { name: "inherited" }]);
