@@ -23,7 +23,8 @@ test.each([
   [undefined, "it is not a URL"],
   ["./data", "a path needs the prefix file:"],
   ["file:", "it names no directory"],
-  ["file:data?mode=ro", "it has no parameters"],
+  ["file:data?mode=ro", "its only parameter is branch"],
+  ["file:data?branch=a&mode=ro", "it names no branch"],
   ["file://data", "an absolute path"],
   ["memory:one", "nothing may follow"],
   ["postgres://me:secret@db/app", "postgres: is not http:"],
@@ -53,7 +54,7 @@ describe.each([
   const count = async (): Promise<unknown> => (await app.sql`select count(*) as n from items`)[0]?.["n"];
 
   test("has the same members, and each of them works", async () => {
-    expect(Object.keys(app).sort()).toEqual(["close", "db", "endpoints", "files", "kv", "pgConfig", "sql"]);
+    expect(Object.keys(app).sort()).toEqual(["branches", "close", "db", "endpoints", "files", "kv", "pgConfig", "sql"]);
     await app.kv.put("a", "1");
     await app.db.transaction((tx) => tx.put("b", 2));
     await app.files.createBucket("bucket");
