@@ -46,6 +46,8 @@ interface Delivery {
   /** As in the subscription's row. */
   failure: string | undefined;
   isDrained: boolean;
+  /** Whether a webhook has accepted an event in the current step. */
+  hasSent?: boolean;
   /** The monotonic time from which the owner's permissions are checked even if there are no events. */
   recheckMs: number;
   /** Whether the last check has succeeded. */
@@ -149,6 +151,7 @@ export class EventDispatcher {
   async #step(delivery: Delivery, signal: AbortSignal): Promise<StepResult> {
     const { logs } = this.#options;
     const { log, type } = delivery.subscription;
+    delivery.hasSent = false;
     try {
       const page = await logs.read(log, { entriesMax: PAGE_ENTRIES });
       delivery.isDrained = page.entries.length === 0;
@@ -160,6 +163,8 @@ export class EventDispatcher {
       if (isEnded(error) && (await logs.status(log))?.isInvalid !== false) return "done";
       if (signal.aborted) throw error;
       this.counts[type].failures++;
+      // Otherwise occasional failures would lengthen the backoff for as long as there is a backlog.
+      if (delivery.hasSent && hasCode(error, "UNREACHABLE")) return "busy";
       await this.#setFailure(delivery, messageOf(error));
       // An administrator can write the rows of subscriptions and logs.
       if (error instanceof SyntaxError || error instanceof TypeError)
@@ -183,6 +188,7 @@ export class EventDispatcher {
         signal,
         onSent: () => {
           this.counts.webhook.delivered++;
+          delivery.hasSent = true;
         },
       });
       return;
