@@ -44,8 +44,7 @@ import { Deadline, type WaitOptions } from "./ports/deadline.ts";
 import { isolated, noopObserver, type Observer } from "./ports/observer.ts";
 import { clientUrlOf } from "./wire/address.ts";
 
-export type { BranchInfo } from "./api/branch-admin.ts";
-export type { BranchDiff, DiffProgress } from "./api/branch-diff.ts";
+export type { BranchDiff, BranchInfo, DiffProgress } from "./api/branch-admin.ts";
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";

@@ -33,8 +33,7 @@ import type { RemoteTransactions } from "./database/remote/remote-transactions.t
 import { NodeRandom } from "./host/node-random.ts";
 import { type WaitOptions, withDeadline } from "./ports/deadline.ts";
 
-export type { BranchInfo } from "./api/branch-admin.ts";
-export type { BranchDiff, DiffProgress } from "./api/branch-diff.ts";
+export type { BranchDiff, BranchInfo, DiffProgress } from "./api/branch-admin.ts";
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { Branch, BranchCredentials, Branches, BranchOptions, Client } from "./client/client-api.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";

@@ -1,6 +1,7 @@
 /** The administration of branches, as the routes, an embedded node and the clients share it. Types only. */
 import type { BranchSecrets } from "../access/branch-name.ts";
-import type { DiffRequest, DiffState } from "./branch-diff.ts";
+import type { BucketDiff } from "../fs/objects/bucket-diff.ts";
+import type { DatabaseDiff } from "../sql/contract/sql-diff.ts";
 
 /** Times are in milliseconds since 1970. */
 export interface BranchInfo {
@@ -34,6 +35,33 @@ export interface NewBranch {
   readonly resumeRuns?: boolean;
   /** Lets schedules start runs. Default false: they are paused. */
   readonly resumeSchedules?: boolean;
+}
+
+/** What turns one branch into another. It lists only what differs. */
+export interface BranchDiff {
+  readonly databases: readonly DatabaseDiff[];
+  readonly buckets: readonly BucketDiff[];
+}
+
+export interface DiffProgress {
+  /** The table or bucket that is being compared. Empty before the first. */
+  readonly current: string;
+  /** The rows of both branches that were read, and the files that were compared. */
+  readonly rows: number;
+  readonly files: number;
+}
+
+export interface DiffRequest {
+  readonly from: string;
+  readonly to: string;
+  /** Chosen at random by the client, which repeats the request until it has the result. */
+  readonly id: string;
+}
+
+export interface DiffState {
+  readonly progress: DiffProgress;
+  /** Null: it has not ended within a second. */
+  readonly result: BranchDiff | null;
 }
 
 /** What the routes do, for a node's handlers and for the application that embeds it. */

@@ -1,6 +1,5 @@
 /** The client's side of branch-diff/polled. */
-import type { BranchAdmin } from "../api/branch-admin.ts";
-import type { BranchDiff, DiffProgress } from "../api/branch-diff.ts";
+import type { BranchAdmin, BranchDiff, DiffProgress } from "../api/branch-admin.ts";
 
 export interface DiffOptions {
   /** Called about once a second. */

@@ -1,6 +1,5 @@
 /** The object that `open()` and `connect()` return, and its branches. Types only. */
-import type { BranchInfo, NewBranch } from "../api/branch-admin.ts";
-import type { BranchDiff, DiffProgress } from "../api/branch-diff.ts";
+import type { BranchDiff, BranchInfo, DiffProgress, NewBranch } from "../api/branch-admin.ts";
 import type { Database } from "../database/database-api.ts";
 import type { Sql } from "../database/sql-api.ts";
 import type { FileApi } from "../fs/files/files.ts";

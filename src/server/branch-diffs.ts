@@ -5,7 +5,7 @@
  * branch-diff/polled. A client repeats one request, which starts the comparison if this node does not have it. So it
  *     survives the loss of a node, by starting again. A comparison that nobody asks for any more is stopped.
  */
-import type { BranchDiff, DiffRequest, DiffState } from "../api/branch-diff.ts";
+import type { BranchDiff, DiffRequest, DiffState } from "../api/branch-admin.ts";
 import { AlthingError } from "../base/errors.ts";
 import { newSnapshot, renewHold } from "../database/held-snapshot.ts";
 import { transactionsAt } from "../database/past-reads.ts";

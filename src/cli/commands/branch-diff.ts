@@ -1,5 +1,6 @@
 /** `althing branch diff`. Its output is a script for psql, in which the numbers are comments. */
-import { type BranchDiff, branchDiffRoutes, type DiffProgress } from "../../api/branch-diff.ts";
+import type { BranchDiff, DiffProgress } from "../../api/branch-admin.ts";
+import { branchDiffRoutes } from "../../api/branch-diff.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { awaitDiff } from "../../client/branch-diff.ts";
 import type { DatabaseDiff } from "../../sql/contract/sql-diff.ts";

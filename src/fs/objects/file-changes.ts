@@ -12,20 +12,11 @@ import type { NameTree } from "../namespace/name-tree.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
 import { listTree, type TreeListEntry } from "../namespace/tree-list.ts";
 import { isStagingName } from "./bucket-names.ts";
+import type { BucketDiff } from "./bucket-diff.ts";
 import { decodeBucket } from "./bucket-table.ts";
 import { allBuckets } from "./object-keys.ts";
 import { decodeObjectValue } from "./object-row.ts";
 import { byteCountOf } from "./stored-content.ts";
-
-/** The files of a bucket that differ. */
-export interface BucketDiff {
-  readonly bucket: string;
-  /** Whether only the second branch has the bucket, only the first, or both. */
-  readonly change: "created" | "dropped" | "changed";
-  readonly added: number;
-  readonly changed: number;
-  readonly removed: number;
-}
 
 export interface FileSide {
   /** All its transactions read one snapshot. */
