@@ -70,7 +70,7 @@ export function globalSeed(seed: Seed, options: SeedOptions = {}): (project: obj
   };
 }
 
-/** Without any seed, each node is empty. If a seed fails, so does each test that uses `node`. Throws REQUEST_INVALID. */
+/** Without a seed, each node is empty. If a seed fails, so does each test with `node`. Throws REQUEST_INVALID. */
 export function nodeFixtures(options: NodeFixtureOptions = {}): NodeFixtureDefinitions {
   checkKnownOptions("define the fixtures", options, ["node", "seed"]);
   const { seed } = options;

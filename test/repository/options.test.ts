@@ -306,7 +306,7 @@ const withoutOptions: Probes = {
   ...probesOf("DatabaseTransaction.", { delete: ["a", unknown], "put insert": ["a", 1, unknown] }, (probe) =>
     node.db.transaction(probe),
   ),
-  ...probesOf("EmbeddedNode.", { pgConfig: [unknown] }, node),
+  ...probesOf("EmbeddedNode.", { "pgConfig image": [unknown] }, node),
   ...probesOf("Client.", { pgConfig: [unknown] }, async (probe) => {
     await using connected = await client.connect(node.address);
     return await probe(connected);

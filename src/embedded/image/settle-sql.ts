@@ -31,7 +31,7 @@ export async function settleSql(copy: TransactionService, original: TransactionS
   });
 }
 
-/** Only the memory of the original says how much of a block is used. That is at least as much as the copy's rows use. */
+/** Only the original's memory says how much of a block is used. That is at least as much as the copy's rows use. */
 async function returnUnused(
   sequence: Sequence,
   statement: SqlStatement,

@@ -4,8 +4,8 @@
  * replay.
  * Leaves  the bytes to `image-format.ts`, and the rows of SQL to `settle-sql.ts`.
  *
- * image/one-moment. The copy is made in one synchronous step, so a transaction is in the image as a whole or not at all.
- * image/nothing-in-doubt. Transactions that were under way are decided in the copy, except those of PREPARE TRANSACTION.
+ * image/one-moment. The copy is made in one synchronous step, so an image has a transaction whole or not at all.
+ * image/nothing-in-doubt. Transactions in flight are decided in the copy, except those of PREPARE TRANSACTION.
  *     Otherwise each node from the image would wait for their gateway.
  * image/current-timestamps. The oracle's bound is lowered to the last timestamp that it has issued. Otherwise a node
  *     from a new image would commit seconds in the future, and a read of a past time would miss those commits.
@@ -18,7 +18,8 @@ import { decodeState, encodeState } from "../../coordination/store/store-state.t
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import type { MemoryDisk } from "../../host/memory-disk.ts";
 import { openMemoryPorts } from "../../host/node-ports.ts";
-import { type BranchKeyspace, MAIN_BRANCH } from "../../node/branches/branch.ts";
+import { MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
+import type { BranchKeyspace } from "../../node/branches/branch.ts";
 import { AlthingNode } from "../../node/node.ts";
 import { currentPaths } from "../../node/retained-state.ts";
 import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
