@@ -66,6 +66,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "embedded/attach-server.ts": ["src/embedded/takeover.test.ts"],
   "embedded/attached-client.ts": ["src/embedded/takeover.test.ts"],
   "embedded/attachment.ts": ["src/embedded/takeover.test.ts"],
+  "embedded/image": ["src/embedded/image/image.test.ts"],
   "embedded/local-data.ts": ["src/embedded/branches.test.ts"],
   "server/branch-admin.ts": ["test/e2e/cluster/branches.test.ts"],
   "server/branch-protocols.ts": ["src/server/branch-access.test.ts"],
