@@ -20,6 +20,8 @@ const ROW_BYTES = 1_920;
 const ROWS_PER_INSERT = 131_072;
 /** The disk space of a smaller branch is mostly the granularity of files. */
 const SPACE_TARGET_MB = 1_000;
+/** A branch that was just used still writes a checkpoint, and may move its leaders. */
+const IDLE_MS = 30_000;
 
 const row = (name: string, value: number, target: string, isMet: boolean): Row => [
   name,
@@ -151,6 +153,7 @@ async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients 
   const [plain, branched] = [await start(), await start()];
   for (const name of ["busy", ...Array.from({ length: idle }, (_, i) => `idle-${i}`)])
     await createAndQuery(branched, name, "SELECT count(*) FROM pgbench_tellers");
+  await sleep(IDLE_MS);
   const rateOf = async ([system, user]: readonly [System, string]): Promise<number> => {
     const flags = ["-U", user, "-n", "-M", "prepared", "-c", String(clients), "-T", String(seconds)];
     return Number(/^tps = ([\d.]+)/m.exec(await pgbench(system, flags))?.[1]);
