@@ -9,8 +9,6 @@ import type { Database } from "../../database/database.ts";
 import type { BranchId, TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 
-export { type BranchId, MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
-
 export const MAIN_NAME = "main";
 
 /** What may change during the life of a branch. A creation and a reset copy it from the parent. */
