@@ -118,7 +118,7 @@ test("erasure/honest-gaps: a node that dies at any write of a repair completes i
   const loss: Fault = { type: "lost-directory", atMs: BEGIN_MS + 100, node: 4, directory: "blobs", downMs: 200 };
   // The earlier steps create the store again. With some seeds, one sync stores all shards, and no death separates them.
   const stored = await killAtEach([4], { atMs: BEGIN_MS + 301, steps: [21, 25] }, (kill) =>
-    shardsBeforeDeath({ seed: 7, durationMs: BEGIN_MS + 2_500, faults: [loss, kill], node: 4 }, async (cluster) => {
+    shardsBeforeDeath({ seed: 2, durationMs: BEGIN_MS + 2_500, faults: [loss, kill], node: 4 }, async (cluster) => {
       const { client } = cluster;
       await prepare(cluster, wide);
       cluster.promised = 1;
