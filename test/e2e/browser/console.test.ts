@@ -248,7 +248,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("a branch is shown with its age and its own space, and can be deleted", async () => {
       await client.branches.create("pr-142", { ttl: "7d" });
       const page = await at("data/branches");
-      await page.getByRole("row", { name: /^pr-142 main as of .* \d s \d{4}-.* [\d.]+ K?B/ }).waitFor();
+      await page.getByRole("row", { name: /^pr-142 main as of .* [\d.]+ s \d{4}-.* [\d.]+ K?B/ }).waitFor();
       await page.getByRole("button", { name: "Delete pr-142" }).click();
       await page.getByRole("button", { name: "Confirm: Delete pr-142" }).click();
       await page.getByText("There are no branches.").waitFor();
