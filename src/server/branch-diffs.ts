@@ -3,7 +3,7 @@
  * Leaves  SQL to `sql/diff/`, and files to `fs/objects/file-changes.ts`.
  *
  * branch-diff/polled. A client repeats one request, which starts the comparison if this node does not have it. So it
- *     survives the loss of a node, by starting again. A comparison that nobody asks for any more is stopped.
+ *     survives the loss of a node, by starting again. A comparison that no client polls any more is stopped.
  */
 import type { BranchDiff, DiffRequest, DiffState } from "../api/branch-admin.ts";
 import { AlthingError } from "../base/errors.ts";

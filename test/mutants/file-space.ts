@@ -115,7 +115,7 @@ export const fileSpaceMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "blob-id/in-doubt-run",
     test: "src/fs/contents/sessions.test.ts",
-    edits: [{ file: "src/fs/contents/blob-ids.ts", find: "      await fenceSession(db, id);\n", replace: "" }],
+    edits: [{ file: "src/fs/contents/blob-ids.ts", find: "      await fence(id);\n", replace: "" }],
     why: "an audit deletes the blobs of a put whose commit is still in the network",
   },
   {

@@ -140,8 +140,8 @@ export const filesMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/contents/sessions.ts",
-        find: "if (ended === undefined) return;",
-        replace: "if (ended !== undefined) return;\n  if (required.length > 0) return;",
+        find: "if (ended !== undefined) throw sessionEnded(ended);",
+        replace: "void ended;",
       },
     ],
     why: "a stalled process commits an object with blobs that the audit has deleted: a file without contents",

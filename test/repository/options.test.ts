@@ -297,6 +297,7 @@ const probes: Probes = {
   ),
   "althing/sim simulationTests()": () => call({ test: sim.simulationTests(nothing) }, "test", ["a", nothing, unknown]),
   ...probesOf("Branches.", { "create open": ["other", unknown], list: [unknown] }, node.branches),
+  ...probesOf("Branches.", { diff: ["main", "other", unknown] }, node.branches),
   ...probesOf("Branch.", { "credentials delete reset": [unknown] }, await node.branches.create("probed")),
   ...probesOf("SimClient.", { call: [1, nothing, unknown] }, inSimulation),
 };

@@ -19,7 +19,7 @@ export const inheritedLockRow = (owner: string, name: string): string => `inheri
 const LOCKS_MAX = 100_000;
 
 /**
- * saga-branch/readmitted. Returns the state of a suspended run that is resumed. Undefined: the `Resumption` decides,
+ * Returns the state of a suspended run that is resumed (saga-branch/readmitted). Undefined: the `Resumption` decides,
  * because the run is not inherited, or is cancelled and so needs no admission. Fails with CONFLICT.
  */
 export async function readmit(

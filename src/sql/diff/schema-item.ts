@@ -6,7 +6,7 @@ import type { Acl, AclKind, DefaultAcl } from "../catalog/acl.ts";
 import type { UserType } from "../catalog/relation.ts";
 import type { SqlType } from "../values/sql-type.ts";
 
-/** An OID, which may be followed by the number of a column and by a word. Branches have equal ids for what they share. */
+/** An OID, optionally followed by a column's number and a word. Branches have equal ids for what they share. */
 export type ItemId = string;
 
 /** In the order of creation, unless their dependencies need another. */
