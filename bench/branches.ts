@@ -8,7 +8,7 @@ import { Client } from "pg";
 import { branchRoutes } from "../src/api/branches.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { figure, table } from "./lib/sql-report.ts";
-import { allocatedBytes, apiOf, settleLeaders, splitInto, startAlthing, startAlthingIn } from "./lib/sql-servers.ts";
+import { allocatedBytes, apiOf, splitInto, startAlthing, startAlthingIn } from "./lib/sql-servers.ts";
 import { execute, pgbench, type System } from "./lib/sql-system.ts";
 import { median } from "./lib/stats.ts";
 
@@ -22,6 +22,8 @@ const ROWS_PER_INSERT = 131_072;
 const SPACE_TARGET_MB = 1_000;
 /** A branch that was just used still writes a checkpoint, and may move its leaders. */
 const IDLE_MS = 30_000;
+/** Long enough for the leaders to follow the clients. */
+const WARM_UP_SECONDS = 15;
 
 const row = (name: string, value: number, target: string, isMet: boolean): Row => [
   name,
@@ -142,7 +144,7 @@ async function createRows(
   }
 }
 
-/** Two servers take equal turns, so that the machine's speed and the compiler's warm-up affect all rates alike. */
+/** Two servers get the same load at the same time, because a virtual machine's speed varies by more than the targets. */
 async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients }: Options): Promise<readonly Row[]> {
   await using servers = new AsyncDisposableStack();
   const start = async (): Promise<System> => {
@@ -154,29 +156,25 @@ async function tpcbRows(parent: string, { nodes, idle, rounds, seconds, clients 
   for (const name of ["busy", ...Array.from({ length: idle }, (_, i) => `idle-${i}`)])
     await createAndQuery(branched, name, "SELECT count(*) FROM pgbench_tellers");
   await sleep(IDLE_MS);
-  const rateOf = async ([system, user]: readonly [System, string]): Promise<number> => {
-    const flags = ["-U", user, "-n", "-M", "prepared", "-c", String(clients), "-T", String(seconds)];
+  const rateOf = async (system: System, user: string, forSeconds: number): Promise<number> => {
+    const flags = ["-U", user, "-n", "-M", "prepared", "-c", String(clients), "-T", String(forSeconds)];
     return Number(/^tps = ([\d.]+)/m.exec(await pgbench(system, flags))?.[1]);
   };
-  const targets = [
-    [plain, "althing"],
-    [branched, "althing"],
-    [plain, "althing"],
-    [branched, "althing~busy"],
-  ] as const;
-  for (const target of targets) await settleLeaders(target[0], () => rateOf(target));
-  const rates = targets.map((): number[] => []);
-  for (let round = 1; round <= rounds; round++) {
-    for (const [i, target] of targets.entries()) rates[i]?.push(await rateOf(target));
-    process.stderr.write(
-      `round ${round}: ${rates.map((all) => figure(all.at(-1) ?? 0)).join(", ")} transactions a second\n`,
-    );
+  const rows: Row[] = [];
+  for (const [name, user, target] of [
+    [`the parent with ${idle} idle branches`, "althing", 0.95],
+    ["a branch", "althing~busy", 0.9],
+  ] as const) {
+    const both = (forSeconds: number): Promise<readonly [number, number]> =>
+      Promise.all([rateOf(plain, "althing", forSeconds), rateOf(branched, user, forSeconds)]);
+    await both(WARM_UP_SECONDS);
+    const ratios: number[] = [];
+    for (let round = 1; round <= rounds; round++) {
+      const [base, rate] = await both(seconds);
+      ratios.push(rate / base);
+      process.stderr.write(`${name}, round ${round}: ${figure(rate)} a second, beside ${figure(base)}\n`);
+    }
+    rows.push(row(`TPC-B of ${name}, ratio`, median(ratios), `≥ ${target}`, median(ratios) >= target));
   }
-  const [first = [], parentRates = [], second = [], branchRates = []] = rates;
-  const [base, inParent, inBranch] = [median([...first, ...second]), median(parentRates), median(branchRates)];
-  return [
-    row("TPC-B without branches, transactions a second", base, "", true),
-    row(`TPC-B of the parent with ${idle} idle branches, ratio`, inParent / base, "≥ 0.95", inParent / base >= 0.95),
-    row("TPC-B of a branch, ratio", inBranch / base, "≥ 0.9", inBranch / base >= 0.9),
-  ];
+  return rows;
 }
