@@ -297,6 +297,7 @@ const probes: Probes = {
   ),
   "althing/sim simulationTests()": () => call({ test: sim.simulationTests(nothing) }, "test", ["a", nothing, unknown]),
   ...probesOf("Branches.", { "create open": ["other", unknown], list: [unknown] }, node.branches),
+  ...probesOf("Branches.", { diff: ["main", "other", unknown] }, node.branches),
   ...probesOf("Branch.", { "credentials delete reset": [unknown] }, await node.branches.create("probed")),
   ...probesOf("SimClient.", { call: [1, nothing, unknown] }, inSimulation),
 };
@@ -306,7 +307,7 @@ const withoutOptions: Probes = {
   ...probesOf("DatabaseTransaction.", { delete: ["a", unknown], "put insert": ["a", 1, unknown] }, (probe) =>
     node.db.transaction(probe),
   ),
-  ...probesOf("EmbeddedNode.", { pgConfig: [unknown] }, node),
+  ...probesOf("EmbeddedNode.", { "pgConfig image": [unknown] }, node),
   ...probesOf("Client.", { pgConfig: [unknown] }, async (probe) => {
     await using connected = await client.connect(node.address);
     return await probe(connected);
