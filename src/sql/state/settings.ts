@@ -64,6 +64,29 @@ interface SettingsState {
   readonly initial: ReadonlyMap<string, string>;
   readonly session: ReadonlyMap<string, string>;
   readonly local: ReadonlyMap<string, string>;
+  /** Shared by all settings objects of a session, because neither a rollback nor RESET ALL undefines a name. */
+  readonly customNames: CustomNames;
+}
+
+/** The custom settings that a session has assigned. It forgets the oldest beyond `CUSTOM_NAMES_LENGTH_MAX`. */
+class CustomNames {
+  readonly #names = new Set<string>();
+  #length = 0;
+
+  has(key: string): boolean {
+    return this.#names.has(key);
+  }
+
+  add(key: string): void {
+    if (this.#names.has(key)) return;
+    this.#names.add(key);
+    this.#length += key.length;
+    for (const oldest of this.#names) {
+      if (this.#length <= CUSTOM_NAMES_LENGTH_MAX) return;
+      this.#names.delete(oldest);
+      this.#length -= oldest.length;
+    }
+  }
 }
 
 const CUSTOM_NAME = /^[a-z_\u0080-\uffff][\w$\u0080-\uffff]*(\.[a-z_\u0080-\uffff][\w$\u0080-\uffff]*)+$/i;
@@ -73,6 +96,7 @@ const empty: ReadonlyMap<string, string> = new Map();
 const CACHE_MAX = 100;
 const SETTINGS_MAX = 1_000;
 const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
+const CUSTOM_NAMES_LENGTH_MAX = 32 * 1024;
 /** The lookup of each name in a statement walks the path. */
 const PATH_SCHEMAS_MAX = 256;
 const PATH_LENGTH_MAX = 32 * 1024;
@@ -123,6 +147,7 @@ export class SessionSettings {
       ]),
       session: empty,
       local: empty,
+      customNames: new CustomNames(),
     });
     for (const [name, value] of rules.defaults ?? []) {
       try {
@@ -149,10 +174,10 @@ export class SessionSettings {
 
   #find(name: string): string {
     const key = keyOf(name);
-    const { local, session, initial } = this.#state;
+    const { local, session, initial, customNames } = this.#state;
     const value = local.get(key) ?? session.get(key) ?? initial.get(key) ?? settingsByName.get(key)?.value;
-    if (value === undefined) throw unknownSetting(name);
-    return value;
+    if (value === undefined && !customNames.has(key)) throw unknownSetting(name);
+    return value ?? "";
   }
 
   /** As SHOW writes it: `5s` for 5000 milliseconds. */
@@ -283,7 +308,8 @@ export class SessionSettings {
   }
 
   #with(key: string, value: string, isLocal: boolean): SessionSettings {
-    const { local, session } = this.#state;
+    const { local, session, customNames } = this.#state;
+    if (!settingsByName.has(key)) customNames.add(key);
     if (isLocal) return new SessionSettings({ ...this.#state, local: new Map([...local, [key, value]]) });
     const below = new Map(local); // a plain SET after SET LOCAL takes effect immediately
     below.delete(key);
