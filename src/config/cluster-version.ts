@@ -18,6 +18,8 @@ export const featureVersions = {
   branches: 3,
   /** Locales of databases and of the C library, nondeterministic collations, keys in their order, and hashed keys. */
   collations: 3,
+  /** `xid8` and the rows of its ids, the extensions `ltree` and `fuzzystrmatch`, and statistics targets of indexes. */
+  builtins: 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

@@ -41,6 +41,7 @@ import {
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
 import { type DdlLock, DdlRestart, withDdlLocks } from "./ddl-locks.ts";
 import { rolesNamedBy } from "./named-roles.ts";
+import { checkNewerBuiltins, newerBuiltinIn } from "./newer-builtins.ts";
 import { lockNameOf, ObjectLocks, objectLockKey } from "./object-locks.ts";
 import { OidBlock, oidCounterKey } from "./oid-blocks.ts";
 import type { IntegerMap, StringMap } from "./persistent-map.ts";
@@ -221,6 +222,7 @@ export class CatalogChange {
         throw new SqlError("0A000", "cannot move objects into or out of temporary schemas");
     }
     const others = objects.filter((object) => !isTemporary(object));
+    if (!this.store.hasNewerBuiltins) for (const it of objects) checkNewerBuiltins(this.store, newerBuiltinIn(it));
     if (others.length > 0) this.#requireLock();
     const shared = this.#temporary.isEmpty ? others : others.map(asShared);
     if (shared !== others) for (const object of others) this.#unshared.push(object);

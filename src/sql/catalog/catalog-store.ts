@@ -45,6 +45,7 @@ import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
 import { DEFAULT_COLLATION, databaseLocaleIn } from "./collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
+import { newerBuiltinIn } from "./newer-builtins.ts";
 import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
 import { PG_CATALOG } from "./system-relations.ts";
 import { changedOids } from "./version-log.ts";
@@ -123,6 +124,8 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 
 /** catalog/known-formats */
 export function encodeObject(object: CatalogObject): Uint8Array {
+  if (newerBuiltinIn(object) !== undefined)
+    return encodeCatalogValue({ ...object, clusterVersion: featureVersions.builtins });
   const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
   const text = JSON.stringify(object);
   if (usesCollations(object, text))
@@ -221,6 +224,11 @@ export class CatalogStore {
   /** False while the cluster may have a node that knows neither locales of the C library nor keys in their order. */
   get hasCollations(): boolean {
     return this.#features?.isActive("collations") !== false;
+  }
+
+  /** False while the cluster may have a node that lacks what `newer-builtins.ts` lists. */
+  get hasNewerBuiltins(): boolean {
+    return this.#features?.isActive("builtins") !== false;
   }
 
   /** Returns the last loaded version. It may be stale, which `load` detects. */

@@ -57,9 +57,9 @@ const each = (list: string, name: (type: string) => string): string =>
   list.replaceAll(/\w+/g, (type) => `${name(type)}:${type}`);
 
 const lines = (): readonly Line[] => [
-  ["btree", true, `${COMMON} bit varbit money tid tsvector tsquery`],
+  ["btree", true, `${COMMON} bit varbit money tid xid8 tsvector tsquery`],
   ["btree", false, ALIASES],
-  ["hash", true, `${COMMON} tid xid`],
+  ["hash", true, `${COMMON} tid xid xid8`],
   ["hash", false, ALIASES],
   ["gin", true, "array:anyarray tsvector jsonb"],
   ["gin", false, "jsonb_path:jsonb"],
@@ -83,6 +83,8 @@ const lines = (): readonly Line[] => [
   ["hash", true, "hash_hstore:hstore", "hstore"],
   ["gin", true, "gin_hstore:hstore", "hstore"],
   ["gist", true, "gist_hstore:hstore", "hstore"],
+  ["btree", true, "ltree", "ltree"],
+  ["gist", true, "gist_ltree:ltree gist__ltree:_ltree", "ltree"],
   ["btree", true, "vector", "vector"],
   ["hnsw", false, `vector_l2:vector ${VECTORS} vector_l1:vector`, "vector"],
   ["ivfflat", true, "vector_l2:vector", "vector"],
@@ -122,7 +124,7 @@ const BINARY_COMPATIBLE: Readonly<Record<string, readonly string[]>> = {
 function inputTypesOf(type: SqlType): readonly string[] {
   if (type.base !== undefined) return inputTypesOf(type.base);
   const polymorphic = POLYMORPHIC[type.kind];
-  if (polymorphic !== undefined) return [polymorphic];
+  if (polymorphic !== undefined) return type.name === "_ltree" ? [type.name, polymorphic] : [polymorphic];
   if (type.category === "N" && type.name.startsWith("reg")) return ["oid"];
   return [type.name, ...(BINARY_COMPATIBLE[type.name] ?? [])];
 }

@@ -309,6 +309,8 @@ export interface IndexPart {
   readonly operatorClass?: string | undefined;
   /** `gist_trgm_ops (siglen = 32)`. Only recorded in the catalog. */
   readonly operatorClassParameters?: StorageParameters | undefined;
+  /** Of an expression. Only recorded in the catalog. */
+  readonly statisticsTarget?: number;
 }
 
 export type AccessMethod = "btree" | "hash" | "gin" | "gist" | "spgist" | "brin" | "hnsw" | "ivfflat";

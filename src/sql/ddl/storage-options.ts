@@ -86,7 +86,7 @@ export function withParameters(
 /** The parameters of an operator class: `gist_trgm_ops (siglen = 32)`. */
 export function classParameters({ method, name }: OperatorClass, nodes: readonly Node[]): StorageParameters {
   const known: Record<string, Rule> = {};
-  if (method === "gist" && /tsvector|trgm|hstore/.test(name)) known["siglen"] = { min: 1, max: 2_024 };
+  if (method === "gist" && /tsvector|trgm|hstore|ltree/.test(name)) known["siglen"] = { min: 1, max: 2_024 };
   else if (name.endsWith("_multi_ops")) known["values_per_range"] = { min: 8, max: 256 };
   else if (name.endsWith("_bloom_ops")) {
     known["n_distinct_per_range"] = { ...count, min: -1, isReal: true };
@@ -186,17 +186,20 @@ export function collationOf(
 export function alterColumnStorage(ddl: DdlContext, column: Column, command: AlterTableCmd): Column {
   const { subtype, def } = command;
   if (subtype === "AT_SetOptions" || subtype === "AT_ResetOptions") return alterParameters("column", column, command);
-  const word = optionText(def)?.toLowerCase() ?? "-1";
-  if (subtype === "AT_SetStatistics") {
-    if (Number(word) < -1) throw new SqlError("22023", `statistics target ${word} is too low`);
-    return { ...column, statisticsTarget: Math.min(Number(word), 10_000) };
-  }
+  if (subtype === "AT_SetStatistics") return { ...column, statisticsTarget: statisticsTargetOf(command) };
+  const word = optionText(def)?.toLowerCase() ?? "";
   if (!["plain", "main", "external", "extended"].includes(word))
     throw new SqlError("22023", `invalid storage type "${word}"`);
   const type = ddl.change.catalog.types.byOid(column.type);
   if (type === undefined || type.length < 0) return { ...column, storageMode: word };
   if (word === "plain") return column;
   throw new SqlError("0A000", `column data type ${type.sqlName} can only have storage PLAIN`);
+}
+
+export function statisticsTargetOf({ def }: AlterTableCmd): number {
+  const target = Number(optionText(def) ?? -1);
+  if (target < -1) throw new SqlError("22023", `statistics target ${target} is too low`);
+  return Math.min(target, 10_000);
 }
 
 /** The ALTER TABLE commands that concern storage or are no-ops here. Fails with 0A000 for any other. */

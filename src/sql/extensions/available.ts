@@ -1,8 +1,10 @@
-/** The extensions that CREATE EXTENSION accepts. The next free range of OIDs follows the last entry's. */
+/** The extensions that CREATE EXTENSION accepts. The next free range of OIDs is the one before the last entry's. */
 import { btreeGist } from "./btree-gist.ts";
 import { citext } from "./citext.ts";
 import { type AvailableExtension, EXTENSION_OIDS } from "./define-extension.ts";
+import { fuzzystrmatch } from "./fuzzystrmatch.ts";
 import { hstore } from "./hstore.ts";
+import { ltree } from "./ltree.ts";
 import { pgTrgm, trigramSettings } from "./pg-trgm.ts";
 import { pgcrypto } from "./pgcrypto.ts";
 import { statementView } from "./statement-view.ts";
@@ -84,6 +86,20 @@ export const availableExtensions: readonly AvailableExtension[] = [
     comment: "support for indexing common datatypes in GiST",
     firstOid: range(10),
     build: btreeGist,
+  },
+  {
+    name: "fuzzystrmatch",
+    version: "1.1",
+    comment: "determine similarities and distance between strings",
+    firstOid: range(-1),
+    build: fuzzystrmatch,
+  },
+  {
+    name: "ltree",
+    version: "1.2",
+    comment: "data type for hierarchical tree-like structures",
+    firstOid: range(-2),
+    build: ltree,
   },
 ];
 

@@ -16,7 +16,14 @@ describe("extensions", () => {
     expect(new Set(firsts).size).toBe(firsts.length);
     expect(Math.max(...firsts) + EXTENSION_OIDS).toBeLessThanOrEqual(16_384);
     const types = availableExtensions.flatMap((extension) => loadExtension(extension).typesIn("public"));
-    expect(types.map(({ name, oid }) => `${name} ${oid}`)).toEqual(["citext 15240", "hstore 15480", "vector 15600"]);
+    expect(types.map(({ name, oid }) => `${name} ${oid}`)).toEqual([
+      "citext 15240",
+      "hstore 15480",
+      "vector 15600",
+      "ltree 14760",
+      "lquery 14762",
+      "ltxtquery 14764",
+    ]);
   });
 
   it.each([
@@ -28,6 +35,13 @@ describe("extensions", () => {
     expect(type?.binaryOf(type.parse(text, -1, environment), environment)).toEqual(new Uint8Array(bytes));
     expect(type?.textOf(type.readBinary(bytes, -1, environment), environment)).toBe(text);
     expect(() => type?.readBinary(bytes.subarray(0, -1), -1, environment)).toThrow("insufficient data");
+  });
+
+  it("have the binary format of PostgreSQL: ltree", () => {
+    const [type, environment] = [portableTypes.byOid(14_760), testEnvironment()];
+    const bytes = Uint8Array.fromHex("01612e62");
+    expect(type?.binaryOf(type.readBinary(bytes, -1, environment), environment)).toEqual(bytes);
+    expect(() => type?.readBinary(bytes.subarray(1), -1, environment)).toThrow("unsupported ltree version number 97");
   });
 
   it("give the results of pgvector", async () => {
@@ -82,7 +96,7 @@ describe("extensions", () => {
     const { session } = await new MemoryServer().connect();
     await expect(session.query("create extension postgis")[Symbol.asyncIterator]().next()).rejects.toMatchObject({
       sqlState: "0A000",
-      fields: { detail: expect.stringContaining("citext, hstore") as string },
+      fields: { detail: expect.stringContaining("citext, fuzzystrmatch, hstore") as string },
     });
   });
 });
