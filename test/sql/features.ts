@@ -140,7 +140,8 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "ctid and tableoid",
       sql: "delete from orders where ctid in (select ctid from orders limit 1) returning tableoid",
     },
-    { name: "xmin and the other system columns", sql: "select xmin from people", ...later },
+    { name: "xmin, for optimistic locking", sql: "select xmin from people" },
+    { name: "cmin, cmax and xmax", sql: "select cmin from people", ...later },
     { name: "TABLESAMPLE", sql: "select * from people tablesample bernoulli (50)", ...later },
   ],
   "Data modification": [

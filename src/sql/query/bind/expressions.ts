@@ -38,6 +38,7 @@ import { findColumn, findQualified, findTable, missingColumn, missingTable } fro
 import { bindOperation, compareRows, operation } from "./operations.ts";
 import { qualifiedOperator } from "./resolution.ts";
 import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
+import { checkVersionCast } from "./row-version.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
 import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
@@ -327,6 +328,7 @@ function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location 
   const collated = as(arg, "CollateClause")?.arg;
   if (as(collated, "A_Const")?.sval !== undefined && (baseTypeOf(type).element ?? type).category !== "S")
     e = bindExpression(binding, scope, collated as Node);
+  checkVersionCast(e, type);
   // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const coerced = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));

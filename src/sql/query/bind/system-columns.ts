@@ -1,19 +1,23 @@
-/** The system columns `ctid` and `tableoid`. Both derive from the key of the row. */
+/** The system columns `ctid` and `tableoid`, which derive from the key of the row, and `xmin`. */
 import { partitionOfStorage } from "../../catalog/partitions.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { storageOfKey } from "../../storage/row-keys.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
+import { rowVersion } from "./row-version.ts";
 import type { ScopeColumn, ScopeTable } from "./scope.ts";
 
 /** Whether a part of a parse tree may name one. */
-export const mayNameSystemColumn = (tree: unknown): boolean => /"sval":"(ctid|tableoid)"/.test(JSON.stringify(tree));
+export const mayNameSystemColumn = (tree: unknown): boolean =>
+  /"sval":"(ctid|tableoid|xmin)"/.test(JSON.stringify(tree));
 
 /** Returns the column, if the name is that of a system column and the item is a table. */
 export function systemColumnsNamed(binding: Binding, table: ScopeTable, name: string): readonly ScopeColumn[] {
   const { relation, presence: key } = table;
-  if ((name !== "ctid" && name !== "tableoid") || relation === undefined || key === undefined) return [];
+  if (relation === undefined || key === undefined) return [];
+  if (name === "xmin") return [{ name, expression: rowVersion(binding, table, key) }];
+  if (name !== "ctid" && name !== "tableoid") return [];
   const { catalog } = binding;
   const resultType = binding.type(name === "ctid" ? "tid" : "oid");
   const oidOf = (bytes: Uint8Array): number =>
