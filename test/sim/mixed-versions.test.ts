@@ -264,3 +264,15 @@ testSeeds(
     expect([...new Set(outcomes.flat())].sort()).toEqual(["active", "pending", "unchanged"]);
   },
 );
+
+test("xid8 and the extensions of version 3 wait for the finalized upgrade", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const statements = ["create extension ltree", "create table outbox (tx xid8)", "select pg_current_xact_id()"];
+    for (const text of statements) await expect(query(cluster, 3, text)).rejects.toThrow("requires cluster version 3");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    for (const text of statements) await query(cluster, 3, text);
+    expect(await query(cluster, 1, "select nlevel('a.b') + count(tx) from outbox")).toBe(2n);
+  });
+});

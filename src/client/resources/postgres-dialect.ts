@@ -36,7 +36,7 @@ const MISCONFIGURED: readonly unknown[] = ["28000", "28P01", "3D000", "3F000", "
 const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500; SET LOCAL statement_timeout = 0";
 const FIRST_USER_OID = 16_384;
 /** COMMIT runs the query of a new holdable cursor, which may write. PREPARE TRANSACTION rejects such a cursor. */
-const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
+const IS_READ_ONLY = `SELECT txid_current_if_assigned() IS NULL
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;
 /**
  * resource/hidden-effects. In PostgreSQL, a notification and a write to a foreign table take no transaction id. The

@@ -35,6 +35,7 @@ export const inheritance: Readonly<Record<"inherited" | "cut", readonly Reserved
     0xffff_fff5, // the log of catalog versions
     0xffff_fff6, // only locked
     0xffff_fff7, // reserved OIDs
+    0xffff_fffc, // transaction ids; those that were open expire
     0xffff_ffff, // dropped storages
   ],
   cut: [

@@ -36,6 +36,7 @@ import type { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { NodeActivity } from "../services/node-activity.ts";
 import type { Notifications } from "../services/notifications.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
+import type { TransactionIds } from "../services/transaction-ids.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { CurrentSettings } from "../state/current-settings.ts";
 import type { CurrentValues } from "../state/current-values.ts";
@@ -73,7 +74,10 @@ export interface SharedServices extends SqlServerOptions {
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
   readonly sqlClock: SqlClock;
+  /** `pg_postmaster_start_time()` */
+  readonly startedAt: bigint;
   readonly transactionNumbers: TransactionNumbers;
+  readonly transactionIds: TransactionIds;
   readonly logLanes: LogLanes;
   readonly changeLogs: ChangeLogs;
   readonly notifications: Notifications;

@@ -29,6 +29,7 @@ import { textSearchFunctions } from "./text-search/search-functions.ts";
 import { typeFunctions } from "./type-functions.ts";
 import { unicodeEscapeFunctions } from "./unicode-escapes.ts";
 import { windowFunctions } from "./window-functions.ts";
+import { xidFunctions } from "./xid-functions.ts";
 
 const all: readonly (readonly FunctionDefinition[])[] = [
   comparisonOperators,
@@ -59,10 +60,12 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   // One family per line.
   systemFunctions,
   () => [...comparisonsOf("tid"), ...extremesOf("tid")],
+  () => comparisonsOf("oidvector"),
   textSearchFunctions,
   aclFunctions,
   moneyFunctions,
   lsnFunctions,
+  xidFunctions,
   unicodeEscapeFunctions,
   supportFunctions,
   () => operatorFunctions(all.flat()),

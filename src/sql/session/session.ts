@@ -326,6 +326,7 @@ export class Session implements SqlSession, SessionContext {
   };
 
   #committed(block: TransactionBlock): MaybePromise<"committed"> {
+    this.services.transactionIds.release(block.transaction, block.transaction.hasWritten);
     this.activity.counts.commits++;
     if (this.#queries.isInScript || this.runner.routines.isRunning) this.#hasCommitted ||= block.hasEffects;
     this.#end(block.state.settings);
@@ -344,6 +345,7 @@ export class Session implements SqlSession, SessionContext {
     if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
     this.sequenceValues.rollBack(block.state.draft);
+    this.services.transactionIds.release(block.transaction);
     this.activity.counts.rollbacks++;
     this.closePortals(block.portals); // including cursors WITH HOLD
     this.#end(this.#settings); // settings roll back too

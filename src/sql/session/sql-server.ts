@@ -32,12 +32,14 @@ import { sessionCounts } from "../execution/session-reports.ts";
 import { SqlClock } from "../execution/sql-clock.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TransactionNumbers } from "../execution/transaction-numbers.ts";
+import { wallMicros } from "../execution/wall-micros.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlRestore } from "../restore/sql-restore.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
 import { NodeActivity } from "../services/node-activity.ts";
 import { Notifications } from "../services/notifications.ts";
 import { SequenceValues } from "../services/sequence-values.ts";
+import { TransactionIds } from "../services/transaction-ids.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
@@ -103,7 +105,9 @@ export class LocalSqlServer implements SqlServer {
       activity,
       sequences: new SequenceValues(transactions, clock, options.features),
       rowNumbers: new RowNumbers(clock, options.node, random),
+      startedAt: wallMicros(clock),
       transactionNumbers: new TransactionNumbers(clock, options.node),
+      transactionIds: new TransactionIds(transactions, clock),
       sqlClock: new SqlClock(clock),
       logLanes: new LogLanes(options.node, random),
       changeLogs: new ChangeLogs(transactions, options, options.changePages),

@@ -20,7 +20,6 @@ import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { writeVersion } from "../catalog/catalog-draft.ts";
-import { announceRoles } from "../execution/cluster-activity.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
@@ -30,6 +29,7 @@ import { finishWrites } from "../dml/large-writes.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { keepSnapshot } from "../execution/after-triggers.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
+import { announceRoles } from "../execution/cluster-activity.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { currentParameters, isUserDefined } from "../execution/current-parameters.ts";
 import { mayReadFiles, withFileColumns } from "../execution/file-columns.ts";
@@ -560,7 +560,8 @@ export class StatementRunner implements StatementServices {
 
   commit(block: TransactionBlock, gid?: string): MaybePromise<void> {
     const hasOnlyRows = gid === undefined && block.hasOnlyRows && !this.session.advisoryLocks.holdsAny;
-    if (!hasOnlyRows || block.state.temporary !== this.setup.temporary.committed)
+    const hasId = this.session.services.transactionIds.idOf(block.transaction) !== undefined;
+    if (!hasOnlyRows || hasId || block.state.temporary !== this.setup.temporary.committed)
       return runCoroutine(this.#commit(block, gid));
     return block.transaction.commit()?.then(
       () => this.#rowsEnded(block, true),
@@ -577,6 +578,13 @@ export class StatementRunner implements StatementServices {
     if (transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
   }
 
+  /** xid/closed-with-writes */
+  #closeId({ transaction }: TransactionBlock): Promise<void> | undefined {
+    const { transactionIds } = this.session.services;
+    const id = transactionIds.idOf(transaction);
+    return id === undefined ? undefined : transactionIds.close(transaction, id);
+  }
+
   *#commit(block: TransactionBlock, gid: string | undefined): Coroutine<void> {
     const { services, database } = this.session;
     if (block.hasDeferredWork && !this.routines.isRunning) yield* awaited(this.points.checkDeferred(block));
@@ -590,6 +598,7 @@ export class StatementRunner implements StatementServices {
     }
     if (gid !== undefined) {
       yield* awaited(this.#writeVersion(block));
+      yield* awaited(this.#closeId(block));
       return yield* awaited(prepareTransaction(this.session, block, gid));
     }
     const actions = runCommitActions(this, block);
@@ -604,6 +613,7 @@ export class StatementRunner implements StatementServices {
     const fenced = this.session.advisoryLocks.fence(block);
     if (fenced !== undefined) yield* awaited(fenced);
     const version = block.state.draft && (yield* awaited(this.#writeVersion(block)));
+    if (block.transaction.hasWritten) yield* awaited(this.#closeId(block));
     try {
       const { roles } = block.state;
       yield* awaited(

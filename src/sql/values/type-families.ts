@@ -15,6 +15,7 @@ import { systemTypes } from "./system-types.ts";
 import { tsqueryType } from "./text-search/tsquery.ts";
 import { tsvectorType } from "./text-search/tsvector.ts";
 import { tidTypes } from "./tid-type.ts";
+import { xidTypes } from "./xid-types.ts";
 
 /** Each returns its types without their array types. */
 export const typeFamilies: readonly (() => readonly SqlType[])[] = [
@@ -26,6 +27,7 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   // One family per line.
   tidTypes,
   lsnTypes,
+  xidTypes,
   moneyTypes,
   () => [tsvectorType(), tsqueryType()],
   systemTypes,
