@@ -7,9 +7,10 @@ import { securityOf } from "../connection-security.ts";
 
 export function connectionOf(socket: Duplex): ClientConnection {
   const { isEncrypted, remoteAddress: address } = securityOf(socket);
-  const port = socket instanceof Socket ? socket.remotePort : undefined;
-  if (!isEncrypted) return { address, port };
+  const tcp = socket instanceof Socket ? socket : undefined;
+  const plain = { address, port: tcp?.remotePort, server: tcp && { address: tcp.localAddress, port: tcp.localPort } };
+  if (!isEncrypted) return plain;
   // A socket that has been closed has no cipher.
   const secure = socket as Partial<TLSSocket>;
-  return { address, port, tls: { version: secure.getProtocol?.() ?? "", cipher: secure.getCipher?.()?.name ?? "" } };
+  return { ...plain, tls: { version: secure.getProtocol?.() ?? "", cipher: secure.getCipher?.()?.name ?? "" } };
 }

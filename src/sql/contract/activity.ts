@@ -6,6 +6,8 @@ export interface ClientConnection {
   /** Undefined: the client is in the node's own process. */
   readonly address?: string | undefined;
   readonly port?: number | undefined;
+  /** The end that the client has connected to. */
+  readonly server?: { readonly address: string | undefined; readonly port: number | undefined } | undefined;
   readonly tls?: { readonly version: string; readonly cipher: string } | undefined;
 }
 

@@ -2,14 +2,14 @@
 
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
 import { givenTo } from "../catalog/acl.ts";
-import { accessMethodOf, type Sequence, type Table, type View } from "../catalog/relation.ts";
+import { accessMethodOf, type Index, type Sequence, type Table, type View } from "../catalog/relation.ts";
 import { viewAsTable } from "../query/view-targets.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
 import { checkDefault } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { attachIndex } from "./partitions/inherited-parts.ts";
-import { alterParameters, checkTablespace } from "./storage-options.ts";
+import { alterParameters, checkTablespace, statisticsTargetOf } from "./storage-options.ts";
 import { checkCheckOption } from "./views.ts";
 
 const isOfParameters = ({ subtype }: AlterTableCmd): boolean =>
@@ -39,6 +39,21 @@ function withDefault(ddl: DdlContext, view: View, { name = "", def }: AlterTable
   return { ...view, columns: view.columns.map((it) => (it === found ? column : it)) };
 }
 
+function withStatisticsTarget(index: Index, command: AlterTableCmd): Index {
+  const { name, num = 0 } = command;
+  if (name !== undefined) throw notSupported("ALTER INDEX with the name of a column; use its number");
+  const part = index.key[num - 1];
+  if (part === undefined)
+    throw new SqlError("42703", `column number ${num} of relation "${index.name}" does not exist`);
+  if (part.expression === undefined) {
+    const hint = "Alter statistics on table column instead.";
+    throw new SqlError("0A000", `cannot alter statistics on non-expression column ${num} of index "${index.name}"`, {
+      hint,
+    });
+  }
+  return { ...index, key: index.key.with(num - 1, { ...part, statisticsTarget: statisticsTargetOf(command) }) };
+}
+
 /** Returns false if the statement does not name an index. */
 export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean {
   const found = ddl.findIndex(statement.relation);
@@ -52,6 +67,7 @@ export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean 
       return true;
     }
     if (isOfParameters(command)) index = alterParameters(accessMethodOf(index), index, command);
+    else if (command.subtype === "AT_SetStatistics") index = withStatisticsTarget(index, command);
     else if (command.subtype === "AT_SetTableSpace") checkTablespace(command.name);
     else throw notSupported(`ALTER INDEX (${(command.subtype ?? "").replace(/^AT_/, "")})`);
   }

@@ -254,10 +254,14 @@ function indexItem(holder: Holder<Table>, index: Index): SchemaItem {
   // Without ONLY, the partitions get their indexes too.
   const definition =
     index.isIncomplete === true ? text : text.replace(` ON ONLY ${holder.name} `, () => ` ON ${holder.name} `);
+  const targets = index.key.flatMap(({ statisticsTarget = -1 }, i) =>
+    statisticsTarget < 0 ? [] : `ALTER INDEX ${nameOf(index.name)} ALTER ${i + 1} SET STATISTICS ${statisticsTarget}`,
+  );
+  const statements = [definition, ...targets];
   return {
     ...partIn(holder, idOf(index.oid), index.name),
     inheritedBy: index.inheritedFrom === undefined ? undefined : holder.attachment,
-    ...{ kind: "index", definition, shape: shapeOf(index), create: () => [definition] },
+    ...{ kind: "index", definition: statements.join("; "), shape: shapeOf(index), create: () => statements },
     drop: `DROP INDEX ${nameOf(index.name)}`,
     renameFrom: (old) => `ALTER INDEX ${nameOf(old)} RENAME TO ${quoteIdentifier(index.name)}`,
     settings: { comment: commentOn(`INDEX ${nameOf(index.name)}`, index) },

@@ -18,7 +18,7 @@ import type { Sequences } from "../services/sequence-values.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { serverVersion } from "../state/setting-definitions.ts";
 import { float4Type } from "../values/number-types.ts";
-import { SqlArray, type SqlValue } from "../values/sql-value.ts";
+import { type Interval, SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { typeOf } from "./althing-function.ts";
 import { signalSession } from "./cluster-activity.ts";
 import { crypt } from "./crypt-function.ts";
@@ -36,7 +36,7 @@ const textOf = (value: SqlValue | undefined): string =>
 
 type Evaluate = (execution: SessionExecution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 
-const SIDE_EFFECTS = /^(nextval|setval|set_config|pg_notify|pg_sleep|pg_(cancel|terminate)_backend)$|_advisory_/;
+const SIDE_EFFECTS = /^(nextval|setval|set_config|pg_notify|pg_sleep\w*|pg_(cancel|terminate)_backend)$|_advisory_/;
 
 function define(signature: string, resultType: string, evaluate: Evaluate, isStrict = true): SessionFunction {
   const [, name = "", list = ""] = /^(\w+)\((.*)\)$/.exec(signature) ?? [];
@@ -144,6 +144,18 @@ function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): read
   return searchPathIn(catalog, found.includes("pg_catalog") ? found : ["pg_catalog", ...found]);
 }
 
+const DAY_MS = 86_400_000;
+
+async function sleepFor({ owner, check }: SessionExecution, ms: number): Promise<string> {
+  const { clock } = owner.services;
+  const untilMs = clock.monotonicMs() + ms;
+  for (let remaining = ms; remaining > 0; remaining = untilMs - clock.monotonicMs()) {
+    await sleep(clock, Math.min(remaining, 50));
+    check?.();
+  }
+  return "";
+}
+
 const transactionNumber = ({ block, owner }: SessionExecution): bigint =>
   (block.number ??= owner.services.transactionNumbers.next());
 
@@ -201,6 +213,7 @@ const all: readonly SessionFunction[] = [
   define("pg_backend_pid()", "int4", ({ owner }) => owner.processId),
   define("version()", "text", () => `PostgreSQL ${serverVersion} (Althing)`),
   define("session_user()", "name", ({ owner }) => owner.roles.sessionUser),
+  define("getpgusername()", "name", ({ owner }) => owner.user),
   ...["current_user", "user", "current_role"].map((name) => define(`${name}()`, "name", ({ owner }) => owner.user)),
   ...["current_database", "current_catalog"].map((name) =>
     define(`${name}()`, "name", ({ owner }) => owner.database.name),
@@ -224,15 +237,14 @@ const all: readonly SessionFunction[] = [
     },
     false,
   ),
-  define("pg_sleep(float8)", "void", async ({ owner, check }, seconds) => {
-    const { clock } = owner.services;
-    const untilMs = clock.monotonicMs() + Number(seconds) * 1_000;
-    for (let remaining = untilMs - clock.monotonicMs(); remaining > 0; remaining = untilMs - clock.monotonicMs()) {
-      await sleep(clock, Math.min(remaining, 50));
-      check?.();
-    }
-    return "";
+  define("pg_sleep(float8)", "void", (execution, seconds) => sleepFor(execution, Number(seconds) * 1_000)),
+  define("pg_sleep_for(interval)", "void", (execution, interval) => {
+    const { months, days, micros } = interval as Interval; // as the signature says
+    return sleepFor(execution, (months * 30 + days) * DAY_MS + Number(micros) / 1_000);
   }),
+  define("pg_sleep_until(timestamptz)", "void", (execution, at) =>
+    sleepFor(execution, Number((at as bigint) - execution.environment.clock()) / 1_000),
+  ),
   define("pg_cancel_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "cancel")),
   define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "terminate")),
   // A session has ended when its node responds, so there is nothing more to wait for.
@@ -241,10 +253,8 @@ const all: readonly SessionFunction[] = [
     return signalSession(owner, Number(id), "terminate");
   }),
   define("txid_current()", "int8", transactionNumber),
-  ...["txid_current_if_assigned()", "pg_current_xact_id_if_assigned()"].map((signature) =>
-    define(signature, "int8", (execution) =>
-      execution.block.hasEffects || execution.block.number !== undefined ? transactionNumber(execution) : null,
-    ),
+  define("txid_current_if_assigned()", "int8", (execution) =>
+    execution.block.hasEffects || execution.block.number !== undefined ? transactionNumber(execution) : null,
   ),
   define("pg_get_serial_sequence(text,text)", "text", ({ environment, catalog }, tableName, columnName) => {
     const oid = environment.names.oidOf("regclass", textOf(tableName));

@@ -161,7 +161,9 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
       volatility,
     );
   }
-  if (from.element !== undefined && to.element !== undefined) return arrayCast(from.element, to.element, cast, context);
+  // No array converts to `oidvector` or `int2vector`, which are base types.
+  if (from.element !== undefined && to.element !== undefined && to.kind !== "base")
+    return arrayCast(from.element, to.element, cast, context);
   if (from.kind === "pseudo" && !["record", "void"].includes(builtinNameOf(from))) return undefined;
   // I/O conversion: every type converts to and from text.
   const viaText: Convert = (environment, value, typmod, isExplicit) => {

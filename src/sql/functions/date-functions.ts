@@ -221,6 +221,7 @@ const operators: readonly FunctionDefinition[] = [
   operator("interval + date timestamp", (_, by: Interval, date: number) => addToDate(date, by)),
   operator("date - interval timestamp", (_, date: number, by: Interval) => addToDate(date, negateUnchecked(by))),
   operator("date + time timestamp", (_, date: number, time: number) => dateAndTime(date, time)),
+  fn("timestamp(date, time) timestamp", (_, date: number, time: number) => dateAndTime(date, time)),
   operator("time + date timestamp", (_, time: number, date: number) => dateAndTime(date, time)),
   operator("timestamp + interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, by)),
   operator("interval + timestamp timestamp", (_, by: Interval, at: bigint) => addToTimestamp(at, by)),
@@ -285,6 +286,7 @@ const zonedTimes: readonly FunctionDefinition[] = [
   operator("interval + timetz timetz", (_, by: Interval, time: TimeWithZone) => addToZoned(time, by.micros)),
   operator("timetz - interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, -by.micros)),
   operator("date + timetz timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
+  fn("timestamptz(date, timetz) timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
   operator("timetz + date timestamptz", (_, time: TimeWithZone, date: number) => dateAndZoned(date, time)),
   fn("timezone(interval, timetz) timetz", (_, zone: Interval, time: TimeWithZone) =>
     inZone(time, zoneOfInterval(zone)),

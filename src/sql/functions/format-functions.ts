@@ -34,6 +34,15 @@ export const formatFunctions: readonly FunctionDefinition[] = [
     stable,
   ),
   fn(
+    "timeofday() text",
+    (env) => {
+      const at = env.clock();
+      const zone = sessionZone(env).at(secondsOfTimestamp(at));
+      return formatTimestamp(localOf(at, env), "Dy Mon DD HH24:MI:SS.US YYYY TZ", zone);
+    },
+    { volatility: "volatile" },
+  ),
+  fn(
     "to_char(interval, text) text",
     (_, value: Interval, pattern: string) => (pattern === "" ? null : formatInterval(value, pattern)),
     stable,

@@ -20,7 +20,7 @@ const timestampOf = (ms: number | undefined): bigint | undefined =>
 /** An xid has 32 bits, of which the lowest values are reserved. */
 const xidOf = (transaction: string): number => Math.max(3, hashOf(transaction));
 
-const inetOf = ({ environment }: SessionExecution, address: string | undefined): SqlValue | undefined =>
+export const inetOf = ({ environment }: SessionExecution, address: string | undefined): SqlValue | undefined =>
   address === undefined
     ? undefined
     : typeOfColumn("inet").parse(address.replace(/^::ffff:(?=\d+\.)|%.*/g, ""), -1, environment);
@@ -160,6 +160,10 @@ export const activityPart: SystemPart = {
     pg_locks: async ({ execution }) =>
       (await queryCluster(execution.owner, { type: "sessions", withLocks: true })).flatMap(lockRows),
     pg_stat_ssl: async (call) => (await sessionsOf(call)).filter((it) => isVisible(call.execution, it)).map(sslRow),
+    pg_stat_gssapi: async (call) =>
+      (await sessionsOf(call))
+        .filter((it) => isVisible(call.execution, it))
+        .map(({ processId }) => ({ pid: processId, gss_authenticated: false, encrypted: false })),
     pg_stat_database: databaseRows,
     pg_prepared_statements: preparedRows,
     pg_prepared_xacts: preparedTransactionRows,

@@ -29,6 +29,7 @@ import { pagesOf, tuplesOf } from "./statistics-rows.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { typeOfColumn } from "./system-table.ts";
 import { layoutOf, objectsOf, typeRow } from "./type-rows.ts";
+import { ruleAction } from "./view-origins.ts";
 
 export const optionsOf = (parameters: StorageParameters | undefined): readonly string[] | undefined => {
   const list = Object.entries(parameters ?? {}).map(([name, value]) => `${name}=${value}`);
@@ -228,7 +229,8 @@ function indexColumns(table: Table, { key, included }: Index): readonly Attribut
     for (let suffix = 1; taken.has(name); suffix++) name = `${base}${suffix}`;
     taken.add(name);
     const [type, typmod] = [column?.type ?? part.type ?? 0, column?.typmod ?? -1];
-    return { number: i + 1, name, type, typmod, collation: part.collation ?? column?.collation };
+    const { collation = column?.collation, statisticsTarget = -1 } = part;
+    return { number: i + 1, name, type, typmod, collation, statisticsTarget };
   });
 }
 
@@ -314,7 +316,7 @@ function* ruleRows(catalog: Catalog): Iterable<SystemRow> {
       ev_enabled: "O",
       is_instead: true,
       ev_qual: nodeTree({ text: "" }),
-      ev_action: nodeTree({ text: query.sql }),
+      ev_action: (execution) => ruleAction(execution, query),
     };
   }
 }

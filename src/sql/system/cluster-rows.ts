@@ -17,8 +17,8 @@ const GLOBAL_TABLESPACE = 1664;
 /** `pg_language.oid` by name. */
 export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as const;
 
-/** psql lists only languages that have a handler. */
-const PLPGSQL_HANDLER = 13_558;
+/** psql and pgAdmin list only languages that have a handler. */
+export const PLPGSQL_HANDLER = 13_558;
 
 async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
   return (await databasesOf(call)).map(({ oid, name, owner, acl, locale = PLAIN_LOCALE }) => ({

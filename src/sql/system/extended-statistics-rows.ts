@@ -42,6 +42,7 @@ export const extendedStatisticsPart: SystemPart = {
   },
   functions: [
     systemFunction("pg_get_statisticsobjdef(oid) text", (call, oid: Oid) => statisticsDefinition(call, oid, true)),
+    systemFunction("pg_get_statisticsobjdef_expressions(oid) text[]", () => null), // they have only columns
     systemFunction("pg_get_statisticsobjdef_columns(oid) text", (call, oid: Oid) =>
       statisticsDefinition(call, oid, false),
     ),

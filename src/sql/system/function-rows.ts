@@ -13,7 +13,7 @@ import { quoteIdentifier } from "../functions/quote.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import { allBuiltinTypes, builtinTypes } from "../values/type-registry.ts";
-import { LANGUAGES } from "./cluster-rows.ts";
+import { LANGUAGES, PLPGSQL_HANDLER } from "./cluster-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { parseNodeTree } from "./node-tree.ts";
 import { BOOTSTRAP_USER } from "./object-ids.ts";
@@ -117,7 +117,7 @@ function* sessionRows(functions: Iterable<SessionFunction>): Iterable<SystemRow>
   }
 }
 
-const [BYTEA, CSTRING] = [17, 2275];
+const [BYTEA, CSTRING, LANGUAGE_HANDLER] = [17, 2275, 2280];
 
 /** The input and output functions of types cannot be called, but drivers join `pg_type` with them. */
 function* supportRows(typeRows: readonly SystemRow[]): Iterable<SystemRow> {
@@ -274,6 +274,7 @@ export const functionPart = (sessionFunctions: () => Iterable<SessionFunction>):
         ...sessionRows(sessionFunctions()),
         ...supportRows(rows.of("pg_type")),
         ...conversionRows(rows.of("pg_cast")),
+        { ...plainRow(PLPGSQL_HANDLER, "plpgsql_call_handler", [], LANGUAGE_HANDLER), prolang: LANGUAGES.c },
       ]),
     pg_aggregate: (rows) =>
       rows

@@ -1,5 +1,6 @@
 /** Values of the type `pg_node_tree`, such as `pg_attrdef.adbin`. Only `pg_get_expr` interprets them. */
 import type { Oid, StoredExpression } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
 
 export type NodeTree =
   | {
@@ -21,4 +22,7 @@ export const nodeTree = (tree: NodeTree): string => JSON.stringify(tree);
 export const treeOf = (expression: StoredExpression | undefined): string | undefined =>
   expression && nodeTree({ expressions: [expression] });
 
-export const parseNodeTree = (value: string): NodeTree => JSON.parse(value) as NodeTree; // clients cannot create one
+export function parseNodeTree(value: string): NodeTree {
+  if (value.startsWith("(")) throw new SqlError("22023", "input is a query, not an expression"); // `ruleAction`
+  return JSON.parse(value) as NodeTree; // clients cannot create one
+}

@@ -1,14 +1,15 @@
 /** Functions that describe an object, an index or the server, which administration tools call. */
-import { accessMethods } from "../catalog/operator-classes.ts";
+import { accessMethods, isAccessMethod } from "../catalog/operator-classes.ts";
 import { identityIndex } from "../catalog/publications.ts";
-import { accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
+import { type AccessMethod, accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
 import { keywords } from "../catalog/system-list.ts";
 import { objectsWithin } from "../ddl/dependency-graph.ts";
 import { SqlError } from "../sql-error.ts";
-import { classOid, partOid } from "./object-ids.ts";
+import type { SqlArray } from "../values/sql-value.ts";
+import { classOid, DEFAULT_TABLESPACE, partOid } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
 import { numberIn, textIn } from "./row-values.ts";
-import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
+import { type SystemCall, type SystemPart, type SystemRow, systemFunction, tableFunction } from "./system-part.ts";
 
 /** By the addresses of `pg_depend`. A tool describes all its rows. */
 const descriptions = new WeakMap<SystemCall, ReadonlyMap<string, () => string>>();
@@ -81,6 +82,32 @@ function columnProperty(call: SystemCall, oid: Oid, column: number, name: string
   return value === undefined ? undefined : value && isOrdered;
 }
 
+/** As in PostgreSQL, although queries here may use an index in other ways. */
+function indexProperty(method: AccessMethod, name: string): boolean | undefined {
+  const isTree = method === "btree";
+  const properties = {
+    clusterable: isTree || method === "gist",
+    index_scan: method !== "gin" && method !== "brin",
+    bitmap_scan: accessMethods[method].extension === undefined,
+    backward_scan: isTree || method === "hash",
+  };
+  return new Map(Object.entries(properties)).get(name.toLowerCase());
+}
+
+function methodProperty(call: SystemCall, oid: Oid, name: string): boolean | undefined {
+  const method = call.first("pg_am", "oid", oid)?.["amname"];
+  if (typeof method !== "string" || !isAccessMethod(method)) return undefined;
+  const { hasOrder, isUnique, isMulticolumn, hasExclusion, hasInclude } = accessMethods[method];
+  const properties = {
+    can_order: hasOrder === true,
+    can_unique: isUnique === true,
+    can_multi_col: isMulticolumn === true,
+    can_exclude: hasExclusion === true,
+    can_include: hasInclude === true,
+  };
+  return new Map(Object.entries(properties)).get(name.toLowerCase());
+}
+
 const CATEGORIES: Readonly<Record<string, string>> = {
   U: "unreserved",
   C: "unreserved (cannot be function or type name)",
@@ -119,6 +146,22 @@ export const objectPart: SystemPart = {
   functions: [
     systemFunction("pg_describe_object(oid, oid, int4) text", describeObject),
     systemFunction("pg_index_column_has_property(regclass, int4, text) bool", columnProperty),
+    systemFunction("pg_index_has_property(regclass, text) bool", (call, oid: Oid, name: string) => {
+      const index = indexOf(call, oid);
+      return index && indexProperty(accessMethodOf(index), name);
+    }),
+    systemFunction("pg_indexam_has_property(oid, text) bool", methodProperty),
+    systemFunction("oidvectortypes(oidvector) text", ({ execution: { environment } }, { items }: SqlArray) =>
+      items.map((oid) => environment.names.textOf("regtype", Number(oid)) ?? "???").join(", "),
+    ),
+    tableFunction("pg_tablespace_databases(oid)", "pg_tablespace_databases oid", async (call, tablespace) =>
+      tablespace === DEFAULT_TABLESPACE ? (await call.all("pg_database")).map((row) => [numberIn(row, "oid")]) : [],
+    ),
+    systemFunction("pg_filenode_relation(oid, oid) regclass", (call, tablespace, storage) => {
+      const isHere = storage !== 0 && (tablespace === 0 || tablespace === DEFAULT_TABLESPACE);
+      const row = isHere ? call.first("pg_class", "relfilenode", storage) : undefined;
+      return row && numberIn(row, "oid");
+    }),
     systemFunction("pg_relation_filenode(regclass) oid", (call, oid) => {
       const storage = numberIn(call.first("pg_class", "oid", oid), "relfilenode");
       return storage === 0 ? null : storage;

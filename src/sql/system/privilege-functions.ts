@@ -70,9 +70,9 @@ const findIn =
 
 /** For kinds of which only built-in objects exist. */
 const findFixed =
-  (noun: string, column: string, privileges: string): Find =>
+  (noun: string, column: string, privileges: string, relation = `pg_${noun}`): Find =>
   (call, key) => {
-    if (call.first(`pg_${noun}`, typeof key === "number" ? "oid" : column, key) !== undefined)
+    if (call.first(relation, typeof key === "number" ? "oid" : column, key) !== undefined)
       return builtin("schema", noun, privileges);
     if (typeof key === "string") throw new SqlError("42704", `${noun} "${key}" does not exist`);
     return undefined;
@@ -102,6 +102,8 @@ const kinds: Readonly<Record<string, readonly [Find, string]>> = {
   type: [findIn("regtype", "pg_type", builtin("enum", "", "U")), "U"],
   language: [findFixed("language", "lanname", "U"), "U"],
   tablespace: [findFixed("tablespace", "spcname", ""), "C"],
+  server: [findFixed("server", "srvname", "", "pg_foreign_server"), "U"],
+  foreign_data_wrapper: [findFixed("foreign-data wrapper", "fdwname", "", "pg_foreign_data_wrapper"), "U"],
 };
 
 interface Wanted {
@@ -204,6 +206,13 @@ const roleFunctions = withRoles("pg_has_role", ["name", "oid"], (call, member, [
   return results.includes(true);
 });
 
+/** Privileges on settings cannot be granted, so only superusers have them. Most settings need none. */
+const parameterFunctions = withRoles("has_parameter_privilege", ["text"], (call, role, _keys, text) => {
+  const invalid = listOf(text).find((item) => !/^(SET|ALTER SYSTEM)( WITH GRANT OPTION)?$/i.test(item));
+  if (invalid !== undefined) throw unrecognized(invalid);
+  return call.execution.owner.roles.isSuperuser(authorityOf(call, role).user);
+});
+
 /** By the first argument of `acldefault`. Kinds that have no descriptors here have only their privileges. */
 const defaultKinds: Readonly<Record<string, AclKind | readonly [all: string, ofPublic: string]>> = {
   ...{ c: "column", r: "table", s: "sequence", d: "database", f: "function", n: "schema", T: "type" },
@@ -239,6 +248,7 @@ export const privilegeFunctions: readonly SystemFunction[] = [
   ...objectFunctions,
   ...columnFunctions,
   ...roleFunctions,
+  ...parameterFunctions,
   systemFunction("acldefault(char, oid) aclitem[]", aclDefault),
   systemFunction("makeaclitem(oid, oid, text, bool) aclitem", makeAclItem),
   systemFunction("row_security_active(text) bool", isRowSecurityActive),

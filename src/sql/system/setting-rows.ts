@@ -1,8 +1,10 @@
-/** `pg_settings` and `pg_timezone_names`. */
+/** `pg_settings`, `pg_timezone_names` and `pg_timezone_abbrevs`. */
 import { formatSetting } from "../execution/transaction-settings.ts";
 import { settingDefinitions } from "../state/setting-definitions.ts";
+import { secondsOfTimestamp } from "../values/date-time.ts";
 import { Interval } from "../values/sql-value.ts";
 import { compareText } from "../values/text-order.ts";
+import { abbreviationNames, findAbbreviation, isDaylightAbbreviation } from "../values/time-zone.ts";
 import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";
 
 const TYPES: Readonly<Record<string, string>> = { boolean: "bool", choice: "enum", integer: "integer", real: "real" };
@@ -59,4 +61,18 @@ function zoneRows({ execution }: SystemCall): readonly SystemRow[] {
   });
 }
 
-export const settingPart: SystemPart = { liveRows: { pg_settings: settingRows, pg_timezone_names: zoneRows } };
+function abbreviationRows({ execution }: SystemCall): readonly SystemRow[] {
+  const { timeZones, transactionTimestamp } = execution.environment;
+  return abbreviationNames().map((abbrev) => ({
+    abbrev,
+    utc_offset: () => {
+      const offset = findAbbreviation(timeZones, abbrev)?.at(secondsOfTimestamp(transactionTimestamp));
+      return offset && new Interval(0, 0, BigInt(offset.eastSeconds) * 1_000_000n);
+    },
+    is_dst: isDaylightAbbreviation(abbrev),
+  }));
+}
+
+export const settingPart: SystemPart = {
+  liveRows: { pg_settings: settingRows, pg_timezone_names: zoneRows, pg_timezone_abbrevs: abbreviationRows },
+};

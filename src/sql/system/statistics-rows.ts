@@ -54,7 +54,7 @@ const namesOf = (catalog: Catalog, { oid, schema, name }: Table): SystemRow => (
   relname: name,
 });
 
-const zeros = (names: string): SystemRow => Object.fromEntries(names.split(" ").map((name) => [name, 0]));
+export const zeros = (names: string): SystemRow => Object.fromEntries(names.split(" ").map((name) => [name, 0]));
 
 const timeOf = (history: AnalyzeHistory | undefined): bigint | undefined =>
   history && BigInt(Math.round(history.lastAtMs - EPOCH_MS)) * 1_000n;

@@ -63,6 +63,12 @@ class StatementRows implements SystemCall {
     return andThen(this.segments(relation), (segments) => joined(segments.map(({ rows }) => rows)));
   }
 
+  lookUp(relation: string, column: string, value: number): MaybePromise<readonly SystemRow[]> {
+    return andThen(this.segments(relation), (segments) =>
+      segments.flatMap((it) => it.where(column, value, null) ?? []),
+    );
+  }
+
   segments(relation: string): MaybePromise<readonly IndexedRows[]> {
     let segments = this.#segments.get(relation);
     if (segments !== undefined) return segments;
@@ -124,7 +130,10 @@ const KEYWORDS: SystemRelation = {
 const FUNCTION_VIEWS: ReadonlyMap<string, string> = new Map([
   ["pg_show_all_settings()", "pg_settings"],
   ["pg_timezone_names()", "pg_timezone_names"],
+  ["pg_timezone_abbrevs()", "pg_timezone_abbrevs"],
   ["pg_lock_status()", "pg_locks"],
+  ["pg_prepared_statement()", "pg_prepared_statements"],
+  ["pg_cursor()", "pg_cursors"],
 ]);
 
 export const tableFunctionNames: readonly string[] = [

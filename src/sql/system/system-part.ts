@@ -54,6 +54,8 @@ export interface SystemCall extends CatalogRows {
   readonly execution: SessionExecution;
   /** All rows of a relation, including the live ones and those that a filter hides. */
   all(relation: string): MaybePromise<readonly SystemRow[]>;
+  /** Like `where`, including the live rows. */
+  lookUp(relation: string, column: string, value: number): MaybePromise<readonly SystemRow[]>;
 }
 
 /** By the name of the relation: `pg_class`, `information_schema.tables`. Several parts may add rows to one relation. */

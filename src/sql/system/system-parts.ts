@@ -18,6 +18,7 @@ import { privilegePart } from "./privilege-rows.ts";
 import { publicationPart } from "./publication-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { routinePart } from "./routine-rows.ts";
+import { serverPart } from "./server-rows.ts";
 import { settingPart } from "./setting-rows.ts";
 import { sizePart } from "./size-functions.ts";
 import { standardConstraintPart } from "./standard-constraints.ts";
@@ -28,9 +29,11 @@ import type { SystemPart } from "./system-part.ts";
 import { textSearchPart } from "./text-search-rows.ts";
 import { triggerPart } from "./trigger-rows.ts";
 import { typePart } from "./type-rows.ts";
+import { viewFunctionPart } from "./view-functions.ts";
 import { viewPart } from "./view-rows.ts";
 import { updatabilityPart } from "./view-updatability.ts";
 import { visibilityPart } from "./visibility.ts";
+import { xidPart } from "./xid-functions.ts";
 
 export const parts: readonly SystemPart[] = [
   accessMethodPart,
@@ -52,6 +55,7 @@ export const parts: readonly SystemPart[] = [
   rolePart,
   routinePart,
   statementPart,
+  serverPart,
   settingPart,
   sizePart,
   standardConstraintPart,
@@ -61,6 +65,8 @@ export const parts: readonly SystemPart[] = [
   triggerPart,
   typePart,
   updatabilityPart,
+  viewFunctionPart,
   viewPart,
   visibilityPart,
+  xidPart,
 ];

@@ -42,7 +42,7 @@ function zeroOf({ representation }: SqlType): SqlValue {
   return representation === "text" ? "" : 0;
 }
 
-function valueOf(value: Value, { type, absent }: Column): SqlValue {
+export function cellValue(value: Value, type: SqlType, absent: SqlValue = null): SqlValue {
   if (value === undefined) return absent;
   if (typeof value === "number") return type.representation === "bigint" ? BigInt(Math.round(value)) : value;
   if (!Array.isArray(value)) return value as SqlValue; // `isArray` does not narrow a readonly list
@@ -101,8 +101,8 @@ export class SystemTable implements MemoryTable {
     return mapInOrder(rows, (row) =>
       mapInOrder(columns, (column) => {
         const cell = row[column.name];
-        if (typeof cell !== "function") return valueOf(cell, column);
-        return andThen(cell(execution), (value) => valueOf(value, column));
+        if (typeof cell !== "function") return cellValue(cell, column.type, column.absent);
+        return andThen(cell(execution), (value) => cellValue(value, column.type, column.absent));
       }),
     );
   }

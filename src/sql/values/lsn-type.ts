@@ -6,7 +6,7 @@ import type { SqlType } from "./sql-type.ts";
 export const lsnText = (lsn: bigint): string =>
   `${(lsn >> 32n).toString(16)}/${(lsn & 0xff_ff_ff_ffn).toString(16)}`.toUpperCase();
 
-function checkedLsn(lsn: bigint): bigint {
+export function checkedLsn(lsn: bigint): bigint {
   if (lsn >= 0n && lsn < 2n ** 63n) return lsn;
   throw new SqlError("22003", "pg_lsn out of range");
 }

@@ -176,14 +176,23 @@ let definitions: ReadonlyMap<string, string> | undefined;
 /** From 2011-01-01, Moscow has only had standard time. */
 const MOSCOW_STANDARD_SINCE = 4_018 * DAY;
 
+const definitionsOf = (): ReadonlyMap<string, string> =>
+  (definitions ??= new Map(
+    Array.from(abbreviations.matchAll(/(\w+)=(\S+)/g), ([, name = "", definition = ""]) => [name, definition]),
+  ));
+
+export const abbreviationNames = (): readonly string[] => [...definitionsOf().keys()];
+
+/** The abbreviations with a fixed offset that stand for daylight saving time. */
+export const isDaylightAbbreviation = (name: string): boolean =>
+  /^(?!BDT)(\w*(DT|SST|DST)|(ALM|AZO|B|BR|CE|CL|EE|EG|FJ|FN|KG|ME|MU|PK|PY|ULA|UY|UZ|WG|YEK)ST|MESZ|MSD)$/.test(name) &&
+  definitionsOf().get(name)?.includes("/") === false;
+
 /** The zone of an abbreviation such as `CET`, `PST` or `Z`. It takes precedence over a zone of the same name. */
 export function findAbbreviation(zones: TimeZones, text: string): Zone | undefined {
   if (text.length > NAME_CHARS_MAX) return undefined;
-  definitions ??= new Map(
-    Array.from(abbreviations.matchAll(/(\w+)=(\S+)/g), ([, name = "", definition = ""]) => [name, definition]),
-  );
   const name = asciiUpper(text);
-  const definition = definitions.get(name);
+  const definition = definitionsOf().get(name);
   if (definition === undefined) return undefined;
   if (!definition.includes("/")) return fixedZone(Number(definition) * 60);
   const zone = findZone(zones, definition);

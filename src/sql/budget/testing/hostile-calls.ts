@@ -10,6 +10,7 @@ import { Numeric } from "../../values/numeric.ts";
 import { lowerBound, Multirange, Range, upperBound } from "../../values/range.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "../../values/sql-value.ts";
+import { vectorOf as oidVectorOf } from "../../values/system-types.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { parseQuery } from "../../values/text-search/query-parser.ts";
 import { configurationOid } from "../../values/text-search/search-objects.ts";
@@ -75,6 +76,8 @@ const kindsByType: Readonly<Record<string, Kinds>> = {
     array: () => `{${repeated("1,", HUGE)}1}`,
     json: jsonStrings.list,
   },
+  oidvector: { small: () => oidVectorOf([1]), long: () => oidVectorOf(filled(2_000, (i) => i)) },
+  pg_snapshot: { small: () => "1:2:", long: () => `1:${MANY + 1}:${filled(MANY, (i) => i + 1).join()}` },
   json: { small: () => "{}", ...jsonStrings },
   jsonb: {
     small: () => new Jsonb("a"),

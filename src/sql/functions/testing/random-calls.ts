@@ -31,9 +31,9 @@ export interface CallSource {
   readonly draw: (prng: Prng) => RandomCall;
 }
 
-/** Functions whose results depend on the clock or the catalog, or that have their own syntax. */
+/** Functions whose results depend on the clock or the catalog, that have their own syntax, or that only repeat a cast. */
 const notComparable =
-  /^(now|aclexplode|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|timezone\(text, ?timetz|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|pg_collation_for|pg_column_size|_pg_\w+|pg_partition_\w+|percentile_\w+|mode\(|rank|dense_rank)/;
+  /^(now|aclexplode|\w+_timestamp\(\)|current_\w+|localtime\w*|(mxid_)?age\(\w+\)|reg\w+(out|send)\(|\w+\(cstring|timezone\(text, ?timetz|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|pg_collation_for|pg_column_size|_pg_\w+|pg_partition_\w+|percentile_\w+|mode\(|rank|dense_rank)/;
 
 const { rangeSubtypes, regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } =
   generators;
@@ -98,9 +98,16 @@ const elementTypes = scalarTypes.filter((type) => type !== "json" && type !== "j
 
 /** Not used for polymorphic arguments: queries with different weights are equal, so their order is unspecified. */
 const searchTexts = new Map(Object.entries({ tsvector: documents.tsvector, tsquery: documents.tsquery }));
+/** Only for arguments that are declared with these types. */
+const argumentTexts = new Map(
+  Object.entries({
+    oidvector: listed("|1|1 2|2|23 25"),
+    pg_snapshot: listed("1:1:|1:3:1,2|2:4294967297:4294967296"),
+  }),
+);
 
 function drawOf(type: string): Draw {
-  const search = searchTexts.get(type);
+  const search = searchTexts.get(type) ?? argumentTexts.get(type);
   if (search !== undefined) return search;
   const draw = type.endsWith("[]") ? arrayOf(drawOf(type.slice(0, -2))) : valueTexts.get(type);
   if (draw === undefined) throw new Error(`Cannot generate values of type ${type}: add it to valueTexts`);

@@ -1,4 +1,4 @@
-/** Binds a built-in function that needs the session and returns a set of records. */
+/** Binds a built-in function that needs the session and returns a set of records, or of values if there is one field. */
 import { andThen } from "../../maybe-promise.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import { type SqlArray, SqlRecord } from "../../values/sql-value.ts";
@@ -16,7 +16,8 @@ export function sessionSet(
   location: number | undefined,
 ): SetFunction {
   const { name, argumentTypes, isStrict } = call;
-  const resultType = recordOf(binding, fields);
+  const only = fields.length === 1 ? fields[0] : undefined;
+  const resultType = only?.type ?? recordOf(binding, fields);
   const columns = [{ name, type: resultType }];
   const [oids, names] = [fields.map(({ type }) => type.oid), fields.map((field) => field.name)];
   const volatility = call.hasSideEffects === true ? "volatile" : "stable";
@@ -25,7 +26,10 @@ export function sessionSet(
     sessionRows: (execution, values) =>
       andThen(call.evaluate(execution, ...values), (records) =>
         // As `SessionFunction.fields` describes.
-        (records as SqlArray).items.map((record) => new SqlRecord((record as SqlRecord).fields, oids, names)),
+        (records as SqlArray).items.map((record) => {
+          const row = (record as SqlRecord).fields;
+          return only === undefined ? new SqlRecord(row, oids, names) : (row[0] ?? null);
+        }),
       ),
     args: convertArguments(binding, call, given, location),
     variables: [binding.variable(name, resultType)],
