@@ -1,6 +1,6 @@
 /**
  * fuzzystrmatch: edit distances and phonetic codes.
- * Source  PostgreSQL 15, appendix F.17; Levenshtein 1965; Knuth, The Art of Computer Programming 3, chapter 6 (Soundex).
+ * Source  PostgreSQL 15, appendix F.17; Levenshtein 1965; Knuth 1973, chapter 6 (Soundex).
  */
 import { fn } from "../functions/define-function.ts";
 import { SqlError } from "../sql-error.ts";

@@ -12,7 +12,7 @@ function moved(lsn: bigint, bytes: Numeric, sign: 1n | -1n): bigint {
   if (bytes.kind !== "finite") throw notSupported("a pg_lsn from a number that is not finite");
   const unit = 10n ** BigInt(bytes.scale);
   const exact = lsn * unit + sign * bytes.coefficient;
-  return checkedLsn((exact + (exact < 0n ? -unit : unit) / 2n) / unit);
+  return checkedLsn((exact + (exact < 0n ? -unit : unit) / 2n) / unit, "22023");
 }
 
 export const lsnFunctions = (): readonly FunctionDefinition[] => [

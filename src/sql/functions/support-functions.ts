@@ -1,5 +1,5 @@
 /**
- * Functions that implement an operator or the format of a type in PostgreSQL. Applications name them in CREATE AGGREGATE,
+ * Functions that implement an operator or a format in PostgreSQL. Applications name them in CREATE AGGREGATE,
  * as in `SFUNC = textcat`, and to convert a value, as in `uuid_send(gen_random_uuid())` or `uuid_in(md5(x)::cstring)`.
  */
 import { notSupported } from "../sql-error.ts";
@@ -50,17 +50,17 @@ const withTypes = (list: string): readonly (readonly [prefix: string, type: stri
 
 const ORDERED =
   "int2 int4 int8 float4 float8 numeric_ oid cash:money text_ bpchar_ date_ time_ timetz_ timestamp_ timestamptz_ " +
-  "interval_ network_:inet pg_lsn_ tid xid8_ array_:anyarray enum_:anyenum";
+  "interval_ network_:inet pg_lsn_ xid8_ array_:anyarray enum_:anyenum";
 /** Their input functions take only the text. */
 const UNMODIFIED =
-  "bool bytea char name int2 int4 int8 float4 float8 text oid xid xid8 tid uuid_ date_ json_ jsonb_ jsonpath_ inet_ " +
+  "bool bytea int2 int4 int8 float4 float8 text oid xid xid8 uuid_ date_ json_ jsonb_ jsonpath_ inet_ " +
   "cidr_ macaddr_ macaddr8_ cash_:money pg_lsn_ tsvector tsquery regclass regtype regproc regprocedure regrole " +
   "regnamespace";
 const MODIFIED = "numeric_ bpchar varchar bit_ varbit_ time_ timetz_ timestamp_ timestamptz_ interval_";
 /** The text of these types depends on settings or on the catalog. */
 const STABLE_TEXT = /^(date|time|interval|money|reg)/;
 /** The binary format of these has the client's encoding. */
-const STABLE_BINARY = /^(text|name|bpchar|varchar)$/;
+const STABLE_BINARY = /^(text|bpchar|varchar)$/;
 
 function formatFunctions([prefix, type]: readonly [string, string], modifiers = ""): readonly FunctionDefinition[] {
   const ofText = STABLE_TEXT.test(type) ? stable : { readsSettings: true };

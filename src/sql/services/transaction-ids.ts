@@ -8,8 +8,8 @@
  * xid/closed-with-writes. A transaction deletes the row of its id in the commit of its writes, and fails if that row is
  *     gone. So a snapshot that has the counter above an id, but not its row, has everything that this id ever writes.
  *
- * The row of a transaction that has rolled back is deleted separately. If its node has died, a reader deletes it when it
- * has expired. Clocks only decide how long that takes.
+ * The row of a transaction that has rolled back is deleted separately. If its node has died, a reader deletes it when
+ * it has expired. Clocks only decide how long that takes.
  */
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";

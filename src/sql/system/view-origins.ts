@@ -1,4 +1,4 @@
-/** `pg_rewrite.ev_action`, as far as tools read it: PostgREST finds the keys of a view by the origins of its columns. */
+/** `pg_rewrite.ev_action` for tools: PostgREST finds the keys of a view by the origins of its columns. */
 import type { StoredExpression } from "../catalog/relation.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { binders } from "../query/bind/binders.ts";

@@ -6,9 +6,9 @@ import type { SqlType } from "./sql-type.ts";
 export const lsnText = (lsn: bigint): string =>
   `${(lsn >> 32n).toString(16)}/${(lsn & 0xff_ff_ff_ffn).toString(16)}`.toUpperCase();
 
-export function checkedLsn(lsn: bigint): bigint {
+export function checkedLsn(lsn: bigint, state = "22003"): bigint {
   if (lsn >= 0n && lsn < 2n ** 63n) return lsn;
-  throw new SqlError("22003", "pg_lsn out of range");
+  throw new SqlError(state, "pg_lsn out of range");
 }
 
 export function parseLsn(text: string): bigint {

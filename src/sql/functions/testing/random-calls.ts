@@ -31,7 +31,7 @@ export interface CallSource {
   readonly draw: (prng: Prng) => RandomCall;
 }
 
-/** Functions whose results depend on the clock or the catalog, that have their own syntax, or that only repeat a cast. */
+/** Functions that depend on the clock or the catalog, have their own syntax, or only repeat a cast. */
 const notComparable =
   /^(now|aclexplode|\w+_timestamp\(\)|current_\w+|localtime\w*|(mxid_)?age\(\w+\)|reg\w+(out|send)\(|\w+\(cstring|timezone\(text, ?timetz|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|pg_collation_for|pg_column_size|_pg_\w+|pg_partition_\w+|percentile_\w+|mode\(|rank|dense_rank)/;
 
@@ -39,6 +39,7 @@ const { rangeSubtypes, regex, regexSubject, regexFlags, jsonKey, timeUnit, zone,
   generators;
 const position = listed("1|1|1|2|3|0|-1|20");
 const option = listed("0|0|1|1|2|-1");
+const lsnBytes = listed("0|1|-1|0.5|-0.4|2.5|4294967297|NaN|1e30");
 const escape = listed("#|#|\\||😀|ab");
 const path = arrayOf(jsonKey);
 const encoding = listed("hex|base64|escape|HEX|constructor");
@@ -88,6 +89,9 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
   [/^ts_filter/, _, arrayOf(listed("a|B|C|d"))],
   // These numbers decide the size of the result.
   [/^(repeat|[lr]pad)\(/, _, smallInteger],
+  // A `pg_lsn` has 63 bits here.
+  [/^(\+\(numeric, pg_lsn|pg_lsn\()/, lsnBytes, listed("0/0|1/0")],
+  [/^[+-]\(pg_lsn, numeric/, listed("0/0|1/0"), lsnBytes],
   [/^factorial/, smallInteger],
   [/^array_fill/, _, arrayOf(listed("0|1|2|3|-1")), arrayOf(oneOf(smallInteger, "2147483647"))],
 ];
@@ -101,6 +105,7 @@ const searchTexts = new Map(Object.entries({ tsvector: documents.tsvector, tsque
 /** Only for arguments that are declared with these types. */
 const argumentTexts = new Map(
   Object.entries({
+    xid8: listed("0|1|2|4294967296|9223372036854775807"),
     oidvector: listed("|1|1 2|2|23 25"),
     pg_snapshot: listed("1:1:|1:3:1,2|2:4294967297:4294967296"),
   }),

@@ -284,7 +284,6 @@ export const valueTexts: ReadonlyMap<string, Draw> = new Map(
     money: listed("0|1|-0.01|$1,234.567|(25.5)|12-|92233720368547758.07|-92233720368547758.08"),
     refcursor: listed("c|a b"),
     pg_lsn: oneOf(joined(hex(7), "/", hex(8)), listed("0/0|0/1|1/0|7FFFFFFF/FFFFFFFF")), // ours has 63 bits
-    xid8: listed("0|1|2|4294967296|9223372036854775807"),
     xid: listed("0|1|2|4294967295"),
     uuid: joined(hex(8), "-", hex(4), "-", hex(4), "-", hex(4), "-", hex(12)),
     date: oneOf(day, day, day, farDay, oneOf(infinite, "5874897-12-31")),

@@ -1,4 +1,4 @@
-/** Binds a built-in function that needs the session and returns a set of records, or of values if there is one field. */
+/** Binds a built-in function that needs the session and returns a set: of records, or of its only field. */
 import { andThen } from "../../maybe-promise.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import { type SqlArray, SqlRecord } from "../../values/sql-value.ts";
