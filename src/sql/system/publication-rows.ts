@@ -14,6 +14,7 @@ import { missingSlot, PLUGIN, slotLock, slotsOfSession } from "../feed/session-s
 import { invalidSlot } from "../feed/slot-reader.ts";
 import { SlotStream } from "../feed/slot-stream.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { lsnText } from "../values/lsn-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { vectorOf } from "../values/system-types.ts";
@@ -200,6 +201,10 @@ export const publicationPart: SystemPart = {
   liveRows: { pg_replication_slots: slotRows },
   functions: [
     ...slotFunctions.map(withEffects),
+    // As that of a slot, the name is an LSN.
+    systemFunction("pg_export_snapshot() text", async ({ execution }) =>
+      lsnText(endLsn(await execution.statement.timestamp())),
+    ),
     tableFunction(
       "pg_get_publication_tables(text)",
       "relid oid, attrs int2vector, qual pg_node_tree",

@@ -84,6 +84,7 @@ export async function lockTable(
   };
   if (block.level !== "read-committed" && (block.isUsed || block.past !== undefined)) {
     const tables = tablesToLock(session, await runner.setup.current(block), range, mode);
+    if (block.past !== undefined && strength === "access-share") return; // no DDL can change the past
     // The snapshot is fixed, so the lock fails with 40001 if DDL has changed a table since.
     return await acquire(tables, async (statement) => {
       await statement.get(tables.map(keyOf));

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../../../src/althing.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../../src/host/postgres/testing/postgres-server.ts";
@@ -98,6 +99,30 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     expect(await dumpOf("copy")).toBe(dump);
     expect(await psql("althing", "\\du")).not.toContain("ann");
     expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");
+  });
+
+  test("the workers of pg_dump --jobs read the snapshot that its first connection has exported", async () => {
+    await psql("althing", "create database busy", "create database parallel");
+    await psql("busy", "create table a (n int); create table b (n int); insert into a values (1)");
+    const exporter = new pg.Client(url.replace(/althing$/, "busy"));
+    await exporter.connect();
+    try {
+      await exporter.query("begin isolation level repeatable read; table a");
+      await psql("busy", "insert into a values (2); insert into b values (2)");
+      const { rows } = await exporter.query<{ name: string }>("select pg_export_snapshot() as name");
+      const counts = "select (select count(*) from a), (select count(*) from b)";
+      for (const [flags, expected] of [
+        [[`--snapshot=${rows[0]?.name}`], "1|0\n"],
+        [[], "2|1\n"],
+      ] as const) {
+        const folder = join(dir, `dump-${flags.length}`);
+        await tool("pg_dump", "busy", "-Fd", "--jobs=2", "-f", folder, ...flags);
+        await tool("pg_restore", "parallel", "--clean", "--if-exists", "--jobs=2", folder);
+        expect(await psql("parallel", counts)).toBe(expected);
+      }
+    } finally {
+      await exporter.end();
+    }
   });
 
   test("a catalog query reveals nothing about the tables of a database that was queried before", async () => {
