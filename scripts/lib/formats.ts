@@ -20,7 +20,7 @@ type Sources = ReadonlyMap<string, string>;
 
 /** The directories whose bytes reach a disk or another node. Client protocols are defined by their own standards. */
 const LAYERS =
-  /^src\/(access|backup|consensus|coordination|database|fs|group|host\/(lmdb|network)|jobs|keyspace|mapreduce|node|ring|saga|server|sql|storage|tm|txn)\//;
+  /^src\/(access|backup|consensus|coordination|database|fs|group|host\/(lmdb|network)|import|jobs|keyspace|mapreduce|node|ring|saga|server|sql|storage|tm|txn)\//;
 
 /** A constant of a module. In formatted code it ends before the next line that starts with a letter. */
 const CONSTANT = /^(?:export )?const [^]*?(?=^[a-z]|(?![^]))/gm;

@@ -18,6 +18,7 @@ import { consoleTokenRoutes } from "./console-token.ts";
 import { eventRoutes } from "./events.ts";
 import { fileSessionRoutes } from "./file-sessions.ts";
 import { fileRoutes, linkRoutes } from "./files.ts";
+import { importRoutes } from "./imports.ts";
 import { inodeRoutes } from "./inodes.ts";
 import { jobRoutes, jobSqlRoutes, snapshotRoutes } from "./jobs.ts";
 import { joinRoutes } from "./join.ts";
@@ -44,6 +45,7 @@ export const apiRoutes = {
   twoPhaseCommit: twoPhaseCommitRoutes,
   events: eventRoutes,
   backups: backupRoutes,
+  imports: importRoutes,
   branches: branchRoutes,
   branchDiff: branchDiffRoutes,
   audit: auditRoutes,

@@ -17,6 +17,7 @@ import { common, oneShot } from "./grammar/command.ts";
 import { defineDebug, defineSession } from "./grammar/diagnostics.ts";
 import { defineEvents } from "./grammar/events.ts";
 import { defineFs } from "./grammar/files.ts";
+import { defineImport } from "./grammar/import.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
 import { defineKv } from "./grammar/kv.ts";
@@ -165,6 +166,7 @@ export function createProgram(): Command {
   defineSaga(program);
   defineEvents(program);
   defineBranch(program);
+  defineImport(program);
   defineRing(program);
   program.commandsGroup("Test:");
   defineSim(program);

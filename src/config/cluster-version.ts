@@ -20,6 +20,8 @@ export const featureVersions = {
   collations: 3,
   /** `xid8` and the rows of its ids, the extensions `ltree` and `fuzzystrmatch`, and statistics targets of indexes. */
   builtins: 3,
+  /** The rows and the call of imports and subscriptions. */
+  imports: 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

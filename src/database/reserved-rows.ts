@@ -29,6 +29,8 @@ export type KeyAccess = "application" | "reserved" | { readonly from: string; re
 /** Without the string's terminating zero, so it is a prefix of every longer string. */
 export const SERVICE_ROWS: KeyRange = prefixRange(encodeTuple(["althing "]).slice(0, -1));
 export const FILE_ROWS: KeyRange = tupleRange(["fs"]);
+/** The first part of the keys of `import/import-rows.ts`. */
+export const IMPORT_SPACE = "althing import";
 /** As in `sql/storage/row-keys.ts`. */
 export const SQL_ROWS: KeyRange = prefixRange(Uint8Array.of(0x60));
 

@@ -203,7 +203,8 @@ const cases: readonly Case[] = [
   }),
   ...[...matrixStatements.values()].flat().map(([first, title]): Case => {
     const callers = principals.filter((who) => !WITHOUT_SQL.includes(who));
-    const allowed = callers.filter((who) => who === "guest" || from(first).includes(who));
+    const isForGuests = !title.includes(" subscription "); // import/needs-users
+    const allowed = callers.filter((who) => (who === "guest" ? isForGuests : from(first).includes(who)));
     return { title, callers, allowed, call: (who) => runStatement(who, title) };
   }),
 ];

@@ -47,7 +47,7 @@ export interface BranchServices extends BranchParts {
   readonly changeLogs: ChangeLogUpkeep;
 }
 
-export interface SqlParts {
+export interface SqlParts extends Pick<LazySqlOptions, "subscriptions"> {
   readonly queryPeers: QueryPeers;
   /** For a branch: the server of `main`, and what must have happened before SQL uses the branch's sagas. */
   readonly main?: LazySqlServer;
@@ -57,10 +57,10 @@ export interface SqlParts {
 export function openSql(
   { node, ports, sql }: SharedParts,
   { keyspace, objects, access, roles }: BranchParts,
-  { queryPeers, main, beforeSagas }: SqlParts,
+  { queryPeers, main, beforeSagas, subscriptions }: SqlParts,
 ): LazySqlServer {
   const options: LazySqlOptions = {
-    ...{ ...sql, queryPeers, roles },
+    ...{ ...sql, queryPeers, roles, subscriptions },
     transactions: keyspace.service,
     tasks: main === undefined ? node.tasks : undefined,
     files: lazy(async () => new (await import("../services/sql-files.ts")).NodeSqlFiles(objects, access)),

@@ -8,6 +8,7 @@ import type { Store } from "../coordination/store/store.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
+import { NodeImports } from "../import/node-imports.ts";
 import { MAIN_BRANCH } from "../keyspace/tablet-descriptor.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
 import type { ShuffleService } from "../node/jobs/shuffle-service.ts";
@@ -35,6 +36,7 @@ export interface DataServices extends BranchServices, ClusterServices {
   readonly branchAdmin: BranchAdmin;
   readonly auditLogs: ClusterAudit;
   readonly backups: NodeBackups;
+  readonly imports: NodeImports;
   readonly runWaiters: RunWaiters;
   /** The intermediate output of jobs, for the tasks that run on this node. */
   readonly runs: Pick<ShuffleService, "read">;
@@ -102,8 +104,9 @@ export function dataServices(scope: Scope, node: AlthingNode, options: DataOptio
     },
   };
   const parts = { keyspace, objects: files.objects, inodes: files.inodes, access, roles: users.sqlRoles };
-  const sql = openSql(shared, parts, { queryPeers });
+  const sql = openSql(shared, parts, { queryPeers, subscriptions: () => imports.subscriptions() });
   scope.defer(() => sql.close());
+  const imports: NodeImports = scope.own(new NodeImports(node, keyspace, ports, sql));
   users.sqlNames = async () => await (await import("../sql/catalog/named-roles.ts")).namedRoles(keyspace.service);
   const cancels = new SessionCancels({
     ...{ self, calls },
@@ -116,7 +119,7 @@ export function dataServices(scope: Scope, node: AlthingNode, options: DataOptio
   const diffs = scope.own(new BranchDiffs(open, ports));
   const destinations = { sql: () => sql.restorer(), buckets: files.objects };
   return {
-    ...{ ...main, keyspace, replication, scrub, store, sqlCounts, catalogLeaseCounts },
+    ...{ ...main, keyspace, replication, scrub, store, imports, sqlCounts, catalogLeaseCounts },
     branches: open,
     branchAdmin: { ...branchAdmin({ branches, files }, access, queryPeers), diff: (request) => diffs.poll(request) },
     runWaiters: new RunWaiters(),

@@ -1,5 +1,6 @@
 /** Loads SQL for the first client. Otherwise most of a node's startup time would go to modules it may never use. */
 import type { ActivityRequest, SessionCounts } from "../sql/contract/activity.ts";
+import type { ImportSession } from "../sql/contract/import-session.ts";
 import type { JobSession } from "../sql/contract/job-session.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
 import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
@@ -65,6 +66,10 @@ export class LazySqlServer implements SqlServer {
 
   async openForJob(options: SqlSessionOptions): Promise<JobSession> {
     return await (await this.#load()).openForJob(options);
+  }
+
+  async openForImport(options: SqlSessionOptions): Promise<ImportSession> {
+    return await (await this.#load()).openForImport(options);
   }
 
   /** `end`: the error for the sessions of a branch that no longer exists. */

@@ -12,6 +12,7 @@ import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
+import { importHandlers } from "../import/import-routes.ts";
 import type { NodeEvents } from "../node/events/node-events.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { tabletHandlers } from "../protocols/api/admin-routes.ts";
@@ -202,6 +203,7 @@ type DataFamily =
   | "audit"
   | "sessions"
   | "backups"
+  | "imports"
   | "branches"
   | "branchDiff"
   | "events"
@@ -294,6 +296,7 @@ function keyspaceApi(port: Port, services: DataServices, parts: ApiParts): Proto
     audit: auditHandlers(services.auditLogs),
     sessions: sessionHandlers(sessions),
     backups: backupHandlers(services.backups, access),
+    imports: importHandlers(services.imports, access),
     branches: branchHandlers(services.branchAdmin, access),
     branchDiff: branchDiffHandlers(services.branchAdmin),
     jobSql: jobSql.handlers(),

@@ -7,6 +7,7 @@ import { hasCode, messageOf } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";
 import { AlarmType } from "../../src/coordination/messages.ts";
 import { StoreSpace } from "../../src/group/snapshots/store-space.ts";
+import { checkImportVersion } from "../../src/import/node-imports.ts";
 import { branchesOf } from "./lib/branch-stories.ts";
 import { MixedCluster, OLD_VERSION } from "./lib/mixed-builds.ts";
 import { testSeeds } from "./lib/seeds.ts";
@@ -85,6 +86,17 @@ test("a cluster that was held at version 1 opens with the new build, and is fina
     expect(await finalize(cluster, 1)).toEqual({ from: 1, to: NEWEST });
     expect(await cluster.writeNewFormat(1)).toBe(true);
     expect(Number(await query(cluster, 2, "select n from t"))).toBe(7);
+  });
+});
+
+test("an import needs the finalized upgrade", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const check = () => cluster.at(3, ({ node }) => Promise.try(checkImportVersion, node.version).catch(messageOf));
+    expect(await check()).toMatch("it needs cluster version 3; finalize the upgrade");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    expect(await check()).toBeUndefined();
   });
 });
 

@@ -9,6 +9,7 @@ import { fromBase64 } from "../../base/base64.ts";
 import { compareBytes, EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { SNAPSHOT_HOLDS } from "../../database/held-snapshot.ts";
+import { IMPORT_SPACE } from "../../database/reserved-rows.ts";
 import { BLOB_HOLDS } from "../../fs/upkeep/holds.ts";
 import type { History } from "../../keyspace/exported-range.ts";
 import { compareEnds, containsKey, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
@@ -22,8 +23,9 @@ import { BACKUP_ROWS } from "../jobs/job-rows.ts";
 import type { RunningJob } from "../jobs/job-execution.ts";
 import { WorkerPool } from "./worker-pool.ts";
 
-/** backup-rows/sealed-secrets. Holds would only delay the garbage collection of a restored cluster. */
-const OMITTED = [BACKUP_ROWS, tupleRange(SNAPSHOT_HOLDS), tupleRange(BLOB_HOLDS)].map(
+/** backup-rows/sealed-secrets. Holds would only delay the garbage collection of a restored cluster. Its imports would
+ * compete with the original's for their slots. */
+const OMITTED = [BACKUP_ROWS, tupleRange([IMPORT_SPACE]), tupleRange(SNAPSHOT_HOLDS), tupleRange(BLOB_HOLDS)].map(
   ({ from, to }): VersionSpan => ({ from: startOfKey(from), to: to && startOfKey(to) }),
 );
 

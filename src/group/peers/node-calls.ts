@@ -47,6 +47,7 @@ export const CallService = {
   survey: 36,
   masterKeys: 37,
   backups: 40,
+  imports: 41,
   versions: 60,
   scrub: 50,
   forks: 70,

@@ -44,6 +44,7 @@ export const inheritance: Readonly<Record<"inherited" | "cut", readonly Reserved
     ["althing changes", "inbox"],
     ["althing changes", "ordered"],
     ["althing history"],
+    ["althing import"], // a copy would consume the parent's slots in other databases
     ["althing job"],
     ["althing tm "], // a copy would finish the parent's transactions in other databases
     ["fs", "client", "s"],

@@ -17,6 +17,7 @@ export const pathNames = {
   session: (id: string, operation: string): string => parseRequest(fields({ id: sessionId }), { id }, operation).id,
   name: (name: string): string => decoded(name),
   branch: (name: string): string => decoded(name),
+  database: (name: string): string => decoded(name),
   id: (name: string): string => decoded(name),
   run: (name: string): string => runIdOf(name),
   backup: (name: string): string => backupNameOf(name),

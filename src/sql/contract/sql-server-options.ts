@@ -20,6 +20,7 @@ import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { QueryPeers } from "./activity.ts";
+import type { SqlSubscriptions } from "./import-session.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
 import type { SqlFiles } from "./sql-files.ts";
 import type { SqlSagas } from "./sql-sagas.ts";
@@ -71,6 +72,8 @@ export interface SqlServerOptions {
   readonly sagas?: (() => Promise<SqlSagas>) | undefined;
   /** Loads the files behind `althing.put_file`. If absent, it fails with 0A000. */
   readonly files?: (() => Promise<SqlFiles>) | undefined;
+  /** Loads what runs CREATE SUBSCRIPTION. If absent, as in a branch, it fails with 0A000. */
+  readonly subscriptions?: (() => Promise<SqlSubscriptions>) | undefined;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */
   readonly parser?: StatementParser;
   /**

@@ -3,6 +3,7 @@
 import type { DefineStmt, Node, ObjectType } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
+import { subscriptionTag } from "../syntax/subscription-tag.ts";
 import { alterTable } from "./alter-table.ts";
 import { createCollation } from "./collations.ts";
 import { createTable } from "./create-table.ts";
@@ -113,7 +114,7 @@ const statements: DdlStatements = {
 const statementOf = (node: Node): DdlStatement<unknown> | undefined =>
   (statements as Readonly<Record<string, DdlStatement<unknown>>>)[tagOf(node)];
 
-export const isDdl = (node: Node): boolean => statementOf(node) !== undefined;
+export const isDdl = (node: Node): boolean => statementOf(node) !== undefined && subscriptionTag(node) === undefined;
 
 /** `DROP VIEW`, for errors. */
 export function nameOfDdl(node: Node): string {

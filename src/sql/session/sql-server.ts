@@ -16,6 +16,7 @@ import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
 import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
+import type { ImportSession } from "../contract/import-session.ts";
 import type { JobSession } from "../contract/job-session.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlRestorer } from "../contract/sql-restore.ts";
@@ -45,6 +46,7 @@ import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
+import { importSession } from "./import-session.ts";
 import { LocalJobSession } from "./job-session.ts";
 import { Session } from "./session.ts";
 import { isSessionOf } from "./session-id.ts";
@@ -160,6 +162,10 @@ export class LocalSqlServer implements SqlServer {
 
   async openForJob(options: SqlSessionOptions): Promise<JobSession> {
     return new LocalJobSession(await this.#open({ ...options, isJob: true }));
+  }
+
+  async openForImport(options: SqlSessionOptions): Promise<ImportSession> {
+    return importSession(await this.#open(options));
   }
 
   async #open(options: SqlSessionOptions): Promise<Session> {

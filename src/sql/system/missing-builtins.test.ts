@@ -41,7 +41,7 @@ const FUNCTIONS: Reasons = {
   "there is no physical WAL, and the change feed has only pgoutput": String.raw`
     pg_backup_\w+ pg_create_restore_point pg_switch_wal pg_walfile_\w+ pg_promote pg_get_wal_resource_managers
     pg_(copy_\w+|create_physical)_replication_slot pg_\w*replication_origin_\w+ pg_logical_emit_message
-    pg_logical_slot_(get|peek)_changes pg_export_snapshot`,
+    pg_logical_slot_(get|peek)_changes`,
   "their view has the data, or no node counts it": String.raw`
     pg_stat_get_(activity|archiver|(backend|bgwriter|buf|checkpoint|db|function|xact|wal|subscription)\w*)
     pg_stat_get_(progress_info|recovery_prefetch|replication_slot|slru|snapshot_timestamp)

@@ -25,6 +25,7 @@ import { standardConstraintPart } from "./standard-constraints.ts";
 import { standardRelationPart } from "./standard-relations.ts";
 import { statementPart } from "./statement-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
+import { subscriptionPart } from "./subscription-rows.ts";
 import type { SystemPart } from "./system-part.ts";
 import { textSearchPart } from "./text-search-rows.ts";
 import { triggerPart } from "./trigger-rows.ts";
@@ -61,6 +62,7 @@ export const parts: readonly SystemPart[] = [
   standardConstraintPart,
   standardRelationPart,
   statisticsPart,
+  subscriptionPart,
   textSearchPart,
   triggerPart,
   typePart,

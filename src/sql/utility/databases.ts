@@ -9,6 +9,7 @@ import { slotsOf } from "../catalog/publications.ts";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
 import { warn } from "../execution/notices.ts";
+import { throwAsSqlError } from "../execution/saga-writes.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { changeOwnSubscribers, removeSlot } from "../feed/subscribers.ts";
@@ -127,6 +128,10 @@ export async function dropDatabase(
   }
   const authority = authorityIn(session, database);
   if (!authority.managesDatabase) authority.requireOwner(ownedDatabase(database));
+  if (await (await session.services.subscriptions?.())?.isTarget(dbname).catch(throwAsSqlError))
+    throw new SqlError("55006", `database "${dbname}" is being used by an import or a subscription`, {
+      hint: "Run `althing import cancel`, or DROP SUBSCRIPTION.",
+    });
   await checkNotPrepared(session, database); // before FORCE ends a session
   // FORCE is the only option.
   const terminated = options.length > 0 ? await sessionsIn(session, database.oid, 0) : [];

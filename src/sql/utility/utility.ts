@@ -19,6 +19,7 @@ import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { asOfIn } from "../syntax/as-of-clause.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
+import { subscriptionTag } from "../syntax/subscription-tag.ts";
 import { intervalText } from "../values/interval-text.ts";
 import { intervalTypmod, parseIntervalAs } from "../values/interval-typmod.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
@@ -35,6 +36,7 @@ import { lockTables } from "./lock-table.ts";
 import { deallocate, execute, innerQuery, prepare } from "./prepared-statements.ts";
 import { finishPrepared } from "./prepared-transactions.ts";
 import { refreshMaterializedView } from "./refresh.ts";
+import { runSubscriptionStatement } from "./subscriptions.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
@@ -142,6 +144,8 @@ async function runOther(
   if ("ConstraintsSetStmt" in node) return done(await setConstraints(session, node.ConstraintsSetStmt));
   if ("LockStmt" in node) return done(await lockTables(session, node.LockStmt));
   if ("CheckPointStmt" in node) return done("CHECKPOINT");
+  const tag = subscriptionTag(node);
+  if (tag !== undefined) return done(await runSubscriptionStatement(session, node, tag));
   throw notSupported(nameOfStatement(node));
 }
 
@@ -151,7 +155,7 @@ const statementNames: Readonly<Record<string, string>> = {
   RuleStmt: "CREATE RULE",
 };
 
-/** `CreateSubscriptionStmt` is CREATE SUBSCRIPTION. */
+/** `CreateCastStmt` is CREATE CAST. */
 function nameOfStatement(node: Node): string {
   const tag = tagOf(node);
   return (

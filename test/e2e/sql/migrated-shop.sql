@@ -40,6 +40,7 @@ create table audit.log (id int generated always as identity, day date not null d
   partition by range (day);
 create table audit.old_log partition of audit.log for values from (minvalue) to ('2020-01-01');
 create table audit.new_log partition of audit.log default;
+alter table audit.log add primary key (id, day);
 
 create function audit.record() returns trigger language plpgsql security definer set search_path = audit, pg_temp as $$
 begin

@@ -24,7 +24,10 @@ export const postgresBinDirectory: string | undefined = directoriesOf("/usr/lib/
   existsSync(join(directory, "initdb")),
 );
 
+/** `ALTHING_TEST_POSTGRES` names the `bin` directory of another version. */
 function directoriesOf(root: string): readonly string[] {
+  const chosen = process.env["ALTHING_TEST_POSTGRES"];
+  if (chosen !== undefined) return [chosen];
   const versions = existsSync(root) ? readdirSync(root).sort((a, b) => Number(b) - Number(a)) : [];
   return [...versions.map((version) => join(root, version, "bin")), "/usr/local/bin", "/usr/bin"];
 }

@@ -18,7 +18,6 @@ export const sqlPages: Readonly<Record<string, PageSetting>> = {
       "\nSELECT * FROM orders AS": "\nCOMMIT;$&",
     },
   },
-  "migrating.md": { nodes: 0, edits: { "--password": "$& <<< secret-1234" } },
   "sql-files.md": {
     before: `${orders}; npx althing fs mkdir lake
       echo '{"page": "/"}' | npx althing fs put - lake/visits/a.jsonl
