@@ -65,6 +65,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchBranches } = await import("./branches.ts");
     await benchBranches(args);
   },
+  import: async (args) => {
+    const { benchImport } = await import("./import.ts");
+    await benchImport(args);
+  },
   images: async (args) => {
     const { benchImages } = await import("./images.ts");
     await benchImages(args);

@@ -13,7 +13,7 @@ const MIGRATION = `BEGIN; ALTER TABLE items ADD COLUMN total numeric(12, 2); UPD
   ALTER TABLE items ALTER total SET NOT NULL; COMMIT`;
 
 /** A tenth of the rows are customers, three tenths orders, and the rest items. */
-function sourceOf(rows: number): string {
+export function sourceOf(rows: number): string {
   const [customers, orders] = [Math.ceil(rows / 10), 3 * Math.ceil(rows / 10)];
   return `
     CREATE TABLE customers (id serial, email text NOT NULL, name text, since date);

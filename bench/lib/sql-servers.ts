@@ -90,8 +90,8 @@ export function allocatedBytes(directory: string): number {
 }
 
 /** With more than one node, a commit waits for a majority of them, as in Althing. */
-export async function startPostgres(nodes: number): Promise<System> {
-  const server = await PostgresServer.start({ isSynced: true, directory: tmpdir() });
+export async function startPostgres(nodes: number, settings: Readonly<Record<string, string>> = {}): Promise<System> {
+  const server = await PostgresServer.start({ isSynced: true, directory: tmpdir(), settings });
   const all = [server];
   while (all.length < nodes) all.push(await server.startStandby());
   const system: System = {
