@@ -273,6 +273,11 @@ export class SessionSettings {
     return new SessionSettings({ ...this.#state, session: kept(this.#state.session), local: kept(this.#state.local) });
   }
 
+  /** For DISCARD ALL. PostgreSQL keeps the names, but the next user of a pooled session should see nothing. */
+  withoutCustomNames(): SessionSettings {
+    return new SessionSettings({ ...this.#state, customNames: new CustomNames() });
+  }
+
   /** session-roles/checked-change. `given` undefined: RESET. */
   #withIdentity(key: "role" | "session_authorization", given: string | undefined, isLocal: boolean): SessionSettings {
     const { rules, initial } = this.#state;

@@ -339,7 +339,7 @@ async function discard(session: SessionContext, target: string | undefined): Pro
   if (target === "DISCARD_ALL") {
     checkOutsideBlock(session, "DISCARD ALL");
     await slotsOfSession(session).dropTemporary();
-    session.settings = session.settings.reset("session_authorization").reset("role").resetAll();
+    session.settings = session.settings.reset("session_authorization").reset("role").resetAll().withoutCustomNames();
     deallocate(session, { isall: true });
     session.closePortals(0);
     session.sequenceValues.clear();
