@@ -110,7 +110,7 @@ export function missingTable(binding: Binding, scope: NameScope, name: string, l
   return binding.error("42P01", `missing FROM-clause entry for table "${name}"`, location);
 }
 
-const systemColumns: ReadonlySet<string> = new Set(["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"]);
+const systemColumns: ReadonlySet<string> = new Set(["ctid", "xmax", "cmin", "cmax", "tableoid"]);
 
 export function missingColumn(
   binding: Binding,

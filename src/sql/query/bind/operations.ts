@@ -18,6 +18,7 @@ import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
 import { collatedCall, mergedCollation, withCollation } from "./collations.ts";
 import { findOperator, qualifiedOperator } from "./resolution.ts";
+import { checkVersionOperands } from "./row-version.ts";
 import type { NameScope } from "./scope.ts";
 
 export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr): Expression {
@@ -138,6 +139,7 @@ export function operation(
   right: Expression,
   location: number | undefined,
 ): Expression {
+  if (left !== undefined) checkVersionOperands(left, right);
   const call = binding.at(location, () => findOperator(binding, name, left, right));
   return callOf(binding, call, left === undefined ? [right] : [left, right], location);
 }

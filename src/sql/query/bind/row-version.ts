@@ -12,7 +12,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { writePart } from "../../values/stored-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
-import { variableOf } from "../bound/expression.ts";
+import { some, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import type { ScopeTable } from "./scope.ts";
 
@@ -35,19 +35,11 @@ const hashOf =
       const value = values[i] ?? null;
       if (value !== null) writePart(out.varint(i), value, type, types);
     }
-    const digest = kernels.sha256();
-    digest.update(out.finish());
-    const hash = digest.digest().subarray(0, 4);
-    return Math.max(
-      FIRST_XID,
-      hash.reduce((sum, byte) => 256 * sum + byte, 0),
-    );
+    return Math.max(FIRST_XID, kernels.crc32(out.finish()) >>> 0);
   };
 
 /** It reads every column, and so needs the privileges for all. */
 export function rowVersion(binding: Binding, table: ScopeTable, key: Variable): Expression {
-  if (/\b(txid_current|pg_current_(xact_id|snapshot))\w*\s*\(/i.test(binding.text))
-    throw notAnId("using xmin together with the current transaction's id or snapshot");
   const columns = table.columns.flatMap(({ name, expression }) => (name === "" ? [] : expression));
   for (const column of columns) binding.checkGuards(column);
   const columnTypes = columns.map(({ dataType }) => dataType);
@@ -68,4 +60,13 @@ const isRowVersion = (e: Expression): boolean =>
 /** row-version/only-equality: rejects `xmin::text::bigint`. */
 export function checkVersionCast(e: Expression, to: SqlType): void {
   if ((to.category === "N" || to.name === "xid8") && isRowVersion(e)) throw notAnId("converting xmin to a number");
+}
+
+const isTransactionId = (e: Expression): boolean =>
+  e.type === "session-call" && /^(txid_current|pg_current_(xact_id|snapshot))/.test(e.call.name);
+
+/** row-version/only-equality: rejects `xmin::text = txid_current()::text`. */
+export function checkVersionOperands(left: Expression, right: Expression): void {
+  if ((isRowVersion(left) && some(right, isTransactionId)) || (isRowVersion(right) && some(left, isTransactionId)))
+    throw notAnId("comparing xmin with the id of a transaction");
 }
