@@ -77,7 +77,9 @@ test("a parameter of a missing type, and the optional lookup of a missing settin
 test("a missing function with the name of a type reports 0A000, and a missing cast 42883", async () => {
   await using port = new TestPort();
   const client = await port.login();
-  expect((await client.run("select pg_lsn(16.0)"))[0]).toMatch("ERROR 0A000 function pg_lsn(numeric) is not supported");
+  expect((await client.run("select pg_catalog.numeric(16.0, 4)"))[0]).toMatch(
+    "ERROR 0A000 function numeric(numeric, integer) is not supported",
+  );
   expect((await client.run("select pg_lsn(true)"))[0]).toMatch("ERROR 42883");
   expect(await client.run("select pg_lsn('0/10')")).toContain("D 0/10");
 });

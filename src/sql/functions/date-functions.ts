@@ -286,6 +286,14 @@ const zonedTimes: readonly FunctionDefinition[] = [
   operator("interval + timetz timetz", (_, by: Interval, time: TimeWithZone) => addToZoned(time, by.micros)),
   operator("timetz - interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, -by.micros)),
   operator("date + timetz timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
+  fn(
+    "timestamptz(date, time) timestamptz",
+    (env, date: number, time: number) => {
+      const local = dateAndTime(date, time);
+      return isFiniteTimestamp(local) ? checkedTimestamp(instantOf(local, env)) : local;
+    },
+    stable,
+  ),
   fn("timestamptz(date, timetz) timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
   operator("timetz + date timestamptz", (_, time: TimeWithZone, date: number) => dateAndZoned(date, time)),
   fn("timezone(interval, timetz) timetz", (_, zone: Interval, time: TimeWithZone) =>

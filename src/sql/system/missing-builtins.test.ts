@@ -29,7 +29,7 @@ const FUNCTIONS: Reasons = {
   "internal names of documented functions and operators": String.raw`
     d(exp|log1|log10|round|trunc) numeric_(div_trunc|exp|ln|log|sqrt) textlen (not)?like like_escape nameconcatoid`,
   "obsolete, or without a known user": String.raw`
-    acl(contains|insert|remove) cash_words currtid2 tid(larger|smaller) to_ascii overlaps\(timetz timestamptz\(date,time\) ts_stat ts_rewrite
+    acl(contains|insert|remove) cash_words currtid2 tid(larger|smaller) to_ascii overlaps\(timetz ts_stat ts_rewrite
     pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage`,
   "other encodings, and versions of collations": String.raw`convert length\(bytea pg_\w*collation_actual_version`,
   "random() has no state in the session, because queries run on threads and tablets": "setseed",
