@@ -137,8 +137,8 @@ export async function connect(endpoints?: string | readonly string[], options: C
   };
   const branches = new ClientBranches({
     admin: (signal) => remoteBranchAdmin(ordered, { ...credentials, branch: undefined }, signal),
-    connect: async (branch) => {
-      const own = { ...credentials, branch };
+    connect: async ({ name, generation }) => {
+      const own = { ...credentials, branch: name, generation };
       return connectionsOf(own, await openRemoteTransactions(ordered, own, transactions.limits), [...urls]);
     },
   });
@@ -149,7 +149,7 @@ export async function connect(endpoints?: string | readonly string[], options: C
   };
   const { branch } = credentials;
   const keys = branch === undefined ? new KvClient(kv, clock) : noKeys(branch);
-  return clientOver({ ...connections, close }, keys, branches.of(branch));
+  return clientOver({ ...connections, close }, keys, branches.of(branch === undefined ? undefined : { name: branch }));
 }
 
 function openConnections(

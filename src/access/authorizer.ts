@@ -36,9 +36,10 @@ import {
   type ResourceType,
   type TokenOptions,
 } from "./principal.ts";
+import type { BranchIdentity } from "./branch-name.ts";
 import { hasExpired } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
-import { type BranchIdentity, decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
+import { decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
 import type { RoleRecord, UserRecord } from "./user-rows.ts";
 
 export interface AuthorizerOptions {

@@ -9,6 +9,15 @@ export const BRANCH_NAME_RULE =
 
 export const isBranchName = (name: string): boolean => NAME.test(name);
 
+/** It survives a reset of the branch, and no later branch of that name has it. */
+export interface BranchIdentity {
+  readonly name: string;
+  readonly generation: string;
+}
+
+/** The HTTP header with which a client rejects every other branch of the name in its credentials. */
+export const GENERATION_HEADER = "althing-branch-generation";
+
 /** The text after the `~`, which need not be a valid name. */
 export function branchIn(credential: string | undefined): string | undefined {
   const at = credential?.indexOf("~") ?? -1;

@@ -21,7 +21,7 @@ import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
-import { inBranch, withoutBranch } from "./branch-name.ts";
+import { type BranchIdentity, inBranch, withoutBranch } from "./branch-name.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import { permissionList } from "./permissions.ts";
 import type { Principal } from "./principal.ts";
@@ -46,12 +46,6 @@ export interface TokenSignerOptions {
   readonly clusterSecret: () => Uint8Array | undefined;
   /** Default: `main`. */
   readonly branch?: BranchIdentity | undefined;
-}
-
-/** It survives a reset of the branch. */
-export interface BranchIdentity {
-  readonly name: string;
-  readonly generation: string;
 }
 
 /** The parts of a token. None of them is verified. */

@@ -6,6 +6,8 @@ import type { DatabaseDiff } from "../sql/contract/sql-diff.ts";
 /** Times are in milliseconds since 1970. */
 export interface BranchInfo {
   readonly name: string;
+  /** It survives a reset, and differs from that of every other branch that has had this name. */
+  readonly generation: string;
   /** It may have been deleted since. */
   readonly parent: string;
   /** The time of the parent's snapshot with which the branch began, at its creation or its last reset. */
@@ -64,14 +66,17 @@ export interface DiffState {
   readonly result: BranchDiff | null;
 }
 
-/** What the routes do, for a node's handlers and for the application that embeds it. */
+/**
+ * What the routes do, for a node's handlers and for the application that embeds it. With a generation, a call fails
+ * with NOT_FOUND if the branch has another one (branches/one-generation).
+ */
 export interface BranchAdmin {
   list(): Promise<readonly BranchInfo[]>;
   /** Fails with NOT_FOUND, as do the last four. */
   show(name: string): Promise<BranchInfo>;
-  create(name: string, options: NewBranch, owner?: string): Promise<BranchInfo>;
-  reset(name: string, options: Pick<NewBranch, "at">): Promise<BranchInfo>;
-  delete(name: string): Promise<void>;
-  credentials(name: string): Promise<BranchSecrets>;
+  create(name: string, options: NewBranch & { readonly fromGeneration?: string }, owner?: string): Promise<BranchInfo>;
+  reset(name: string, options: Pick<NewBranch, "at"> & { readonly generation?: string }): Promise<BranchInfo>;
+  delete(name: string, generation?: string): Promise<void>;
+  credentials(name: string, generation?: string): Promise<BranchSecrets>;
   diff(request: DiffRequest): Promise<DiffState>;
 }

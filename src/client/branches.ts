@@ -1,5 +1,5 @@
 /** `client.branches`, on an embedded node or a remote cluster. */
-import { BRANCH_NAME_RULE, type BranchSecrets, isBranchName } from "../access/branch-name.ts";
+import { BRANCH_NAME_RULE, type BranchIdentity, type BranchSecrets, isBranchName } from "../access/branch-name.ts";
 import type { BranchAdmin, NewBranch } from "../api/branch-admin.ts";
 import { AlthingError } from "../base/errors.ts";
 import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
@@ -19,7 +19,8 @@ export interface Connections extends Pick<Client, "db" | "sql" | "files" | "endp
 export interface BranchHost {
   /** Its calls end when `signal` is aborted. */
   admin(signal: AbortSignal | undefined): BranchAdmin;
-  connect(name: string, signal: AbortSignal | undefined): Connections | Promise<Connections>;
+  /** The connections reach no later branch of that name (branches/one-generation). */
+  connect(branch: BranchIdentity, signal: AbortSignal | undefined): Connections | Promise<Connections>;
 }
 
 const FLAGS = ["files", "resumeRuns", "resumeSchedules"] as const;
@@ -34,23 +35,26 @@ export class ClientBranches {
   }
 
   /** `parent` is the default of `from`. */
-  of(parent: string | undefined): Branches {
+  of(parent?: { readonly name: string; readonly generation?: string }): Branches {
     return {
       create: async (name, options = {}) => {
         const action = actionOn("create", name);
         checkKnownOptions(action, options, ["from", "at", "ttl", ...FLAGS, ...waitOptionNames]);
-        const request = requestOf(action, { ...options, from: options.from ?? parent });
+        const request = requestOf(action, { ...options, from: options.from ?? parent?.name });
+        const fromGeneration = options.from === undefined ? parent?.generation : undefined;
         return await this.#call(action, options, async (admin, signal) => {
-          await admin.create(name, request);
-          return await this.#connect(name, signal);
+          const created = await admin.create(name, {
+            ...request,
+            ...(fromGeneration !== undefined && { fromGeneration }),
+          });
+          return await this.#connect(created, signal);
         });
       },
       open: async (name, options = {}) => {
         const action = actionOn("open", name);
         checkKnownOptions(action, options, waitOptionNames);
         return await this.#call(action, options, async (admin, signal) => {
-          await admin.show(name);
-          return await this.#connect(name, signal);
+          return await this.#connect(await admin.show(name), signal);
         });
       },
       list: async (options = {}) => {
@@ -82,30 +86,31 @@ export class ClientBranches {
     return await withDeadline(clock, action, options, (signal) => work(this.#host.admin(signal), signal));
   }
 
-  async #connect(name: string, signal: AbortSignal | undefined): Promise<Branch> {
-    const connections = await this.#host.connect(name, signal);
+  async #connect({ name, generation }: BranchIdentity, signal: AbortSignal | undefined): Promise<Branch> {
+    const identity = { name, generation };
+    const connections = await this.#host.connect(identity, signal);
     let closed: Promise<void> | undefined;
     const close = (): Promise<void> => {
       this.#open.delete(branch);
       return (closed ??= connections.close());
     };
-    const branch: Branch = Object.assign(clientOver({ ...connections, close }, noKeys(name), this.of(name)), {
+    const branch: Branch = Object.assign(clientOver({ ...connections, close }, noKeys(name), this.of(identity)), {
       name,
       credentials: async (options: WaitOptions = {}) => {
         const action = actionOn("get the credentials of", name);
         checkKnownOptions(action, options, waitOptionNames);
-        const secrets = await this.#call(action, options, (admin) => admin.credentials(name));
+        const secrets = await this.#call(action, options, (admin) => admin.credentials(name, generation));
         return branchCredentials(name, secrets, connections.endpoints);
       },
       reset: async (options: Pick<BranchOptions, "at" | keyof WaitOptions> = {}) => {
         const action = actionOn("reset", name);
         checkKnownOptions(action, options, ["at", ...waitOptionNames]);
-        await this.#call(action, options, (admin) => admin.reset(name, requestOf(action, options)));
+        await this.#call(action, options, (admin) => admin.reset(name, { ...requestOf(action, options), generation }));
       },
       delete: async (options: WaitOptions = {}) => {
         const action = actionOn("delete", name);
         checkKnownOptions(action, options, waitOptionNames);
-        await this.#call(action, options, (admin) => admin.delete(name));
+        await this.#call(action, options, (admin) => admin.delete(name, generation));
         await close();
       },
     });

@@ -59,8 +59,9 @@ export interface Branches {
 }
 
 /**
- * A client of one branch. It stays usable after a reset. `kv` is not a part of a branch, so its calls fail with
- * ACCESS_DENIED. `close` closes only this object, and closing the client that has opened it closes it too.
+ * A client of one branch. It stays usable after a reset, and never reaches a later branch of the same name. `kv` is not
+ * a part of a branch, so its calls fail with ACCESS_DENIED. `close` closes only this object, and closing the client
+ * that has opened it closes it too.
  */
 export interface Branch extends Client {
   readonly name: string;

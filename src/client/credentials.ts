@@ -18,6 +18,8 @@ export interface Credentials {
   readonly password?: string | undefined;
   /** Every request and login names this branch, with whichever credential it has, or with none. Default: `main`. */
   readonly branch?: string | undefined;
+  /** If set, every request and login fails unless `branch` has this generation (branches/one-generation). */
+  readonly generation?: string | undefined;
 }
 
 /** The options of `tls.connect`. */

@@ -23,8 +23,8 @@ export function remoteBranchAdmin(
     show: (branch) => call((api, routes) => api.call(routes.show, { branch })),
     create: (branch, options) => call((api, routes) => api.call(routes.create, { ...options, branch })),
     reset: (branch, options) => call((api, routes) => api.call(routes.reset, { ...options, branch })),
-    delete: (branch) => call((api, routes) => api.call(routes.delete, { branch })),
-    credentials: (branch) => call((api, routes) => api.call(routes.credentials, { branch })),
+    delete: (branch, generation) => call((api, routes) => api.call(routes.delete, { branch, generation })),
+    credentials: (branch, generation) => call((api, routes) => api.call(routes.credentials, { branch, generation })),
     diff: (request) =>
       call(async (api) => await api.call((await import("../api/branch-diff.ts")).branchDiffRoutes.diff, request)),
   };

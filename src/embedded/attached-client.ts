@@ -7,6 +7,7 @@
  *     reach another node, where a statement would run outside its transaction.
  * attach/waits-for-owner. A call that is made between two owners waits for the next one, unless it is cancelled.
  */
+import type { BranchIdentity } from "../access/branch-name.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
 import { type Connections, clientOver } from "../client/branches.ts";
@@ -56,13 +57,13 @@ export async function openDirectory(path: string, options: DirectoryOptions, sig
   const branches = embeddedBranches(
     async (call, wait) => decodeData(await owner.call("branchAdmin", encodeData(call), wait)),
     endpoints,
-    (name) => branchOver(owner, name, limits),
+    (branch) => branchOver(owner, branch, limits),
   );
   const main = connectionsOver(owner, (attachment) => attachment, limits);
   let closed: Promise<void> | undefined;
   const close = (): Promise<void> =>
     (closed ??= Promise.all([main.close(), branches.close(), owner.close()]).then(() => undefined));
-  return clientOver({ ...main, endpoints, close }, new KvClient(kvOver(owner), clock), branches.of(undefined));
+  return clientOver({ ...main, endpoints, close }, new KvClient(kvOver(owner), clock), branches.of());
 }
 
 /** The calls of `main` or of a branch, on one attachment. */
@@ -102,12 +103,12 @@ function connectionsOver(owner: Owner, on: CallsOn, limits: Limits): Omit<Connec
   };
 }
 
-function branchOver(owner: Owner, name: string, limits: Limits): Omit<Connections, "endpoints"> {
+function branchOver(owner: Owner, branch: BranchIdentity, limits: Limits): Omit<Connections, "endpoints"> {
   const calls = new WeakMap<Attachment, ReturnType<CallsOn>>();
   let latest: BranchPort<NodeCallName> | undefined;
   let isClosed = false;
   const open = (attachment: Attachment): ReturnType<CallsOn> => {
-    const port = (latest = new BranchPort<NodeCallName>(attachment.port, name));
+    const port = (latest = new BranchPort<NodeCallName>(attachment.port, branch));
     if (isClosed) void port.close();
     return { port, sql: sqlClient(port), streams: new StreamClient(port) };
   };

@@ -2,6 +2,7 @@
  * Branches between threads. A call in a branch is a call of `main` inside `inBranch`, with the number of the
  * application's object for that branch. Each such object has its own sessions, streams and transactions on the node.
  */
+import type { BranchIdentity } from "../access/branch-name.ts";
 import type { BranchAdmin } from "../api/branch-admin.ts";
 import { assert } from "../base/assert.ts";
 import * as c from "../base/codec.ts";
@@ -23,9 +24,9 @@ export interface AdminCall {
 /** `options` can only keep a call from starting (start-gate/cancelled-stays-undone). */
 export type SendAdminCall = (call: AdminCall, options: CallOptions) => Promise<unknown>;
 
-const inBranch = c.struct<{ handle: number; branch: string; call: string; body: Uint8Array }>({
+const inBranch = c.struct<{ handle: number; branch: BranchIdentity; call: string; body: Uint8Array }>({
   handle: c.varint,
-  branch: c.text,
+  branch: c.struct<BranchIdentity>({ name: c.text, generation: c.text }),
   call: c.text,
   body: c.rest,
 });
@@ -47,19 +48,19 @@ let lastHandle = 0;
 
 export class BranchPort<Name extends string> implements PortCaller<Name> {
   readonly #port: PortCaller<BranchCallName>;
-  readonly #branch: string;
+  readonly #branch: BranchIdentity;
   readonly #handle = ++lastHandle;
   #isClosed = false;
 
-  constructor(port: PortCaller<BranchCallName>, branch: string) {
+  constructor(port: PortCaller<BranchCallName>, branch: BranchIdentity) {
     this.#port = port;
     this.#branch = branch;
   }
 
   readonly call: PortCaller<Name>["call"] = (call, body, options) => {
-    if (this.#isClosed) return Promise.reject(branchClosed(this.#branch));
+    if (this.#isClosed) return Promise.reject(branchClosed(this.#branch.name));
     const wrapped = { handle: this.#handle, branch: this.#branch, call, body };
-    return this.#port.call("inBranch", inBranch.encodeSized(wrapped, 96 + body.length), options);
+    return this.#port.call("inBranch", inBranch.encodeSized(wrapped, 128 + body.length), options);
   };
 
   /** Rolls back its transactions. Never fails: a node that has ended holds nothing. */
@@ -89,7 +90,7 @@ export interface ServedCalls<Name extends string> {
 
 export function serveBranches(
   admin: BranchAdmin,
-  serve: (branch: string) => ServedCalls<string>,
+  serve: (branch: BranchIdentity) => ServedCalls<string>,
 ): ServedCalls<BranchCallName> {
   const handles = new Map<number, ServedCalls<string>>();
   const each = (method: "end" | "abandon") => async (): Promise<void> => {

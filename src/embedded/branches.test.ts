@@ -114,6 +114,35 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await branch.delete();
   });
 
+  test("branches/one-generation: the objects of a deleted branch do not reach a later one of its name", async () => {
+    const deleted = await main.branches.create("reused");
+    const stale = await main.branches.open("reused");
+    await Promise.all([namesIn(stale), stale.db.get("key"), stale.files.exists("docs/large")]);
+    await deleted.delete();
+    const later = await main.branches.create("reused");
+    await later.db.put("key", "later");
+    const message = expect.stringContaining("was deleted or has expired, and a new branch has its name");
+    const calls = [deleted, stale].flatMap((old): readonly (() => Promise<unknown>)[] => [
+      () => old.reset(),
+      () => old.delete(),
+      () => old.credentials(),
+      () => old.branches.create("child"),
+    ]);
+    calls.push(
+      () => stale.db.put("key", "stale"),
+      () => stale.files.write("docs/large", "stale"),
+      () => stale.files.remove("docs/large"),
+      () => stale.files.open("docs/large", "r+"),
+    );
+    for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject({ code: "NOT_FOUND", message });
+    await expect(stale.sql`delete from items`).rejects.toMatchObject({ message });
+    await expect(new pg.Client(stale.pgConfig()).connect()).rejects.toMatchObject({ message });
+    expect([await later.db.get("key"), await namesIn(later)]).toEqual(["later", ["inherited"]]);
+    expect(await later.files.text("docs/large")).toBe(LARGE);
+    await later.delete();
+    expect(await main.branches.list()).toEqual([]);
+  });
+
   test("runs sagas, with events, only in the branch", async () => {
     const branch = await main.branches.create("sagas");
     const seen = Promise.withResolvers<unknown>();
@@ -178,14 +207,18 @@ test("open() takes the branch of a directory, which is still there after a resta
   expect([await branch.db.get("key"), await main.db.get("key")]).toEqual(["kept", undefined]);
 });
 
-test("a branch that has expired ends its sessions", async () => {
+test("a branch that has expired ends its sessions, and its object does not reach its successor", async () => {
   await using node = await start({ memory: true });
   await node.sql`select 1`;
-  const session = new pg.Client((await node.branches.create("brief", { ttl: "3s" })).pgConfig());
+  const brief = await node.branches.create("brief", { ttl: "3s" });
+  const session = new pg.Client(brief.pgConfig());
   const ended = new Promise((resolve) => session.on("error", resolve));
   await session.connect();
   expect(await ended).toMatchObject({ code: "57P01" });
   await expect(node.branches.open("brief")).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await node.branches.create("brief");
+  await expect(brief.db.put("key", 1)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await expect(brief.delete()).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
 test("query threads keep the equal OIDs and catalog versions of branches apart", async () => {

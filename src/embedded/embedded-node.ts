@@ -92,8 +92,8 @@ export class OpenNode implements EmbeddedNode {
     this.coordination = checkedCoordination(node.coordination);
     this.keyspace = keyspaceServices(node.keyspace, clock);
     this.endpoints = node.address === "" ? [] : [clientUrlOf(node.address, { insecure })];
-    this.#branches = embeddedBranches(node.branchAdmin, this.endpoints, (name) => connectionsOf(node.branch(name)));
-    this.branches = this.#branches.of(undefined);
+    this.#branches = embeddedBranches(node.branchAdmin, this.endpoints, (branch) => connectionsOf(node.branch(branch)));
+    this.branches = this.#branches.of();
     this.failed = node.failed;
     subscribersByNode.set(this, node.subscribe);
     ticketsByNode.set(this, node.ticket);

@@ -1,9 +1,10 @@
 /**
  * The data of `main` or of one branch, in the node's thread.
  *
- * local-data/by-name. Each call and each new session looks the branch up by its name. So the application's object stays
- *     usable after a reset, and fails with NOT_FOUND after a deletion.
+ * local-data/by-name. Each call and each new session looks the branch up by its name and generation. So the
+ *     application's object stays usable after a reset, and fails with NOT_FOUND after a deletion.
  */
+import type { BranchIdentity } from "../access/branch-name.ts";
 import { assert } from "../base/assert.ts";
 import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import type { Subscribe } from "../client/sagas/subscribe-sagas.ts";
@@ -38,9 +39,9 @@ export function mainData(server: Server): LocalData {
 }
 
 /** local-data/by-name */
-export function branchData(server: Server, name: string): LocalData {
+export function branchData(server: Server, { name, generation }: BranchIdentity): LocalData {
   const { branches, sql } = dataOf(server);
-  const open = async () => await branches.open(name);
+  const open = async () => await branches.open(name, generation);
   return {
     sql: {
       open: async (options) => (await open()).sql.open(options),

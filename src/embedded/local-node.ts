@@ -1,4 +1,5 @@
 /** A node in the thread of its application, for `thread: false`. */
+import type { BranchIdentity } from "../access/branch-name.ts";
 import { openDatabase } from "../database/database.ts";
 import { Files } from "../fs/files/files.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
@@ -33,8 +34,8 @@ export async function openLocalNode(options: EmbeddedOptions): Promise<NodeServi
     pg: new PgPipes(sql, options.observer),
     subscribe,
   });
-  const branch = (name: string): EmbeddedData => {
-    const data = branchData(server, name);
+  const branch = (identity: BranchIdentity): EmbeddedData => {
+    const data = branchData(server, identity);
     const [opened, transactions] = [open(data), new TransactionCalls(data)];
     const db = databaseOver({ nodes: 1, send: (_, call) => transactions.respond(call) }, service.limits);
     const closeBranch = async (): Promise<void> => {

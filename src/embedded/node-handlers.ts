@@ -40,8 +40,8 @@ export function serveCalls(server: Server, observer: Observer): NodeHandlers {
   const { node } = server;
   const { keyspace, branchAdmin } = dataOf(server);
   const main = serveData(node.coordination, mainData(server), observer);
-  const branches = serveBranches(branchAdmin, (name) =>
-    serveData(node.coordination, branchData(server, name), observer),
+  const branches = serveBranches(branchAdmin, (branch) =>
+    serveData(node.coordination, branchData(server, branch), observer),
   );
   const abandoned = new AbortController();
   const handlers: NodeHandlers["handlers"] = {

@@ -91,8 +91,8 @@ class NodeThread {
       coordination: this.#coordination(),
       ...dataOver(this.port, this.#streams, limits, this.#gate),
       branchAdmin: async (call) => decodeData(await this.port.call("branchAdmin", encodeData(call))),
-      branch: (name) => {
-        const port = new BranchPort<NodeCallName>(this.port, name);
+      branch: (identity) => {
+        const port = new BranchPort<NodeCallName>(this.port, identity);
         return { ...dataOver(port, new StreamClient(port), limits), close: () => port.close() };
       },
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),

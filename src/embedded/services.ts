@@ -1,4 +1,5 @@
 /** The services of an embedded node. `node-thread.ts` implements them across threads, `local-node.ts` directly. */
+import type { BranchIdentity } from "../access/branch-name.ts";
 import type { Subscribe } from "../client/sagas/subscribe-sagas.ts";
 import type { SqlService } from "../client/sql/sql-service.ts";
 import type { Coordination } from "../coordination/coordination.ts";
@@ -46,7 +47,7 @@ export interface NodeServices extends EmbeddedData {
   readonly keyspace: SendKeyspaceCall;
   readonly branchAdmin: SendAdminCall;
   /** It does not check that the branch exists. */
-  branch(name: string): EmbeddedData;
+  branch(identity: BranchIdentity): EmbeddedData;
   image(): Promise<Uint8Array>;
   status(): Promise<AlthingNodeStatus>;
 }

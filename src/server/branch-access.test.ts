@@ -164,6 +164,20 @@ describe("the credentials of a branch", () => {
     await expect(readWith(first.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
   });
 
+  test("branches/one-generation: a repeated deletion, and a user's old object, leave a later branch alone", async () => {
+    const { generation } = await node.administer("branches/again/create", {});
+    const accessKey = await node.users.createKey(admin.name);
+    await using client = await connect(node.endpoint, { accessKey, sql: { user: admin.name, password: PASSWORD } });
+    const old = await client.branches.open("again");
+    expect(await old.files.text("aaa/file")).toBe("main");
+    await node.administer("branches/again/delete", { generation });
+    const { token } = await createBranch("again");
+    expect((await node.post(admin, "branches/again/delete", { generation })).status).toBe(404);
+    await expect(old.files.remove("aaa/file")).rejects.toThrow("a new branch has its name");
+    await expect(old.sql`delete from t`).rejects.toThrow("a new branch has its name");
+    expect(await statusWith(token, "files/aaa/file")).toBe(200);
+  });
+
   test("see and cancel only the branch's sessions", async () => {
     const [inMain, inBranch] = [await node.connectSql(admin), await node.connectSql(own.user, "althing", own.password)];
     const [pid] = await valuesOf(inMain, "select pg_backend_pid()");

@@ -40,12 +40,12 @@ export function branchAdmin(sources: BranchSources, access: Authorizer, peers: Q
       await applyEverywhere();
       return infoOf(branch, new Map());
     },
-    delete: async (name) => {
-      await branches.delete(name);
+    delete: async (name, generation) => {
+      await branches.delete(name, generation);
       await applyEverywhere();
     },
-    credentials: async (name) => {
-      const inBranch = access.inBranch(await branches.find(name));
+    credentials: async (name, generation) => {
+      const inBranch = access.inBranch(await branches.find(name, generation));
       const own = ownCredentials(inBranch);
       inBranch.close();
       if (own !== undefined)
@@ -74,8 +74,10 @@ async function measure({ branches, files }: BranchSources): Promise<Sizes> {
 }
 
 function infoOf(branch: Branch, sizes: Sizes): BranchInfo {
-  const { name, parent, createdMs, expiresMs = null, owner = null, hasFiles, resumesRuns, resumesSchedules } = branch;
+  const { name, generation, parent, createdMs, expiresMs = null, owner = null } = branch;
+  const { hasFiles, resumesRuns, resumesSchedules } = branch;
   const exclusiveBytes = sizes === undefined ? null : (sizes.get(branch.id) ?? 0);
   const atMs = Math.floor(Number(branch.at) / 1_000);
-  return { name, parent, atMs, createdMs, expiresMs, owner, hasFiles, resumesRuns, resumesSchedules, exclusiveBytes };
+  const flags = { hasFiles, resumesRuns, resumesSchedules };
+  return { name, generation, parent, atMs, createdMs, expiresMs, owner, ...flags, exclusiveBytes };
 }

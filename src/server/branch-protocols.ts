@@ -6,6 +6,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { Authenticator } from "../access/authenticator.ts";
+import { GENERATION_HEADER } from "../access/branch-name.ts";
 import { AlthingError } from "../base/errors.ts";
 import { MAIN_NAME } from "../node/branches/branch.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -39,7 +40,7 @@ export class BranchProtocols {
   }
 
   /** Fails as `OpenBranches.open` does. `main` has no suffix. */
-  async open(name: string): Promise<Served> {
+  async open(name: string, generation?: string): Promise<Served> {
     if (name === MAIN_NAME) {
       const why = "credentials reach main without a suffix; remove ~main";
       throw new AlthingError("NOT_FOUND", `Cannot use the branch main: ${why}`, {
@@ -47,16 +48,16 @@ export class BranchProtocols {
       });
     }
     for (;;) {
-      const services = await this.#branches.open(name);
+      const services = await this.#branches.open(name, generation);
       if (this.#isClosed) throw new AlthingError("CLOSED", `Cannot use the branch ${name}: the node is closing`);
       if (!services.keyspace.ended.aborted) return this.#served.get(services) ?? this.#add(services);
     }
   }
 
   /** As `open`, after this node has caught up. For a session, which would otherwise end at once after a reset. */
-  async find(name: string): Promise<Served> {
+  async find(name: string, generation?: string): Promise<Served> {
     await this.#branches.refresh();
-    return await this.open(name);
+    return await this.open(name, generation);
   }
 
   #add(services: BranchServices): Served {
@@ -93,7 +94,7 @@ export class BranchProtocols {
 
   /** branch-protocols/listed-only */
   async #serve(name: string, path: string, response: ServerResponse): Promise<void> {
-    const { mounts } = await this.open(name);
+    const { mounts } = await this.open(name, response.req.headers[GENERATION_HEADER]?.toString());
     if (response.headersSent || response.destroyed) return; // the request has timed out, or its client has left
     if (mounts.some(([prefix, mount]) => path.startsWith(prefix) && mount(path, response.req, response))) return;
     const why = "a branch has only SQL, files, transactions and sagas; use credentials of the cluster";

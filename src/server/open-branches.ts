@@ -68,23 +68,27 @@ export class OpenBranches {
   }
 
   /** Also for `main`. Fails with NOT_FOUND (`details.reason` is `no-such-branch`), CLOSED, and as `refresh` does. */
-  open(name: string): BranchServices | Promise<BranchServices> {
+  open(name: string, generation?: string): BranchServices | Promise<BranchServices> {
     if (name === MAIN_NAME) return this.#options.main;
     const known = this.#options.branches.get(name);
     const isLive = known !== undefined && (known.expiresMs ?? Number.POSITIVE_INFINITY) > Date.now();
-    const services = isLive ? this.#entries.get(known.id)?.services : undefined;
-    return services?.keyspace.ended.aborted === false ? services : this.#find(name);
+    const isMeant = isLive && (generation ?? known.generation) === known.generation; // branches/one-generation
+    const services = isMeant ? this.#entries.get(known.id)?.services : undefined;
+    return services?.keyspace.ended.aborted === false ? services : this.#find(name, generation);
   }
 
   refresh(): Promise<void> {
     return this.#options.branches.refresh();
   }
 
-  async #find(name: string): Promise<BranchServices> {
+  async #find(name: string, generation: string | undefined): Promise<BranchServices> {
     for (;;) {
-      const branch = await this.#options.branches.find(name).catch((cause: unknown) => {
+      const branch = await this.#options.branches.find(name, generation).catch((cause: unknown) => {
         if (!hasCode(cause, "NOT_FOUND") && !hasCode(cause, "REQUEST_INVALID")) throw cause;
-        throw new AlthingError("NOT_FOUND", cause.message, { cause, details: { reason: "no-such-branch" } });
+        throw new AlthingError("NOT_FOUND", cause.message, {
+          cause,
+          details: { ...cause.details, reason: "no-such-branch" },
+        });
       });
       if (this.#isClosed) throw new AlthingError("CLOSED", `Cannot open the branch ${name}: the node is closing`);
       try {

@@ -93,7 +93,7 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     stopProbe(services),
     shuffleCopy(port, services),
     s3(port, services, async (name) => (await branches.open(name)).s3),
-    postgresql(port, services, (name) => branches.find(name)),
+    postgresql(port, services, (name, generation) => branches.find(name, generation)),
     branches.api(port.observer),
   ];
 }

@@ -28,6 +28,9 @@ export const SAFE_INTEGER_ROWS = -53;
 /** Not in PostgreSQL: a bearer token, in place of a password. */
 export const TOKEN_PARAMETER = "althing_token";
 
+/** Not in PostgreSQL: the login fails unless the branch that it names has this generation. */
+export const GENERATION_PARAMETER = "althing_branch_generation";
+
 /**
  * Not in PostgreSQL: the session belongs to a pool. Between transactions the server then sends a ParameterStatus of
  * this name while the session has state (`SqlSession.endPooledUse`).

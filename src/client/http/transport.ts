@@ -13,6 +13,7 @@
 
 import { createHash } from "node:crypto";
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, RequestOptions } from "node:http";
+import { GENERATION_HEADER } from "../../access/branch-name.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { http, KEEP_ALIVE_AGENT } from "../../host/node-http.ts";
@@ -112,7 +113,10 @@ export class HttpTransport {
     return new Promise((resolve, reject) => {
       const { method, path, body, bodyPrefix, signal, signer = this.#signer } = request;
       const authorization = this.#signer === undefined ? bearerOf(this.#options.credentials) : undefined;
-      const headers = authorization === undefined ? request.headers : { ...request.headers, authorization };
+      const generation = this.#options.credentials?.generation;
+      const given =
+        generation === undefined ? request.headers : { ...request.headers, [GENERATION_HEADER]: generation };
+      const headers = authorization === undefined ? given : { ...given, authorization };
       const origin = this.#originOf(endpoint);
       const outgoing = origin.request({
         method,

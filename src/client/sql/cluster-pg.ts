@@ -12,7 +12,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { NodeClock } from "../../host/node-clock.ts";
-import { readStartup, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
+import { GENERATION_PARAMETER, readStartup, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS } from "../http/hang-probe.ts";
 import { HttpTransport } from "../http/transport.ts";
@@ -116,7 +116,9 @@ function withToken(startup: Buffer, user: string, credentials: Credentials): Buf
   // cluster-pg/named-user
   const token = tokenOf(read.parameters.get("user") === user ? credentials : { branch: credentials.branch });
   if (token === undefined) return startup;
-  const message = Buffer.concat([startup.subarray(0, -1), Buffer.from(`${TOKEN_PARAMETER}\0${token}\0\0`)]);
+  const { generation } = credentials;
+  const added = [TOKEN_PARAMETER, token, ...(generation === undefined ? [] : [GENERATION_PARAMETER, generation])];
+  const message = Buffer.concat([startup.subarray(0, -1), Buffer.from(`${added.join("\0")}\0\0`)]);
   message.writeUInt32BE(message.length);
   return message;
 }

@@ -10,7 +10,7 @@ import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
 import { AlthingError } from "../../base/errors.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
-import { POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
+import { GENERATION_PARAMETER, POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
 import { connectionLost } from "./failover-socket.ts";
@@ -112,6 +112,8 @@ export class PgSession {
       });
       const token = tokenOf(options.credentials);
       if (token !== undefined) addStartupParameter(client as Driver, TOKEN_PARAMETER, token);
+      const generation = options.credentials?.generation;
+      if (generation !== undefined) addStartupParameter(client as Driver, GENERATION_PARAMETER, generation);
       if (options.isPooled === true) addStartupParameter(client as Driver, POOLED_PARAMETER, "on");
       client.on("notice", (notice) => options.onNotice?.(notice.severity ?? "NOTICE", sqlErrorOf(notice)));
       const session = new PgSession(url, client as Driver);

@@ -8,6 +8,8 @@
  * branches/needs-no-parent. A published branch uses nothing of its parent but segments, which each node keeps for it.
  * branches/files-held. Blobs are held from before the timestamp is chosen until the branch is published, or can no
  *     longer be.
+ * branches/one-generation. A call acts only on the generation that it was given, or else on the one that it found
+ *     first. The update that changes the record expects the version in which the generation was checked.
  */
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
@@ -149,8 +151,8 @@ export class BranchRegistry implements Branches {
     return runtime;
   }
 
-  find(name: string): Promise<Branch> {
-    return explained("open", name, () => this.#find(name));
+  find(name: string, generation?: string): Promise<Branch> {
+    return explained("open", name, () => this.#find(name, generation));
   }
 
   create(name: string, options: BranchOptions = {}): Promise<Branch> {
@@ -160,7 +162,8 @@ export class BranchRegistry implements Branches {
       checkName(name);
       const ttlMs = ttl === undefined ? undefined : parseTtl(ttl);
       await this.refresh();
-      const parent = from === MAIN_NAME ? undefined : this.#known(from, `its parent ${quoted(from)}`);
+      const parent =
+        from === MAIN_NAME ? undefined : this.#known(from, options.fromGeneration, `its parent ${quoted(from)}`);
       const check = (): undefined => {
         if (this.#records.get(name) !== undefined)
           throw refusal("ALREADY_EXISTS", "a branch has this name", "choose another name, or reset or delete it");
@@ -176,25 +179,23 @@ export class BranchRegistry implements Branches {
     });
   }
 
-  reset(name: string, { at }: Pick<BranchOptions, "at"> = {}): Promise<Branch> {
+  reset(name: string, { at, generation }: Parameters<Branches["reset"]>[1] = {}): Promise<Branch> {
     return explained("reset", name, async () => {
-      const record = await this.#find(name);
+      const record = await this.#find(name, generation);
       const parent = this.#records.get(record.parent);
       if (parent?.generation !== record.parentGeneration)
         throw refusal("NOT_FOUND", `its parent ${quoted(record.parent)} was deleted`, "create a new branch");
-      const check = (): StoredBranch => {
-        const current = this.#known(name);
-        if (current.generation === record.generation) return current;
-        throw refusal("CONFLICT", "it was deleted and created again meanwhile", "check whether it needs a reset");
-      };
+      const check = (): StoredBranch => this.#known(name, record.generation);
       return await this.#fork({ parent, at, hasFiles: record.hasFiles, check, record });
     });
   }
 
-  delete(name: string): Promise<void> {
+  delete(name: string, generation?: string): Promise<void> {
     return explained("delete", name, async () => {
       const { directory, ports } = this.#options;
-      for (let isDone = false; !isDone;) isDone = await directory.update(this.#records.removal(await this.#find(name)));
+      const found = await this.#find(name, generation);
+      while (!(await directory.update(this.#records.removal(this.#known(name, found.generation)))))
+        await this.refresh();
       ports.observer.observe({ type: "branch-deleted", level: "info", branch: name });
     });
   }
@@ -226,16 +227,22 @@ export class BranchRegistry implements Branches {
     return bytes;
   }
 
-  async #find(name: string): Promise<StoredBranch> {
+  async #find(name: string, generation: string | undefined): Promise<StoredBranch> {
     checkName(name);
     await this.refresh();
-    return this.#known(name);
+    return this.#known(name, generation);
   }
 
-  #known(name: string, subject = "it"): StoredBranch {
+  /** branches/one-generation */
+  #known(name: string, generation: string | undefined, subject = "it"): StoredBranch {
     const branch = this.#records.get(name);
     const next = "`althing branch list` shows the branches";
     if (branch === undefined) throw refusal("NOT_FOUND", `${subject} does not exist, or has expired`, next);
+    if ((generation ?? branch.generation) !== branch.generation) {
+      const details = { next: "`branches.open` returns the new branch", isReplaced: true };
+      const reason = `${subject} was deleted or has expired, and a new branch has its name`;
+      throw new AlthingError("NOT_FOUND", reason, { details });
+    }
     if ((branch.expiresMs ?? Number.POSITIVE_INFINITY) <= this.#options.ports.clock.wallMs())
       throw refusal("NOT_FOUND", `${subject} has expired`, next);
     return branch;

@@ -44,6 +44,8 @@ export interface Branch extends BranchState {
 export interface BranchOptions extends Partial<Pick<Branch, "resumesRuns" | "resumesSchedules">> {
   /** The name of the parent. Default `main`. */
   readonly from?: string | undefined;
+  /** If set, the parent must have this generation. */
+  readonly fromGeneration?: string | undefined;
   /** A past time: a duration such as `-5m`, an ISO 8601 time, or a timestamp of the oracle. Default: now. */
   readonly at?: string | number | undefined;
   /** A duration such as `7d`, or milliseconds. Default: the branch does not expire. */
@@ -76,7 +78,10 @@ export interface BranchFiles {
   hold(parent: BranchId, past: Timestamp | undefined): Promise<AsyncDisposable>;
 }
 
-/** Every change also fails as `Directory.update` does. */
+/**
+ * Every change also fails as `Directory.update` does. A call with a `generation` fails with NOT_FOUND if the branch has
+ * another one.
+ */
 export interface Branches {
   /** Sorted by name, as far as this node knows. Cheap. An expired branch is listed until it is deleted, soon after. */
   list(): readonly Branch[];
@@ -86,7 +91,7 @@ export interface Branches {
   /** Resolves when this node knows every change that was acknowledged before the call. */
   refresh(): Promise<void>;
   /** `get` after `refresh`. Fails with NOT_FOUND for an unknown or expired name, and REQUEST_INVALID for `main`. */
-  find(name: string): Promise<Branch>;
+  find(name: string, generation?: string): Promise<Branch>;
   /** Calls `listener` after a record was added, changed or removed. Returns a function that removes it. */
   onChange(listener: () => void): () => void;
   /**
@@ -95,9 +100,12 @@ export interface Branches {
    */
   create(name: string, options?: BranchOptions): Promise<Branch>;
   /** Replaces the contents by the parent's, under a new id. Fails as `find` and `create` do. */
-  reset(name: string, options?: Pick<BranchOptions, "at">): Promise<Branch>;
+  reset(
+    name: string,
+    options?: Pick<BranchOptions, "at"> & { readonly generation?: string | undefined },
+  ): Promise<Branch>;
   /** Fails as `find` does. The branches of this branch stay whole. */
-  delete(name: string): Promise<void>;
+  delete(name: string, generation?: string): Promise<void>;
   /** Changes the record atomically. `change` may be called again, and may throw. Fails with NOT_FOUND. */
   update(id: BranchId, change: (branch: Branch) => Partial<BranchState>): Promise<Branch>;
   /** The bytes of rows that only that branch uses, in one copy of each tablet. Asks the other nodes. */

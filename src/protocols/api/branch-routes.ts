@@ -22,10 +22,10 @@ export function branchHandlers(admin: BranchAdmin, access: Authorizer): Handlers
     create: ({ names, input, principal }) =>
       admin.create(names.branch, input, isUser(principal) ? principal.user : undefined),
     reset: ({ names, input }) => admin.reset(names.branch, input),
-    delete: ({ names }) => admin.delete(names.branch),
-    credentials: ({ names, principal }) => {
+    delete: ({ names, input }) => admin.delete(names.branch, input.generation),
+    credentials: ({ names, input, principal }) => {
       access.require(principal, ...BACKUP, `get the credentials of the branch ${names.branch}`);
-      return admin.credentials(names.branch);
+      return admin.credentials(names.branch, input.generation);
     },
   };
 }

@@ -45,7 +45,7 @@ import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
-import { POOLED_PARAMETER, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
+import { GENERATION_PARAMETER, POOLED_PARAMETER, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { chargeConnectionTo } from "../client-connections.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
@@ -74,7 +74,7 @@ export interface PgTarget {
 
 export interface PgConnectionOptions extends PgLoadOptions, PgTarget {
   /** For a user or a token that names a branch. Fails with NOT_FOUND. Absent: the `~` is a part of the name. */
-  readonly ofBranch?: ((name: string) => Promise<PgTarget>) | undefined;
+  readonly ofBranch?: ((name: string, generation?: string) => Promise<PgTarget>) | undefined;
   readonly kernels: Kernels;
   readonly random: Random;
   readonly observer: Observer;
@@ -185,7 +185,7 @@ export class PgConnection {
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
     const token = parameters.get(TOKEN_PARAMETER);
-    const branch = await this.#branchOf(login, token);
+    const branch = await this.#branchOf(login, token, parameters.get(GENERATION_PARAMETER));
     const { sql, authenticator } = branch ?? this.#options;
     const user = branch === undefined ? login : withoutBranch(login);
     const named = parameters.get("database") ?? "";
@@ -222,13 +222,14 @@ export class PgConnection {
   }
 
   /** Undefined: `main`. Fails with 28000. */
-  async #branchOf(login: string, token: string | undefined): Promise<PgTarget | undefined> {
+  async #branchOf(login: string, token: string | undefined, generation?: string): Promise<PgTarget | undefined> {
     const [name = branchIn(token), ofToken = name] = [branchIn(login), branchIn(token)];
     const { ofBranch } = this.#options;
     if (name === undefined || ofBranch === undefined) return undefined;
     if (name !== ofToken) throw new SqlError("28000", "the user and the token name different branches");
-    return await ofBranch(name).catch((cause: unknown) => {
+    return await ofBranch(name, generation).catch((cause: unknown) => {
       if (!hasCode(cause, "NOT_FOUND")) throw cause;
+      if (cause.details["isReplaced"] === true) throw new SqlError("28000", cause.message, { cause });
       const hint = "It may have expired. `althing branch list` shows the branches.";
       throw new SqlError("28000", `branch "${name.slice(0, 64)}" does not exist`, { hint, cause });
     });

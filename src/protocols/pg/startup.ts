@@ -2,10 +2,18 @@
 
 import { SqlError } from "../../sql/sql-error.ts";
 import { booleanOf } from "../../sql/values/number-types.ts";
-import { POOLED_PARAMETER, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
+import { GENERATION_PARAMETER, POOLED_PARAMETER, TOKEN_PARAMETER } from "../../wire/pg-startup.ts";
 import { physicalReplication } from "./replication-commands.ts";
 
-const NOT_SETTINGS = ["user", "database", "options", "replication", TOKEN_PARAMETER, POOLED_PARAMETER];
+const NOT_SETTINGS = [
+  "user",
+  "database",
+  "options",
+  "replication",
+  TOKEN_PARAMETER,
+  POOLED_PARAMETER,
+  GENERATION_PARAMETER,
+];
 
 /** Whether the client requests a connection for logical replication. Fails with 0A000 for physical replication. */
 export function isReplication(parameters: ReadonlyMap<string, string>): boolean {
