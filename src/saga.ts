@@ -47,6 +47,7 @@ import { SagaJobs } from "./jobs/cluster/saga-jobs.ts";
 import type { Clock } from "./ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "./ports/deadline.ts";
 import type * as api from "./saga/engine/engine-api.ts";
+import { type JobRunner, noJobsIn } from "./saga/run/job-step.ts";
 import {
   type EngineSettings,
   EVICT_AFTER_MS,
@@ -211,10 +212,9 @@ async function open(
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
-  const cluster = typeof source === "string" ? undefined : addressOf(source, namespace);
   const services = {
     participants: new Participants(new NodeOutbound({ allowPrivate }), clock, secrets, tracing),
-    jobs: cluster === undefined || "postgres" in cluster ? undefined : new SagaJobs(cluster),
+    jobs: jobsOf(source),
     tracing,
     attempts: attemptScope,
     expectRejection,
@@ -274,6 +274,13 @@ function addressOf(source: JournalSource, namespace: string): JournalAddress | u
   if (typeof source === "string") return { postgres: source };
   const urls = source.endpoints ?? [];
   return urls.length === 0 ? undefined : { urls, namespace, credentials: credentialsByEndpoints.get(urls) };
+}
+
+function jobsOf(source: JournalSource): JobRunner | undefined {
+  const urls = typeof source === "string" ? [] : (source.endpoints ?? []);
+  const credentials = credentialsByEndpoints.get(urls);
+  if (credentials?.branch !== undefined) return noJobsIn(credentials.branch);
+  return urls.length === 0 ? undefined : new SagaJobs({ urls, credentials });
 }
 
 async function journalOf(

@@ -8,6 +8,11 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Client, start } from "../althing.ts";
 import { Scope } from "../base/scope.ts";
 import { runCli } from "../cli/testing/run-cli.ts";
+import { connect } from "../client.ts";
+import { clock } from "../client/clock.ts";
+import { HttpInodes } from "../client/http-inodes.ts";
+import { Lifecycle } from "../fs/objects/lifecycle.ts";
+import { ClientSession } from "../fs/sessions/client-session.ts";
 import { openEngine, type Run, saga } from "../saga.ts";
 import { althingResource, openTransactionManager } from "../two-phase-commit.ts";
 
@@ -230,4 +235,66 @@ test("a prepared transaction is the parent's alone, and a manager in a branch ha
   expect([await column(main, "select v from t"), await column(branch, "select v from t")]).toEqual([[1], [5]]);
   // A manager finishes only the transactions whose id begins with that of its log.
   expect((await idIn(branch)).split("-")[0]).not.toBe(ofMain.split("-")[0]);
+});
+
+test("a job fails its run at once, in the branch's object and with its credentials", async () => {
+  let undone = 0;
+  const report = saga("report", async (ctx) => {
+    await ctx.step("reserve", () => undefined, { compensate: () => void undone++ });
+    await ctx.job("count", new URL(import.meta.url), { compensate: () => undefined });
+  });
+  const branch = await main.branches.create("b");
+  const { token } = await branch.credentials();
+  const portless = scope.own(await start({ memory: true, listen: false }));
+  const remote = scope.own(await connect(main.endpoints, { token }));
+  for (const client of [branch, remote, await portless.branches.create("b")]) {
+    await using engine = await openEngine(client, { sagas: [report] });
+    const run = await engine.start(report, undefined);
+    await expect(run.result({ timeoutMs: 10_000 })).rejects.toThrow("a branch runs no jobs");
+  }
+  expect(undone).toBe(3);
+  const denied = await runCli(["job", "list"], {
+    env: { ALTHING_ENDPOINTS: main.endpoints.join(), ALTHING_TOKEN: token },
+  });
+  expect(denied.stderr).toContain("a branch has only SQL, files, transactions and sagas");
+});
+
+test("inherited lifecycle rules expire the branch's files, and the parent's rules only the parent's", async () => {
+  await main.files.createBucket("docs");
+  const content = "x".repeat(100_000);
+  await main.files.write("docs/old", content);
+  const expiration = "<Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration>";
+  const body = `<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>${expiration}</Rule></LifecycleConfiguration>`;
+  expect((await fetch(`${main.endpoints[0]}/docs?lifecycle`, { method: "PUT", body })).status).toBe(200);
+  // The first pass would begin in an hour.
+  using begin = vi.spyOn(Lifecycle.prototype, "begin");
+  const open = async (parent: Client, name: string) => {
+    const { files, branches } = await parent.branches.create(name);
+    await files.exists("docs/old");
+    return { ...parent, files, branches, lifecycle: begin.mock.contexts.at(-1) as Lifecycle };
+  };
+  const parent = await open(main, "parent");
+  const child = await open(parent, "child");
+  await parent.lifecycle.run();
+  expect(await parent.files.exists("docs/old")).toBe(false);
+  await sleep(1_500); // a release deletes blobs after a second
+  expect([await main.files.text("docs/old"), await child.files.text("docs/old")]).toEqual([content, content]);
+  await child.lifecycle.run();
+  expect([await main.files.exists("docs/old"), await child.files.exists("docs/old")]).toEqual([true, false]);
+});
+
+test("a lock of the parent's mount does not hold in the branch, and stays in the parent", async () => {
+  await main.files.createBucket("docs");
+  await main.files.write("docs/file", "x");
+  const lockIn = async (branch?: string) => {
+    const service = new HttpInodes({ urls: main.endpoints, clock, credentials: { branch } });
+    const session = await ClientSession.open({ service, bucket: "docs", client: "mount", clock });
+    scope.defer(() => session.close());
+    const { inode } = (await service.call("resolve", { bucket: "docs", path: "file" })).attributes;
+    const lock = { kind: "posix", type: "write", owner: "1", from: 0, pid: 42 } as const;
+    return (await session.change("lock", { file: { path: "file", inode }, lock })).conflict === undefined;
+  };
+  expect(await lockIn()).toBe(true);
+  await main.branches.create("b");
+  expect([await lockIn("b"), await lockIn("b"), await lockIn()]).toEqual([true, false, false]);
 });

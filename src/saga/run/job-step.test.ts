@@ -279,3 +279,13 @@ test.each([
   await rig.when(() => ids.length > 0);
   expect(ids[0]).toMatch(form);
 });
+
+test("a denial of the first look for the job parks the run, as that of a submission does", async () => {
+  const rig = new SagaRig();
+  const deny = (): Promise<never> => Promise.reject(new AlthingError("ACCESS_DENIED", "Cannot show the job"));
+  rig.services = { jobs: { find: deny, submit: deny, abandon: deny, cancel: deny } };
+  const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
+  const run = await rig.until((await rig.engine([report])).start(report, undefined));
+  await rig.when(async () => (await run.status()).status === "parked");
+  expect(JSON.stringify(await rig.until(run.status()))).toContain("Cannot show the job");
+});

@@ -39,6 +39,18 @@ export interface JobRunner {
   cancel(id: string): Promise<void>;
 }
 
+/** In a branch every job has failed. A parked run would wait for a fix that cannot come. */
+export function noJobsIn(branch: string): JobRunner {
+  const reason = `Cannot run the job in the branch ${branch}: a branch runs no jobs; run this saga in main`;
+  const nothing = (): Promise<void> => Promise.resolve();
+  return {
+    find: () => Promise.resolve({ type: "failed", reason }),
+    submit: nothing,
+    abandon: nothing,
+    cancel: nothing,
+  };
+}
+
 const POLL_MS = 250;
 /** Below the default of `evictAfterMs`, so only a worker that needs the capacity delays the result of a job. */
 const EVICTED_POLL_MS = 8_000;
@@ -100,7 +112,11 @@ export class JobSteps {
   /** One attempt of the step. Its signal ends the wait, and not the job. */
   async run(file: string, settings: JobSettings, { signal }: Attempt, step: JobStep): Promise<JobStepResult> {
     const { id } = step;
-    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, step);
+    try {
+      if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, step);
+    } catch (cause) {
+      throw mistakes.some((code) => hasCode(cause, code)) ? new UsageError(messageOf(cause)) : cause;
+    }
     for (;;) {
       signal.throwIfAborted();
       const found = await this.#runner.find(id);
@@ -138,7 +154,6 @@ export class JobSteps {
     } catch (cause) {
       // The request of a crashed process may have arrived meanwhile. Its job may even have written the output.
       if ((await this.#runner.find(id)) !== undefined) return;
-      if (mistakes.some((code) => hasCode(cause, code))) throw new UsageError(messageOf(cause));
       const code = rejections.find((one) => hasCode(cause, one));
       throw code === undefined ? cause : new SagaAbort(messageOf(cause), undefined, { code, cause });
     }
