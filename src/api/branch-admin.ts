@@ -29,8 +29,8 @@ export interface NewBranch {
   readonly from?: string;
   /** A past time: a duration such as `-5m`, an ISO 8601 time, or a timestamp of the cluster. Default: now. */
   readonly at?: string | number;
-  /** The branch is deleted after this time: a duration such as `7d`, or milliseconds. Default: never. */
-  readonly ttl?: string | number;
+  /** The branch is deleted after this time: a duration such as `7d`. Default: never. */
+  readonly ttl?: string;
   /** False: the branch has no files, so `at` may be older than the setting `gc.file_history`. Default true. */
   readonly files?: boolean;
   /** Continues the parent's unfinished saga runs, with their idempotency keys. Default false: they are paused. */

@@ -23,7 +23,7 @@ export const branchRoutes = {
   create: route("POST branches/{branch}/create", OPERATE, "create the branch {branch}", {
     actsLater: true,
     request: fields({
-      ...{ from: optional(textUpTo(128)), at: textOrNumber, ttl: textOrNumber, files: optional(flag) },
+      ...{ from: optional(textUpTo(128)), at: textOrNumber, ttl: optional(textUpTo(64)), files: optional(flag) },
       ...{ resumeRuns: optional(flag), resumeSchedules: optional(flag), fromGeneration: generation },
     }),
     response: branch,

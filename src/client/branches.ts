@@ -167,14 +167,14 @@ function requestOf(action: string, options: Omit<BranchOptions, "from"> & { from
   const at = given instanceof Date && !Number.isNaN(given.getTime()) ? given.toISOString() : given;
   for (const flag of FLAGS) checkChoice(action, flag, options[flag], [true, false]);
   const check = (option: string, value: unknown, expected: string): void => {
-    if (value === undefined || typeof value === "string" || (option !== "from" && Number.isFinite(value))) return;
+    if (value === undefined || typeof value === "string" || (option === "at" && Number.isFinite(value))) return;
     throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${option} must be ${expected}`, {
       details: { option },
     });
   };
   check("from", from, "the name of a branch");
   check("at", at, 'a Date, a duration such as "-5m", an ISO 8601 time or a timestamp');
-  check("ttl", ttl, 'a duration such as "7d", or milliseconds');
+  check("ttl", ttl, 'a duration with a unit, such as "90s", "12h" or "7d"');
   const fields = Object.entries({ from, at, ttl, files, resumeRuns, resumeSchedules });
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
 }

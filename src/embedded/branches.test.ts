@@ -181,6 +181,14 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
       await rejected(main.branches.create(name as string), "REQUEST_INVALID");
     for (const options of [{ ttl: "soon" }, { ttl: null }, { at: new Date(Number.NaN) }, { files: 0 }, { tll: "1d" }])
       await rejected(main.branches.create("new", options as object), "REQUEST_INVALID");
+    await expect(main.branches.create("new", { ttl: 3_600 } as object)).rejects.toThrow("a duration with a unit");
+    for (const at of [Date.now() - 1_000, Date.now() / 1_000, Date.now() * 1e6, -5, 0]) {
+      await expect(main.branches.create("new", { at })).rejects.toThrow(/is not a timestamp .*; give a Date/);
+      await rejected(branch.reset({ at }), "REQUEST_INVALID");
+    }
+    const tooOld = await main.branches.create("new", { at: "-2h" }).then(() => "", String);
+    const earliest = Date.parse(/the earliest possible time is now (\S+Z)/.exec(tooOld)?.[1] ?? "");
+    expect(Math.round((Date.now() - earliest) / 60_000), tooOld).toBe(10);
     await rejected(branch.kv.put("a", "b"), "ACCESS_DENIED");
     await rejected(branch.kv.watch("a"), "ACCESS_DENIED");
     expect((await main.branches.list()).map(({ name }) => name)).toEqual(["taken"]);

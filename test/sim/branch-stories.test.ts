@@ -85,7 +85,7 @@ test("branches/whole-or-absent: bad input gets a clear error, and changes nothin
           (name) => [() => branches.create(name), /^REQUEST_INVALID .*a name has/] as const,
         ),
         [() => branches.create("new", { from: "gone" }), /^NOT_FOUND .*its parent "gone" does not exist/],
-        ...["7", "0", "-1d", "soon", 0, Number.NaN].map(
+        ...["7", "0", "-1d", "soon"].map(
           (ttl) => [() => branches.create("new", { ttl }), /^REQUEST_INVALID .*ttl must/] as const,
         ),
         ...["5m", "-", "yesterday", "2026-03-01T09:30", "2026-13-01T09:30Z"].map(
@@ -95,8 +95,11 @@ test("branches/whole-or-absent: bad input gets a clear error, and changes nothin
           () => branches.create("new", { at: "2200-01-01 00:00:00+01" }),
           /^REQUEST_INVALID Cannot create .*in the future/,
         ],
-        [() => branches.create("new", { at: "-11m" }), /^SNAPSHOT_TOO_OLD .*older than the history/],
-        [() => branches.create("new", { from: "one", at: "-1m" }), /^SNAPSHOT_TOO_OLD .*did not exist at that time/],
+        [() => branches.create("new", { at: "-11m" }), /^SNAPSHOT_TOO_OLD .*older than the history.*earliest possible/],
+        [
+          () => branches.create("new", { from: "one", at: "-1m" }),
+          /^SNAPSHOT_TOO_OLD .*did not exist at that time; the earliest/,
+        ],
         [() => branches.reset("one", { at: "-1h" }), /^SNAPSHOT_TOO_OLD Cannot reset branch "one"/],
         [() => branches.reset("orphan"), /^NOT_FOUND .*its parent "gone" was deleted/],
         [() => branches.reset("none"), /^NOT_FOUND Cannot reset branch "none": it does not exist/],

@@ -11,7 +11,7 @@ import { type Endpoints, endpointsOf } from "../endpoints.ts";
 import { clusterHint } from "../invocation.ts";
 import { showBytes, showTime } from "../show.ts";
 
-type CreateFlags = ClientOptions & Omit<NewBranch, "at" | "ttl"> & { readonly at?: string; readonly ttl?: string };
+type CreateFlags = ClientOptions & Omit<NewBranch, "at"> & { readonly at?: string };
 
 /** A change may wait for an election. */
 const TIMEOUT_MS = 30_000;

@@ -15,17 +15,23 @@ export function checkName(name: string): void {
 }
 
 /** Returns milliseconds. */
-export function parseTtl(ttl: string | number): number {
-  const ms = typeof ttl === "string" ? parseDuration(ttl) : ttl;
-  if (typeof ms === "number" && ms >= 1 && ms <= TTL_MS_MAX) return Math.ceil(ms);
-  throw invalid("ttl must be a duration of at most 3650d and more than 0, such as 90s, 12h or 7d");
+export function parseTtl(ttl: string): number {
+  const ms = parseDuration(ttl);
+  if (ms !== undefined && ms >= 1 && ms <= TTL_MS_MAX) return ms;
+  throw invalid("ttl must be a duration with a unit, of at most 3650d and more than 0, such as 90s, 12h or 7d");
 }
 
 /** Returns microseconds since 1970. */
 export function parseTime(at: string | number, nowMs: number): number {
-  const micros = typeof at === "string" ? microsOf(at, nowMs) : at;
-  if (typeof micros === "number" && Number.isFinite(micros)) return micros;
-  throw invalid("at must be a past duration such as -5m, or a time with its zone such as 2026-03-01T09:30:00Z");
+  const forms = "a past duration such as -5m, or a time with its zone such as 2026-03-01T09:30:00Z";
+  if (typeof at === "number") {
+    // Milliseconds and nanoseconds are off by a factor of 1,000.
+    if (at > 100 * nowMs && at < 10_000 * nowMs) return at;
+    throw invalid(`at ${at} is not a timestamp of the cluster, in microseconds since 1970; give a Date, ${forms}`);
+  }
+  const micros = microsOf(at, nowMs);
+  if (micros !== undefined && Number.isFinite(micros)) return micros;
+  throw invalid(`at must be ${forms}`);
 }
 
 function microsOf(text: string, nowMs: number): number | undefined {

@@ -21,7 +21,7 @@ import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts
 import { DIRECTORY_CHANGES_MAX } from "../../coordination/store/directory-state.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { newSessionId } from "../../database/liveness.ts";
-import { pastTimestamp } from "../../database/past-reads.ts";
+import { pastTimestamp, timeText } from "../../database/past-reads.ts";
 import { branchOf } from "../../keyspace/branch-ids.ts";
 import {
   type BranchId,
@@ -304,10 +304,13 @@ export class BranchRegistry implements Branches {
 
   async #pastTimestamp(micros: number, parent: Branch | undefined): Promise<Timestamp> {
     const { ports, settings, keyspace } = this.#options;
-    if (micros < 1_000 * (ports.clock.wallMs() - settings.get("gc.history"))) throw tooOld();
+    const historyUs = 1_000 * (ports.clock.wallMs() - settings.get("gc.history"));
+    // The text has whole milliseconds.
+    const earliest = `; the earliest possible time is now ${timeText(Math.max(historyUs, parent?.at ?? 0) + 999)}`;
+    if (micros < historyUs) throw tooOld(earliest);
     const at = await pastTimestamp(keyspace.service, ports.clock, micros);
     if (parent === undefined || at >= parent.at) return at;
-    throw refusal("SNAPSHOT_TOO_OLD", "its parent did not exist at that time", "choose a later time");
+    throw refusal("SNAPSHOT_TOO_OLD", `its parent did not exist at that time${earliest}`, "choose a later time");
   }
 
   /** Concurrent creations conflict on the counter, so the limits count all of them. */

@@ -48,8 +48,8 @@ export interface BranchOptions extends Partial<Pick<Branch, "resumesRuns" | "res
   readonly fromGeneration?: string | undefined;
   /** A past time: a duration such as `-5m`, an ISO 8601 time, or a timestamp of the oracle. Default: now. */
   readonly at?: string | number | undefined;
-  /** A duration such as `7d`, or milliseconds. Default: the branch does not expire. */
-  readonly ttl?: string | number | undefined;
+  /** A duration such as `7d`. Default: the branch does not expire. */
+  readonly ttl?: string | undefined;
   /** Default true, and false if the parent has no files. */
   readonly files?: boolean | undefined;
   readonly owner?: string | undefined;

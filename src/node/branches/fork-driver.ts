@@ -194,7 +194,7 @@ export const diskFull = (): AlthingError =>
     details: { next: "free space, for example by deleting branches" },
   });
 
-export const tooOld = (): AlthingError =>
-  new AlthingError("SNAPSHOT_TOO_OLD", "the time is older than the history of the parent", {
+export const tooOld = (detail = ""): AlthingError =>
+  new AlthingError("SNAPSHOT_TOO_OLD", `the time is older than the history of the parent${detail}`, {
     details: { next: "choose a later time; the setting gc.history extends the history from now on" },
   });
