@@ -77,6 +77,7 @@ export interface BranchAdmin {
   create(name: string, options: NewBranch & { readonly fromGeneration?: string }, owner?: string): Promise<BranchInfo>;
   reset(name: string, options: Pick<NewBranch, "at"> & { readonly generation?: string }): Promise<BranchInfo>;
   delete(name: string, generation?: string): Promise<void>;
-  credentials(name: string, generation?: string): Promise<BranchSecrets>;
+  /** `endpoint`: the node that has responded to a remote client. */
+  credentials(name: string, generation?: string): Promise<BranchSecrets & { readonly endpoint?: string }>;
   diff(request: DiffRequest): Promise<DiffState>;
 }

@@ -1,5 +1,5 @@
 /** `client.branches`, on an embedded node or a remote cluster. */
-import { BRANCH_NAME_RULE, type BranchIdentity, type BranchSecrets, isBranchName } from "../access/branch-name.ts";
+import { BRANCH_NAME_RULE, type BranchIdentity, isBranchName } from "../access/branch-name.ts";
 import type { BranchAdmin, NewBranch } from "../api/branch-admin.ts";
 import { AlthingError } from "../base/errors.ts";
 import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
@@ -139,10 +139,10 @@ export function noKeys(branch: string): Client["kv"] {
 /** Fails with CONFIG_INVALID without an endpoint. */
 export function branchCredentials(
   name: string,
-  secrets: BranchSecrets,
+  secrets: Awaited<ReturnType<BranchAdmin["credentials"]>>,
   endpoints: readonly string[],
 ): BranchCredentials {
-  const [endpoint] = endpoints;
+  const { endpoint = endpoints[0] } = secrets;
   if (endpoint === undefined) {
     const reason = "the node was started with listen: false; remove that option, or use pgConfig() for SQL";
     throw new AlthingError("CONFIG_INVALID", `Cannot get the credentials of the branch ${name}: ${reason}`);

@@ -24,7 +24,11 @@ export function remoteBranchAdmin(
     create: (branch, options) => call((api, routes) => api.call(routes.create, { ...options, branch })),
     reset: (branch, options) => call((api, routes) => api.call(routes.reset, { ...options, branch })),
     delete: (branch, generation) => call((api, routes) => api.call(routes.delete, { branch, generation })),
-    credentials: (branch, generation) => call((api, routes) => api.call(routes.credentials, { branch, generation })),
+    credentials: (branch, generation) =>
+      call(async (api, routes) => {
+        const secrets = await api.call(routes.credentials, { branch, generation });
+        return { ...secrets, endpoint: api.endpoint };
+      }),
     diff: (request) =>
       call(async (api) => await api.call((await import("../api/branch-diff.ts")).branchDiffRoutes.diff, request)),
   };

@@ -8,6 +8,7 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Client, open, start } from "../althing.ts";
 import { Scope } from "../base/scope.ts";
+import { runCli } from "../cli/testing/run-cli.ts";
 import { connect } from "../client.ts";
 import { openEngine, saga } from "../saga.ts";
 
@@ -198,6 +199,23 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await rejected(other.db.get("key"), "NOT_FOUND");
     await rejected(other.files.exists("docs/large"), "NOT_FOUND");
     await expect(other.sql`select 1`).rejects.toThrow(/does not exist/);
+  });
+});
+
+test("credentials name a node that responds, although the first one is down", async () => {
+  await using node = await start({ memory: true, guestAccess: "all" });
+  const gone = await start({ memory: true });
+  await gone.close();
+  const endpoints = [...gone.endpoints, ...node.endpoints];
+  await using client = await connect(endpoints);
+  const { endpoint, connectionString, url } = await (await client.branches.create("b")).credentials();
+  expect([endpoint, new URL(connectionString).host]).toEqual([node.endpoints[0], node.address]);
+  expect(url).toBe(`${endpoints.join()}?branch=b`);
+  const { stdout } = await runCli(["branch", "env", "b", "--json"], { env: { ALTHING_ENDPOINTS: endpoints.join() } });
+  expect(JSON.parse(stdout)).toMatchObject({
+    ALTHING_URL: url,
+    DATABASE_URL: connectionString,
+    AWS_ENDPOINT_URL: endpoint,
   });
 });
 

@@ -79,14 +79,19 @@ export async function show(context: CommandContext, branch: string, options: Cli
 /** The values are not quoted, so the lines suit `env`, `--env-file` and the files of CI systems. */
 export async function env(context: CommandContext, branch: string, options: ClientOptions): Promise<void> {
   const endpoints = endpointsOf(context, options);
-  const secrets = await adminClient(context, options, endpoints).call(branchRoutes.credentials, { branch });
+  const api = adminClient(context, options, endpoints);
+  const secrets = await api.call(branchRoutes.credentials, { branch });
   const caFile = caFileOf(context, options, endpoints);
   // A local node uses TLS only for the administrator's token, with a CA that applications do not know.
   const isLocal = caFile === undefined && endpoints.credentials.ca !== undefined;
-  const urls = endpoints.urls.map((url) =>
-    isLocal && isLoopback(new URL(url).hostname) ? url.replace(/^https:/, "http:") : url,
+  const shown = (url: string): string =>
+    isLocal && isLoopback(new URL(url).hostname) ? url.replace(/^https:/, "http:") : url;
+  const credentials = branchCredentials(
+    branch,
+    { ...secrets, endpoint: shown(api.endpoint) },
+    endpoints.urls.map(shown),
   );
-  const { url, token, connectionString, endpoint, accessKey } = branchCredentials(branch, secrets, urls);
+  const { url, token, connectionString, endpoint, accessKey } = credentials;
   const hasCa = caFile !== undefined && endpoint.startsWith("https:");
   const variables = {
     ALTHING_URL: url,

@@ -54,6 +54,11 @@ export class ApiClient {
     this.#hangProbe = new HangProbe(clock, probeAfterMs, (endpoint) => this.#livez(endpoint, probeTimeoutMs));
   }
 
+  /** The endpoint that responded last. */
+  get endpoint(): string {
+    return this.#failover.endpoint;
+  }
+
   /** Returns a client pinned to the endpoint that responded last, because an open transaction lives on one node. */
   here(): ApiClient {
     const options = { timeoutMs: this.timeoutMs, signal: this.#signal, credentials: this.#credentials };
