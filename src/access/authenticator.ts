@@ -106,6 +106,10 @@ const rejections = {
     "the token was not issued by this cluster, or its key was rotated",
     "check the token and the endpoint; a node's admin.token is valid only on that node",
   ],
+  "earlier-branch": [
+    "the token is for a deleted branch of this name, or for one in another cluster",
+    "`althing branch env NAME` prints the credentials of the current one",
+  ],
   "revoked-token": ["the token has expired or was revoked", "log in again, or use another token"],
   "other-instance": [
     "the console's session is for another node, or has ended with a restart",
@@ -446,7 +450,7 @@ export class Authenticator {
     if (claimed !== undefined) return "revoked-token";
     if (this.access.branch === undefined && branchIn(token) !== undefined) return "of-branch";
     const signed = this.#ofToken(token);
-    if (signed === undefined) return "unknown-token";
+    if (signed === undefined) return this.#options.signer.claimsBranch(token) ? "earlier-branch" : "unknown-token";
     return audience === undefined && signed.audience?.startsWith("file ") !== true ? "other-instance" : "other-file";
   }
 

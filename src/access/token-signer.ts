@@ -24,7 +24,7 @@ import type { Random } from "../ports/random.ts";
 import { type BranchIdentity, inBranch, withoutBranch } from "./branch-name.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import { permissionList } from "./permissions.ts";
-import type { Principal } from "./principal.ts";
+import { branchOwner, type Principal } from "./principal.ts";
 
 /** Lets secret scanners and people recognize a token. */
 export const TOKEN_PREFIX = "alt_";
@@ -126,6 +126,13 @@ export class TokenSigner {
   /** Whether the token claims a key from a rotation that this node has not applied yet. */
   isAhead(token: string): boolean {
     return (this.#parse(token)?.keyVersion ?? 0) > this.version;
+  }
+
+  /** Whether the token claims to be this branch's own, under the current key. Only for the text of a rejection. */
+  claimsBranch(token: string): boolean {
+    const { branch } = this.#options;
+    if (branch === undefined || this.#parse(token)?.keyVersion !== this.version) return false;
+    return principalIn(withoutBranch(token))?.user === branchOwner(branch.name).user;
   }
 
   /** The update that replaces the key (token/current-key). */

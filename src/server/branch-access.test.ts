@@ -160,6 +160,7 @@ describe("the credentials of a branch", () => {
     await node.administer("branches/twice/delete", {});
     await createBranch("twice");
     expect(await statusWith(first.token)).toBe(401);
+    await expect(connect(node.endpoint, { token: first.token })).rejects.toThrow("for a deleted branch of this name");
     await expect(node.connectSql(first.user, "althing", first.password)).rejects.toMatchObject({ code: "28P01" });
     await expect(readWith(first.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
   });
@@ -348,6 +349,7 @@ test("a rotation of the key that signs tokens replaces a branch's credentials, a
   await node.administer("tokens/rotate-key", {});
   expect(await ended).toMatchObject({ code: "57P01" });
   expect(await statusWith(own.token)).toBe(401);
+  await expect(connect(node.endpoint, { token: own.token })).rejects.toThrow("its key was rotated");
   await expect(readWith(own.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
   const renewed = (await node.administer("branches/pr/credentials", {})) as unknown as BranchSecrets;
   expect(await readWith(renewed.accessKey)).toBe("pr");
