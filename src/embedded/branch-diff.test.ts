@@ -51,3 +51,17 @@ test.each(Object.entries(kinds))("a node that is %s compares schemas, rows and f
     code: "ABORTED",
   });
 });
+
+test("a conversion that the diff has guessed says so, and its statement runs", async () => {
+  await using main = await start({ memory: true });
+  await main.sql.exec("create table t (x int, y text); insert into t values (1, '20')");
+  const branch = await main.branches.create("b");
+  await branch.sql.exec("alter table t alter x type bigint, alter y type int using length(y)");
+  const statements = (await main.branches.diff("main", "b")).databases[0]?.statements ?? [];
+  expect(statements).toEqual([
+    "ALTER TABLE public.t ALTER COLUMN x TYPE bigint",
+    "ALTER TABLE public.t ALTER COLUMN y TYPE integer USING y::integer /* this conversion is a guess: check it */",
+  ]);
+  await main.sql.exec(statements.join(";"));
+  expect(await main.sql`select y from t`).toEqual([{ y: 20 }]);
+});

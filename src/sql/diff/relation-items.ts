@@ -193,7 +193,8 @@ function* columnItems(
     alter: ({ type: from = type, parts }) => {
       if (expression !== undefined || !isStored) return undefined;
       const using = conversion(name, from, type, p.type(column.type));
-      const retype = `${alterColumn} TYPE ${declared}${using}`;
+      const guess = using === "" ? "" : " /* this conversion is a guess: check it */";
+      const retype = `${alterColumn} TYPE ${declared}${using}${guess}`;
       if (parts?.has("expression") !== true) return [retype];
       return [`${alterColumn} DROP EXPRESSION`, ...(parts.get("declared") === declared ? [] : [retype])];
     },
