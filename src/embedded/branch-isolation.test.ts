@@ -240,7 +240,7 @@ test("a prepared transaction is the parent's alone, and a manager in a branch ha
 test("a job fails its run at once, in the branch's object and with its credentials", async () => {
   let undone = 0;
   const report = saga("report", async (ctx) => {
-    await ctx.step("reserve", () => undefined, { compensate: () => void undone++ });
+    await ctx.step("reserve", () => undefined, { compensate: () => (undone += 1) });
     await ctx.job("count", new URL(import.meta.url), { compensate: () => undefined });
   });
   const branch = await main.branches.create("b");
@@ -259,7 +259,7 @@ test("a job fails its run at once, in the branch's object and with its credentia
   expect(denied.stderr).toContain("a branch has only SQL, files, transactions and sagas");
 });
 
-test("inherited lifecycle rules expire the branch's files, and the parent's rules only the parent's", async () => {
+test("inherited lifecycle rules expire the branch's files, and no other's", async () => {
   await main.files.createBucket("docs");
   const content = "x".repeat(100_000);
   await main.files.write("docs/old", content);
@@ -283,13 +283,13 @@ test("inherited lifecycle rules expire the branch's files, and the parent's rule
   expect([await main.files.exists("docs/old"), await child.files.exists("docs/old")]).toEqual([true, false]);
 });
 
-test("a lock of the parent's mount does not hold in the branch, and stays in the parent", async () => {
+test("file-locks/ended-holder: a lock of the parent's mount does not hold in the branch, and stays in the parent", async () => {
   await main.files.createBucket("docs");
   await main.files.write("docs/file", "x");
   const lockIn = async (branch?: string) => {
     const service = new HttpInodes({ urls: main.endpoints, clock, credentials: { branch } });
     const session = await ClientSession.open({ service, bucket: "docs", client: "mount", clock });
-    scope.defer(() => session.close());
+    scope.defer(() => session.end());
     const { inode } = (await service.call("resolve", { bucket: "docs", path: "file" })).attributes;
     const lock = { kind: "posix", type: "write", owner: "1", from: 0, pid: 42 } as const;
     return (await session.change("lock", { file: { path: "file", inode }, lock })).conflict === undefined;

@@ -3,13 +3,25 @@
  * Leaves  the rules for ranges to `lock-table.ts`, and transactions and the fence to the caller.
  *
  * file-locks/indexed. A session has a row for each file on which it holds a lock, so that its end releases them all.
+ * file-locks/ended-holder. The locks of a session that has ended conflict with nothing, even before they are released.
+ *     A branch inherits such locks from its parent's mounts.
  * file-locks/bounded. A file has at most `FILE_LOCKS_MAX` locks, and a session locks at most `LOCKED_FILES_MAX` files.
  */
 import { assert } from "../../base/assert.ts";
 import { errnoError, type FileLock, type InBucket, type InodeRef } from "../inodes/inode-service.ts";
 import { allRows, type RowReader, type TransactionRows } from "../namespace/transaction-rows.ts";
 import { conflictOf, type HeldLock, withLock, withoutRange } from "./lock-table.ts";
-import { decodeRow, encodeRow, heldBy, heldCountKey, heldKey, idIn, locksKey, readRow } from "./session-keys.ts";
+import {
+  decodeRow,
+  encodeRow,
+  heldBy,
+  heldCountKey,
+  heldKey,
+  idIn,
+  locksKey,
+  readRow,
+  sessionKey,
+} from "./session-keys.ts";
 
 export const FILE_LOCKS_MAX = 1_000;
 export const LOCKED_FILES_MAX = 10_000;
@@ -24,7 +36,7 @@ export type LockResult = { readonly conflict?: FileLock };
 /** Acquires or converts a lock, or returns a conflicting one. Fails with ENOLCK. */
 export async function acquireLock(rows: TransactionRows, target: LockTarget, lock: FileLock): Promise<LockResult> {
   const wanted = { ...lock, session: target.session };
-  const locks = await loadLocks(rows, target);
+  const locks = await withoutEnded(rows, await loadLocks(rows, target), wanted);
   const conflict = conflictOf(locks, wanted);
   if (conflict === undefined) await storeLocks(rows, target, withLock(locks, wanted));
   // As on Linux, a failed conversion drops the old lock. Otherwise two readers that both upgrade would deadlock.
@@ -42,7 +54,20 @@ export async function releaseLock(
 }
 
 export async function testLock(reader: RowReader, target: LockTarget, lock: FileLock): Promise<LockResult> {
-  return resultOf(conflictOf(await locksOf(reader, target), { ...lock, session: target.session }));
+  const wanted = { ...lock, session: target.session };
+  return resultOf(conflictOf(await withoutEnded(reader, await locksOf(reader, target), wanted), wanted));
+}
+
+/** file-locks/ended-holder. It looks only at the sessions that are in the way of `wanted`. */
+async function withoutEnded(
+  reader: RowReader,
+  locks: readonly HeldLock[],
+  wanted: HeldLock,
+): Promise<readonly HeldLock[]> {
+  const holder = conflictOf(locks, wanted)?.session;
+  if (holder === undefined || (await reader.get(sessionKey(holder))) !== undefined) return locks;
+  const others = locks.filter(({ session }) => session !== holder);
+  return await withoutEnded(reader, others, wanted);
 }
 
 /** Releases a session's locks on up to `limit` files. Returns the number of files. */
