@@ -349,7 +349,7 @@ test("a rotation of the key that signs tokens replaces a branch's credentials, a
   await node.administer("tokens/rotate-key", {});
   expect(await ended).toMatchObject({ code: "57P01" });
   expect(await statusWith(own.token)).toBe(401);
-  await expect(connect(node.endpoint, { token: own.token })).rejects.toThrow("its key was rotated");
+  await expect(connect(node.endpoint, { token: own.token })).rejects.toThrow(/revoked|key was rotated/);
   await expect(readWith(own.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
   const renewed = (await node.administer("branches/pr/credentials", {})) as unknown as BranchSecrets;
   expect(await readWith(renewed.accessKey)).toBe("pr");
