@@ -270,7 +270,7 @@ export class AlthingNode {
       });
       const bounds = () => timeBounds(group, ports.clock);
       const registry = { ...cluster, ports, features, timestamps, timeBounds: bounds, limits: tuning.branches };
-      branches = scope.own(new BranchRegistry({ ...registry, isVersionKnown: () => gates?.known !== undefined }));
+      branches = scope.own(new BranchRegistry({ ...registry, isVersionSettled: () => gates?.isSettled === true }));
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, branches, tuning: tuning.files ?? {} };

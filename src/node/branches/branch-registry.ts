@@ -66,8 +66,8 @@ export interface BranchRegistryOptions extends Pick<BranchSweeperOptions, "timeB
   readonly directory: Directory;
   readonly settings: ClusterSettings;
   readonly features: FeatureGates;
-  /** False in the first moments of a new cluster. */
-  readonly isVersionKnown: () => boolean;
+  /** False in the first moments of a new or restored cluster, and during the last step of an upgrade. */
+  readonly isVersionSettled: () => boolean;
   readonly timestamps: Timestamps;
   readonly meta: BranchSweeperOptions["meta"] & { readonly members: readonly Member[] };
   readonly keyspace: Keyspace;
@@ -292,9 +292,8 @@ export class BranchRegistry implements Branches {
   }
 
   async #requireFeature(): Promise<void> {
-    const { ports, features, isVersionKnown } = this.#options;
-    for (let waitedMs = 0; !isVersionKnown(); waitedMs += VERSION_POLL_MS) {
-      if (waitedMs >= VERSION_MS) throw refusal("GROUP_NO_LEADER", "the cluster is still starting", "try again");
+    const { ports, features, isVersionSettled } = this.#options;
+    for (let waitedMs = 0; !isVersionSettled() && waitedMs < VERSION_MS; waitedMs += VERSION_POLL_MS) {
       await sleep(ports.clock, VERSION_POLL_MS, this.#closing.signal);
       this.#closing.signal.throwIfAborted();
     }

@@ -108,7 +108,7 @@ export class ClusterVersion implements FeatureGates {
     });
     const check = (): void => {
       this.#readEntry();
-      if (meta.isReadyLeader && !this.#isSettled) this.#task.wake();
+      if (meta.isReadyLeader && !this.isSettled) this.#task.wake();
     };
     this.#unsubscribe = [directory.onChange(check), meta.onChange(check)];
     check();
@@ -162,7 +162,7 @@ export class ClusterVersion implements FeatureGates {
     return { from, to: this.active };
   }
 
-  get #isSettled(): boolean {
+  get isSettled(): boolean {
     return this.#entry.version !== 0 && this.#entry.pending === undefined;
   }
 
