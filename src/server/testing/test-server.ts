@@ -12,10 +12,10 @@ import { FileGuard } from "../../protocols/api/file-guard.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
+import type { DataServices } from "../data-services.ts";
 import {
   acceptorProtocols,
   apiParts,
-  type DataServices,
   fileContents,
   jsonApi,
   keyspaceHandlers,

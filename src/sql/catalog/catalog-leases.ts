@@ -5,7 +5,7 @@
  * catalog-lease/bounded-wait. DDL waits at most one lease duration for a node that does not react. If the oracle has
  *     not passed `until` by then, because its clock is behind its timestamps, DDL consumes the missing timestamps.
  * catalog-lease/lost-gate. DDL that sees a lease granted while it waits, or extended twice, has lost the gate in a
- *     leader change, and fails with 40001, as its commit would. Otherwise it would wait for as long as any node is busy.
+ *     leader change, and fails with 40001, as its commit would. Otherwise it would wait as long as any node is busy.
  */
 import { assert } from "../../base/assert.ts";
 import { type Backoff, backoffMs } from "../../base/backoff.ts";

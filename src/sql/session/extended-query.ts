@@ -40,7 +40,8 @@ export async function prepareStatement(
   const { count } = statements;
   if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
   const shared = count === 0 ? undefined : statements.at(0);
-  const statement = shared === undefined || name === "" ? shared : { ...shared, shared }; // statement-plan/own-and-shared
+  // statement-plan/own-and-shared
+  const statement = shared === undefined || name === "" ? shared : { ...shared, shared };
   session.checkNotFailed(statement);
   const description = await describe(session, statement, parameterTypes);
   storePrepared(session, { name, text, statement, parameterTypes, description });

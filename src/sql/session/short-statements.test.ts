@@ -107,7 +107,13 @@ describe("a cached statement", () => {
       return result.type === "rows" && ((await result.next()) ?? []);
     };
     const call = async ({ session }: typeof client) => {
-      const result = await session.call({ name: "s", parse: undefined, formats: [], read: () => [7] });
+      const result = await session.call({
+        name: "s",
+        parse: undefined,
+        formats: [],
+        limits: undefined,
+        read: () => [7],
+      });
       return result?.type === "rows" ? await result.next() : "no plan";
     };
     expect([await call(second), await run(client), await call(second)]).toEqual(["no plan", [[7]], [[7]]]);
