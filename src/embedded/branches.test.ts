@@ -8,6 +8,7 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Client, open, start } from "../althing.ts";
 import { Scope } from "../base/scope.ts";
+import { runCli } from "../cli/testing/run-cli.ts";
 import { connect } from "../client.ts";
 import { openEngine, saga } from "../saga.ts";
 
@@ -114,6 +115,35 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await branch.delete();
   });
 
+  test("branches/one-generation: the objects of a deleted branch do not reach a later one of its name", async () => {
+    const deleted = await main.branches.create("reused");
+    const stale = await main.branches.open("reused");
+    await Promise.all([namesIn(stale), stale.db.get("key"), stale.files.exists("docs/large")]);
+    await deleted.delete();
+    const later = await main.branches.create("reused");
+    await later.db.put("key", "later");
+    const message = expect.stringContaining("was deleted or has expired, and a new branch has its name");
+    const calls = [deleted, stale].flatMap((old): readonly (() => Promise<unknown>)[] => [
+      () => old.reset(),
+      () => old.delete(),
+      () => old.credentials(),
+      () => old.branches.create("child"),
+    ]);
+    calls.push(
+      () => stale.db.put("key", "stale"),
+      () => stale.files.write("docs/large", "stale"),
+      () => stale.files.remove("docs/large"),
+      () => stale.files.open("docs/large", "r+"),
+    );
+    for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject({ code: "NOT_FOUND", message });
+    await expect(stale.sql`delete from items`).rejects.toMatchObject({ message });
+    await expect(new pg.Client(stale.pgConfig()).connect()).rejects.toMatchObject({ message });
+    expect([await later.db.get("key"), await namesIn(later)]).toEqual(["later", ["inherited"]]);
+    expect(await later.files.text("docs/large")).toBe(LARGE);
+    await later.delete();
+    expect(await main.branches.list()).toEqual([]);
+  });
+
   test("runs sagas, with events, only in the branch", async () => {
     const branch = await main.branches.create("sagas");
     const seen = Promise.withResolvers<unknown>();
@@ -152,6 +182,14 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
       await rejected(main.branches.create(name as string), "REQUEST_INVALID");
     for (const options of [{ ttl: "soon" }, { ttl: null }, { at: new Date(Number.NaN) }, { files: 0 }, { tll: "1d" }])
       await rejected(main.branches.create("new", options as object), "REQUEST_INVALID");
+    await expect(main.branches.create("new", { ttl: 3_600 } as object)).rejects.toThrow("a duration with a unit");
+    for (const at of [Date.now() - 1_000, Date.now() / 1_000, Date.now() * 1e6, -5, 0]) {
+      await expect(main.branches.create("new", { at })).rejects.toThrow(/is not a timestamp .*; give a Date/);
+      await rejected(branch.reset({ at }), "REQUEST_INVALID");
+    }
+    const tooOld = await main.branches.create("new", { at: "-2h" }).then(() => "", String);
+    const earliest = Date.parse(/the earliest possible time is now (\S+Z)/.exec(tooOld)?.[1] ?? "");
+    expect(Math.round((Date.now() - earliest) / 60_000), tooOld).toBe(10);
     await rejected(branch.kv.put("a", "b"), "ACCESS_DENIED");
     await rejected(branch.kv.watch("a"), "ACCESS_DENIED");
     expect((await main.branches.list()).map(({ name }) => name)).toEqual(["taken"]);
@@ -161,6 +199,23 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     await rejected(other.db.get("key"), "NOT_FOUND");
     await rejected(other.files.exists("docs/large"), "NOT_FOUND");
     await expect(other.sql`select 1`).rejects.toThrow(/does not exist/);
+  });
+});
+
+test("credentials name a node that responds, although the first one is down", async () => {
+  await using node = await start({ memory: true, guestAccess: "all" });
+  const gone = await start({ memory: true });
+  await gone.close();
+  const endpoints = [...gone.endpoints, ...node.endpoints];
+  await using client = await connect(endpoints);
+  const { endpoint, connectionString, url } = await (await client.branches.create("b")).credentials();
+  expect([endpoint, new URL(connectionString).host]).toEqual([node.endpoints[0], node.address]);
+  expect(url).toBe(`${endpoints.join()}?branch=b`);
+  const { stdout } = await runCli(["branch", "env", "b", "--json"], { env: { ALTHING_ENDPOINTS: endpoints.join() } });
+  expect(JSON.parse(stdout)).toMatchObject({
+    ALTHING_URL: url,
+    DATABASE_URL: connectionString,
+    AWS_ENDPOINT_URL: endpoint,
   });
 });
 
@@ -178,14 +233,18 @@ test("open() takes the branch of a directory, which is still there after a resta
   expect([await branch.db.get("key"), await main.db.get("key")]).toEqual(["kept", undefined]);
 });
 
-test("a branch that has expired ends its sessions", async () => {
+test("a branch that has expired ends its sessions, and its object does not reach its successor", async () => {
   await using node = await start({ memory: true });
   await node.sql`select 1`;
-  const session = new pg.Client((await node.branches.create("brief", { ttl: "3s" })).pgConfig());
+  const brief = await node.branches.create("brief", { ttl: "3s" });
+  const session = new pg.Client(brief.pgConfig());
   const ended = new Promise((resolve) => session.on("error", resolve));
   await session.connect();
   expect(await ended).toMatchObject({ code: "57P01" });
   await expect(node.branches.open("brief")).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await node.branches.create("brief");
+  await expect(brief.db.put("key", 1)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await expect(brief.delete()).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
 test("query threads keep the equal OIDs and catalog versions of branches apart", async () => {

@@ -160,8 +160,23 @@ describe("the credentials of a branch", () => {
     await node.administer("branches/twice/delete", {});
     await createBranch("twice");
     expect(await statusWith(first.token)).toBe(401);
+    await expect(connect(node.endpoint, { token: first.token })).rejects.toThrow("for a deleted branch of this name");
     await expect(node.connectSql(first.user, "althing", first.password)).rejects.toMatchObject({ code: "28P01" });
     await expect(readWith(first.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
+  });
+
+  test("branches/one-generation: a repeated deletion, and a user's old object, leave a later branch alone", async () => {
+    const { generation } = await node.administer("branches/again/create", {});
+    const accessKey = await node.users.createKey(admin.name);
+    await using client = await connect(node.endpoint, { accessKey, sql: { user: admin.name, password: PASSWORD } });
+    const old = await client.branches.open("again");
+    expect(await old.files.text("aaa/file")).toBe("main");
+    await node.administer("branches/again/delete", { generation });
+    const { token } = await createBranch("again");
+    expect((await node.post(admin, "branches/again/delete", { generation })).status).toBe(404);
+    await expect(old.files.remove("aaa/file")).rejects.toThrow("a new branch has its name");
+    await expect(old.sql`delete from t`).rejects.toThrow("a new branch has its name");
+    expect(await statusWith(token, "files/aaa/file")).toBe(200);
   });
 
   test("see and cancel only the branch's sessions", async () => {
@@ -334,6 +349,7 @@ test("a rotation of the key that signs tokens replaces a branch's credentials, a
   await node.administer("tokens/rotate-key", {});
   expect(await ended).toMatchObject({ code: "57P01" });
   expect(await statusWith(own.token)).toBe(401);
+  await expect(connect(node.endpoint, { token: own.token })).rejects.toThrow(/revoked|key was rotated/);
   await expect(readWith(own.accessKey)).rejects.toMatchObject({ name: "SignatureDoesNotMatch" });
   const renewed = (await node.administer("branches/pr/credentials", {})) as unknown as BranchSecrets;
   expect(await readWith(renewed.accessKey)).toBe("pr");
