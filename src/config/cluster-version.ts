@@ -22,6 +22,8 @@ export const featureVersions = {
   builtins: 3,
   /** The rows and the call of imports and subscriptions. */
   imports: 3,
+  /** The entries of vector indexes and of GiST indexes on ranges, and the type `halfvec`. */
+  "vectors-and-ranges": 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

@@ -49,6 +49,7 @@ import { type CatalogObject, type Index, isTemporary, type Oid, type Table, TEMP
 import { roleKey } from "./role-locks.ts";
 import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
 import { checkTypesExist } from "./user-types.ts";
+import { checkWithoutHalfvec } from "./vector-formats.ts";
 
 const LOCKS_PER_CALL = 256;
 
@@ -223,6 +224,7 @@ export class CatalogChange {
     }
     const others = objects.filter((object) => !isTemporary(object));
     if (!this.store.hasNewerBuiltins) for (const it of objects) checkNewerBuiltins(this.store, newerBuiltinIn(it));
+    if (!this.store.hasVectorsAndRanges) for (const object of others) checkWithoutHalfvec(object);
     if (others.length > 0) this.#requireLock();
     const shared = this.#temporary.isEmpty ? others : others.map(asShared);
     if (shared !== others) for (const object of others) this.#unshared.push(object);

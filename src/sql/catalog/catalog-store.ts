@@ -49,6 +49,7 @@ import { newerBuiltinIn } from "./newer-builtins.ts";
 import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
 import { PG_CATALOG } from "./system-relations.ts";
 import { changedOids } from "./version-log.ts";
+import { storesRanges } from "./vector-formats.ts";
 
 export interface CatalogHeader {
   readonly version: number;
@@ -126,6 +127,8 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 export function encodeObject(object: CatalogObject): Uint8Array {
   if (newerBuiltinIn(object) !== undefined)
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.builtins });
+  if (storesRanges(object))
+    return encodeCatalogValue({ ...object, clusterVersion: featureVersions["vectors-and-ranges"] });
   const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
   const text = JSON.stringify(object);
   if (usesCollations(object, text))
@@ -229,6 +232,11 @@ export class CatalogStore {
   /** False while the cluster may have a node that lacks what `newer-builtins.ts` lists. */
   get hasNewerBuiltins(): boolean {
     return this.#features?.isActive("builtins") !== false;
+  }
+
+  /** False while the cluster may have a node that maintains neither vector indexes nor GiST indexes on ranges. */
+  get hasVectorsAndRanges(): boolean {
+    return this.#features?.isActive("vectors-and-ranges") !== false;
   }
 
   /** Returns the last loaded version. It may be stale, which `load` detects. */

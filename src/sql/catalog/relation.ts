@@ -321,9 +321,26 @@ export const accessMethodOf = ({ method }: Pick<Index, "method">): AccessMethod 
 export const isOrderedIndex = ({ method, exclusionOperators }: Index): boolean =>
   (method === undefined || method === "hash") && exclusionOperators === undefined;
 
-/** GiST, SP-GiST, BRIN and vector indexes are only recorded in the catalog, unless they enforce a constraint. */
+/** The operator that a vector index serves. undefined for other indexes, and for the L1 distance. */
+export function vectorMetricOf({ method, key }: Index): "<->" | "<=>" | "<#>" | undefined {
+  if (method !== "hnsw" && method !== "ivfflat") return undefined;
+  const name = key[0]?.operatorClass ?? "vector_l2_ops";
+  return name.endsWith("_l2_ops")
+    ? "<->"
+    : name.endsWith("_ip_ops")
+      ? "<#>"
+      : name.endsWith("_l1_ops")
+        ? undefined
+        : "<=>";
+}
+
+/** The other indexes are only recorded in the catalog. */
 export const hasEntries = (index: Index): boolean =>
-  isOrderedIndex(index) || index.method === "gin" || index.exclusionOperators !== undefined;
+  isOrderedIndex(index) ||
+  index.method === "gin" ||
+  index.exclusionOperators !== undefined ||
+  index.storesRanges === true ||
+  vectorMetricOf(index) !== undefined;
 
 export interface Index extends StoredIndex {
   readonly oid: Oid;
@@ -349,6 +366,8 @@ export interface Index extends StoredIndex {
   readonly method?: Exclude<AccessMethod, "btree">;
   /** Set for the index of an EXCLUDE constraint: the name of the operator for each part of `key`. */
   readonly exclusionOperators?: readonly string[];
+  /** Set for a GiST index that has the entries of `range-entries.ts`. Those of 0.1.0 have none until REINDEX. */
+  readonly storesRanges?: boolean | undefined;
   /** For an index of a partition: the index of the parent table to which it is attached. */
   readonly inheritedFrom?: Oid;
   /** For an index of a partitioned table: a partition has no attached index yet, so `indisvalid` is false. */

@@ -20,6 +20,7 @@ describe("extensions", () => {
       "citext 15240",
       "hstore 15480",
       "vector 15600",
+      "halfvec 15602",
       "ltree 14760",
       "lquery 14762",
       "ltxtquery 14764",
@@ -29,6 +30,7 @@ describe("extensions", () => {
   it.each([
     [15_480, '"a"=>NULL, "bb"=>"é"', "000000020000000161ffffffff00000002626200000002c3a9"],
     [15_600, "[1,-2.5]", "000200003f800000c0200000"],
+    [15_602, "[1,-2.5]", "000200003c00c100"],
   ])("have the binary format of PostgreSQL: %i", (oid, text, hex) => {
     const [type, environment] = [portableTypes.byOid(oid), testEnvironment()];
     const bytes = Buffer.from(hex, "hex");
