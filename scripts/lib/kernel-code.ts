@@ -5,7 +5,12 @@ import { compile } from "watr";
 import { root } from "./repository.ts";
 
 /** The paths without an extension. */
-export const kernels = ["src/mapreduce/kernel/keys", "src/fs/erasure/galois", "src/host/fold"] as const;
+export const kernels = [
+  "src/mapreduce/kernel/keys",
+  "src/fs/erasure/galois",
+  "src/host/fold",
+  "src/sql/extensions/vector-index/vectors",
+] as const;
 
 export const kernelCodePath = (kernel: string): string => `${kernel}-code.ts`;
 
