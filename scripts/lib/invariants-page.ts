@@ -224,6 +224,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/query/explain.ts": ["src/server/sql-roles.test.ts"],
   "sql/execution/session-roles.ts": ["src/server/sql-roles.test.ts", "src/sql/session/statements.test.ts"],
   "sql/query/run/posting-lists.ts": ["src/sql/session/gin-indexes.test.ts"],
+  "sql/query/run/vector-scan.ts": ["src/sql/session/vector-indexes.test.ts"],
   "sql/system/privilege-rows.ts": ["src/sql/session/statements.test.ts"],
   "sql/system/role-rows.ts": ["src/server/sql-roles.test.ts"],
   "sql/system/saga-views.ts": ["src/server/sql-sagas.test.ts"],

@@ -136,6 +136,26 @@ test("a locale needs the finalized upgrade, and an index from before it keeps it
   });
 });
 
+test("halfvec and the entries of a GiST index need the finalized upgrade", async () => {
+  await MixedCluster.run({ builds: ["old", "new", "new"] }, async (cluster) => {
+    const plan = (): Promise<string> => query(cluster, 2, "explain select from t where r @> 2");
+    await query(
+      cluster,
+      2,
+      "create extension vector; create table t (r int4range); create index i on t using gist (r)",
+    );
+    await query(cluster, 1, "insert into t values ('[1,3)')");
+    await expect(query(cluster, 2, "alter table t add h halfvec")).rejects.toThrow("upgrade is finalized");
+    expect(await plan()).not.toContain("using i");
+    await cluster.restart(1, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 2);
+    await query(cluster, 2, "alter table t add h halfvec; reindex index i");
+    expect(await plan()).toContain("using i");
+    expect(await query(cluster, 1, "select r::text from t where r @> 2")).toBe("[1,3)");
+  });
+});
+
 test("sequence/in-order begins with the finalized upgrade, and repeats no value of the nodes' own blocks", async () => {
   await MixedCluster.run({ builds: ["old", "old", "old"] }, async (cluster) => {
     const values = async (): Promise<readonly number[]> => {

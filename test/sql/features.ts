@@ -246,6 +246,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "create index on people using gin (to_tsvector('simple', name))",
       cockroachdb: yes,
     },
+    { name: "GiST indexes on ranges", sql: "create index on people using gist (int4range(id, id + 1))" },
     {
       name: "EXCLUDE constraints",
       sql: "create table bookings (during int4range, exclude using gist (during with &&))",

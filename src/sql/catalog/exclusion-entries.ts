@@ -8,14 +8,17 @@
  */
 
 import { concatBytes } from "../../base/bytes.ts";
+import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { resolveOperator } from "../functions/function-resolution.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { columnsOf, storagePrefix } from "../storage/row-keys.ts";
+import type { StoredRow } from "../storage/statement-reads.ts";
 import type { TextOrder } from "../values/collation/locale-order.ts";
 import { orderNamed } from "../values/collation/locales.ts";
 import { comparedText } from "../values/collation.ts";
-import { encodeKey } from "../values/key-codec.ts";
-import { Range } from "../values/range.ts";
+import { afterColumns, encodeKey } from "../values/key-codec.ts";
+import { Range, upperBound } from "../values/range.ts";
+import type { RangeType } from "../values/range-types.ts";
 import { encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { baseTypeOf, requireType, type SqlTypes } from "../values/sql-type.ts";
@@ -99,6 +102,39 @@ export class ExclusionLayout {
 
   decode(key: Uint8Array, value: Uint8Array): ExclusionEntry {
     return { key, values: this.#reader.open(value).values() };
+  }
+
+  /** For queries: the position of the range that sorts a group, if any, and those of the `=` parts. */
+  get ranges(): readonly number[] {
+    return this.#others.flatMap(({ position: at }) =>
+      this.isSorted && this.#columns[at]?.type.kind === "range" ? at : [],
+    );
+  }
+
+  get scalars(): readonly number[] {
+    return this.#equal;
+  }
+
+  /**
+   * The entries of a group that begin before `wanted` ends, or there. `scalars`: the key columns of the group. `rowOf`
+   * returns the key columns of an entry's row, or undefined if it ends before `wanted` begins.
+   */
+  search(
+    scalars: Uint8Array,
+    wanted: Range,
+  ): { readonly range: KeyRange; readonly rowOf: (entry: StoredRow) => Uint8Array | undefined } {
+    const [position = 0] = this.ranges;
+    const { algebra } = (this.#columns[position] as StoredColumn).type as RangeType; // by `ranges`
+    const group = concatBytes([storagePrefix(this.storage), scalars]);
+    const last = new Range({ value: wanted.upper.value, side: 1 }, upperBound(null, false));
+    const values = this.#columns.map((_, at) => (at === position ? last : null));
+    const end = wanted.upper.value === null ? group : concatBytes([group, columnsOf(this.#keyOf([position], values))]);
+    const rowOf = ([key, value]: StoredRow): Uint8Array | undefined => {
+      const { values: parts } = this.decode(key, value);
+      if (algebra.compareBounds((parts[position] as Range).upper, wanted.lower) < 0) return undefined;
+      return key.subarray(this.#keyOf([...this.#equal, position], parts).length);
+    };
+    return { range: { from: successor(group), to: afterColumns(end) }, rowOf };
   }
 
   /** For two entries of one group. */

@@ -3,8 +3,8 @@
  * Source  PostgreSQL 15, pg_opclass, and its documentation of pg_trgm, btree_gin, btree_gist, citext and hstore; the
  *         README of pgvector 0.8.
  *
- * An operator class decides what a GIN index stores (`gin-entries.ts`). For the other methods it is only validated and
- * recorded.
+ * An operator class decides what a GIN index stores (`gin-entries.ts`), and the distance of a vector index. Otherwise
+ * it is only validated and recorded.
  */
 import type { SqlType } from "../values/sql-type.ts";
 import type { AccessMethod, IndexPart } from "./relation.ts";
@@ -15,15 +15,13 @@ export interface MethodFeatures {
   readonly isMulticolumn?: true;
   readonly hasOrder?: true;
   readonly hasExclusion?: true;
-  /** Queries can use it. */
-  readonly hasEffect?: true;
   readonly extension?: string;
 }
 
 export const accessMethods: Readonly<Record<AccessMethod, MethodFeatures>> = {
-  btree: { isUnique: true, hasInclude: true, isMulticolumn: true, hasOrder: true, hasExclusion: true, hasEffect: true },
-  hash: { hasExclusion: true, hasEffect: true },
-  gin: { isMulticolumn: true, hasEffect: true },
+  btree: { isUnique: true, hasInclude: true, isMulticolumn: true, hasOrder: true, hasExclusion: true },
+  hash: { hasExclusion: true },
+  gin: { isMulticolumn: true },
   gist: { hasInclude: true, isMulticolumn: true, hasExclusion: true },
   spgist: { hasInclude: true, hasExclusion: true },
   brin: { isMulticolumn: true },
@@ -48,7 +46,7 @@ const SCALARS = `${NUMBERS} ${TIMES} uuid macaddr macaddr8`;
 const STRINGS = "text bpchar bytea name char";
 const COMMON = `${SCALARS} ${STRINGS} bool inet jsonb record array:anyarray enum:anyenum range:anyrange multirange:anymultirange`;
 const ALIASES = "varchar:text cidr:inet text_pattern:text varchar_pattern:text bpchar_pattern:bpchar";
-const VECTORS = "vector_ip:vector vector_cosine:vector";
+const VECTORS = "vector_ip:vector vector_cosine:vector halfvec_l2:halfvec halfvec_ip:halfvec halfvec_cosine:halfvec";
 
 /** `list`: `int4` stands for `int4_ops` on int4, and `array:anyarray` for `array_ops` on anyarray. */
 type Line = readonly [method: AccessMethod, isDefault: boolean, list: string, extension?: string];
@@ -85,8 +83,8 @@ const lines = (): readonly Line[] => [
   ["gist", true, "gist_hstore:hstore", "hstore"],
   ["btree", true, "ltree", "ltree"],
   ["gist", true, "gist_ltree:ltree gist__ltree:_ltree", "ltree"],
-  ["btree", true, "vector", "vector"],
-  ["hnsw", false, `vector_l2:vector ${VECTORS} vector_l1:vector`, "vector"],
+  ["btree", true, "vector halfvec", "vector"],
+  ["hnsw", false, `vector_l2:vector ${VECTORS} vector_l1:vector halfvec_l1:halfvec`, "vector"],
   ["ivfflat", true, "vector_l2:vector", "vector"],
   ["ivfflat", false, VECTORS, "vector"],
 ];

@@ -14,7 +14,18 @@ import {
   type OperatorClass,
   operatorClasses,
 } from "../catalog/operator-classes.ts";
-import { type AccessMethod, accessMethodOf, type Index, type IndexPart, isOrderedIndex } from "../catalog/relation.ts";
+import { RangeLayout } from "../catalog/range-entries.ts";
+import {
+  type AccessMethod,
+  accessMethodOf,
+  hasEntries,
+  type Index,
+  type IndexPart,
+  isOrderedIndex,
+  type Table,
+  vectorMetricOf,
+} from "../catalog/relation.ts";
+import { INDEXED_VECTORS_MIN } from "../extensions/vector-index/training.ts";
 import { resolveOperator } from "../functions/function-resolution.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
@@ -159,9 +170,28 @@ export function checkExclusionOperators(ddl: DdlContext, index: Index): void {
   }
 }
 
+/** Marks a GiST index that has a range for `range-entries.ts`. For an index that is about to be filled. */
+export function withRangeEntries({ change }: DdlContext, index: Index): Index {
+  if (index.method !== "gist" || index.exclusionOperators !== undefined || !change.store.hasVectorsAndRanges)
+    return index;
+  return new RangeLayout(index, change.catalog.types).ranges.length > 0 ? { ...index, storesRanges: true } : index;
+}
+
 /** Results do not depend on such an index, but latency may. */
-export function noticeIfUnused(ddl: DdlContext, index: Index): void {
+export async function noticeIfUnused(ddl: DdlContext, table: Table, index: Index): Promise<void> {
+  const why = await whyUnused(ddl, table, index);
+  if (why !== undefined) ddl.notice("00000", `index "${index.name}" is recorded, but queries do not use ${why}`);
+}
+
+async function whyUnused(ddl: DdlContext, table: Table, index: Index): Promise<string | undefined> {
   const method = accessMethodOf(index);
-  if (accessMethods[method].hasEffect === true) return;
-  ddl.notice("00000", `index "${index.name}" is recorded, but queries do not use ${method} indexes`);
+  const isVector = vectorMetricOf(index) !== undefined;
+  const hasRanges = method === "gist" && new RangeLayout(index, ddl.change.catalog.types).ranges.length > 0;
+  if (!ddl.change.store.hasVectorsAndRanges && isVector) return "it until the cluster's upgrade is finalized";
+  if (hasRanges && !hasEntries(index)) return "it until the cluster's upgrade is finalized and REINDEX has run";
+  if (isVector && table.partitioning === undefined && !(await ddl.rows.hasMoreRows(table, INDEXED_VECTORS_MIN - 1)))
+    return `it until the table has ${INDEXED_VECTORS_MIN} vectors`;
+  if (hasEntries(index)) return undefined;
+  if (method === "gist") return "gist indexes without a range of numbers, dates or times";
+  return method === "hnsw" ? "indexes for the L1 distance" : `${method} indexes`;
 }

@@ -12,7 +12,14 @@ import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { requireType } from "../values/sql-type.ts";
 import { columnOf, isConstraintTaken, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
-import { checkFeatures, checkOwnEquality, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
+import {
+  checkFeatures,
+  checkOwnEquality,
+  classOfElement,
+  methodOf,
+  noticeIfUnused,
+  withRangeEntries,
+} from "./index-methods.ts";
 import { indexPartFor } from "./key-orders.ts";
 import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
 import { indexPartitions } from "./partitions/inherited-parts.ts";
@@ -78,10 +85,10 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
   const named = statement.idxname;
   if (named !== undefined && statement.if_not_exists === true && isNameTaken(ddl, table, named))
     return ddl.skip(true, ddl.error("42P07", `relation "${named}" already exists`));
-  const index = await defineIndex(ddl, table, statement, state);
+  const index = withRangeEntries(ddl, await defineIndex(ddl, table, statement, state));
   for (const part of index.isUnique ? index.key : [])
     checkOwnEquality(part, requireType(ddl.change.catalog.types, part.type));
-  noticeIfUnused(ddl, index);
+  await noticeIfUnused(ddl, table, index);
   return { table, index };
 }
 

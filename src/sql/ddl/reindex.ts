@@ -10,6 +10,7 @@ import type { Index, Table } from "../catalog/relation.ts";
 import { nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
 import { type DdlContext, isSystemSchema, type OnlineStart } from "./ddl-context.ts";
+import { withRangeEntries } from "./index-methods.ts";
 import { requireIndexConsent } from "./partitions/inherited-parts.ts";
 import { currentDatabase } from "./privileges/databases.ts";
 import { checkTablespace } from "./storage-options.ts";
@@ -103,7 +104,8 @@ export async function rebuildIndexes(
   if (hasReindexOption(statement, "verbose"))
     for (const { name } of indexes) ddl.notice("00000", `rebuilding index "${name}"`);
   const newIndexes: Index[] = [];
-  for (const index of indexes) newIndexes.push({ ...index, storage: await ddl.change.newStorage(), state: "public" });
+  for (const index of indexes)
+    newIndexes.push({ ...withRangeEntries(ddl, index), storage: await ddl.change.newStorage(), state: "public" });
   const after = { ...table, indexes: table.indexes.map((index) => newIndexes[indexes.indexOf(index)] ?? index) };
   if (startOnline === undefined) await ddl.change.lockTable(table.rows);
   await changeRows(ddl, table, after, { ...noWork(), newIndexes }, startOnline);

@@ -4,7 +4,7 @@
  *         index/old-entry-exists to `old-entries.ts`.
  *
  * index/one-entry-per-row. After a statement each row has exactly one entry in each index, unless the index predicate
- *     excludes it. In a GIN index it has one for each of its terms.
+ *     excludes it. A GIN index has one for each term, and GiST and vector indexes have their own rules.
  * index/entry-owner. While a unique index is being backfilled, two rows may map to one entry, and one of them has none.
  *     Only the row that owns the entry changes or removes it. So the backfill finds the entry, and fails.
  * index/moved-row. A row without an entry gets one when its primary key changes, because the backfill may already have
@@ -16,13 +16,16 @@ import { keyName } from "../../txn/key-name.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import { ExclusionLayout } from "../catalog/exclusion-entries.ts";
 import { GIN_VALUE, ginEncoder } from "../catalog/gin-entries.ts";
-import { hasEntries, type Index, isOrderedIndex, type Table } from "../catalog/relation.ts";
+import { RangeLayout } from "../catalog/range-entries.ts";
+import { hasEntries, type Index, isOrderedIndex, type Table, vectorMetricOf } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, valuesOfEntry } from "../catalog/table-entries.ts";
+import { modelOf, vectorEntry } from "../catalog/vector-entries.ts";
 import { andThen, awaited, type Coroutine, eachInOrder, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
+import { stopProgram } from "../storage/point-reads.ts";
 import { encodeRow, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
@@ -48,6 +51,8 @@ interface IndexWriter {
   readonly inputs: readonly number[] | undefined;
   readonly gin: ReturnType<typeof ginEncoder> | undefined;
   readonly exclusion: ExclusionLayout | undefined;
+  readonly ranges: RangeLayout | undefined;
+  readonly isVector: boolean;
 }
 
 export interface TableEntry extends EncodedEntry {
@@ -77,7 +82,7 @@ export class TableIndexes {
   readonly #writers: readonly IndexWriter[];
   /** Each index has exactly one ordered entry for each row, which consists of columns. */
   readonly #arePlain: boolean;
-  /** The indexes whose old entries are verified. One that is not built yet may lack entries. */
+  /** The indexes whose old entries are verified. One that is not built yet may lack entries, like a vector index. */
   readonly #verified: readonly IndexWriter[];
 
   constructor(context: PlanContext, table: Table, columns: readonly StoredColumn[]) {
@@ -93,7 +98,8 @@ export class TableIndexes {
     );
     this.#arePlain = !this.hasExpressions && indexes.every(isOrderedIndex);
     this.#verified = writers.filter(
-      ({ index, parts, where }) => index.state === "public" && (where?.mayDrift === true || parts.some(mayDrift)),
+      ({ index, parts, where, isVector }) =>
+        index.state === "public" && !isVector && (where?.mayDrift === true || parts.some(mayDrift)),
     );
     this.verifiesOldEntries = this.#verified.length > 0;
     this.areIndependent =
@@ -125,6 +131,8 @@ export class TableIndexes {
       inputs: inputs.includes(-1) ? undefined : inputs,
       gin: index.method === "gin" ? ginEncoder(index, this.#types) : undefined,
       exclusion: index.exclusionOperators && new ExclusionLayout(index, this.#types),
+      ranges: index.storesRanges === true ? new RangeLayout(index, this.#types) : undefined,
+      isVector: vectorMetricOf(index) !== undefined,
     };
   }
 
@@ -288,6 +296,11 @@ export class TableIndexes {
     });
   }
 
+  /** The values of the parts of the first index. undefined: its predicate excludes the row. */
+  indexedValues(values: SqlRow, execution: ChangeExecution): MaybePromise<readonly SqlValue[] | undefined> {
+    return this.#writers[0] && partsOf(this.#writers[0], values, execution);
+  }
+
   #evaluateEntries(
     values: SqlRow,
     key: Uint8Array,
@@ -295,11 +308,19 @@ export class TableIndexes {
     indexes: readonly IndexWriter[],
   ): MaybePromise<readonly TableEntry[]> {
     const entries: TableEntry[] = [];
-    const valueOf = ({ position, expression }: IndexPartWriter): MaybePromise<SqlValue> =>
-      expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
-    const add = (writer: IndexWriter, columns: readonly SqlValue[]): void => {
-      const { index, gin, exclusion } = writer;
-      if (exclusion !== undefined) {
+    const add = (writer: IndexWriter, columns: readonly SqlValue[]): MaybePromise<void> => {
+      const { index, gin, exclusion, ranges } = writer;
+      if (writer.isVector) {
+        return andThen(newestModel(index, execution), (model) => {
+          if (model === null) return;
+          execution.environment.budget.spend(model.quantizer.encodingWork);
+          const entry = vectorEntry(index, model, columns[0], key);
+          if (entry !== undefined) entries.push({ ...entry, index, values: columns });
+        });
+      }
+      if (ranges !== undefined) {
+        for (const entry of ranges.entriesOf(columns, key)) entries.push({ ...entry, index, values: columns });
+      } else if (exclusion !== undefined) {
         for (const value of columns) checkIncludedSize(value);
         const entry = exclusion.entryOf(columns, key);
         if (entry !== undefined) entries.push({ ...entry, index, values: columns });
@@ -308,9 +329,7 @@ export class TableIndexes {
         entries.push({ key: term, value: GIN_VALUE, isUnique: false, index, values: columns });
     };
     const added = eachInOrder(indexes, (writer) =>
-      andThen(writer.where === undefined || writer.where.evaluate(values, execution), (isIncluded) =>
-        isIncluded === true ? andThen(mapInOrder(writer.parts, valueOf), (columns) => add(writer, columns)) : undefined,
-      ),
+      andThen(partsOf(writer, values, execution), (columns) => columns && add(writer, columns)),
     );
     return andThen(added, () => entries);
   }
@@ -335,6 +354,21 @@ export class TableIndexes {
   }
 }
 
+function partsOf(
+  { where, parts }: IndexWriter,
+  values: SqlRow,
+  execution: ChangeExecution,
+): MaybePromise<readonly SqlValue[] | undefined> {
+  const valueOf = ({ position, expression }: IndexPartWriter): MaybePromise<SqlValue> =>
+    expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
+  return andThen(where === undefined || where.evaluate(values, execution), (isIncluded) =>
+    isIncluded === true ? mapInOrder(parts, valueOf) : undefined,
+  );
+}
+
+const newestModel = (index: Index, execution: ChangeExecution): ReturnType<typeof modelOf> =>
+  modelOf(index, (keys) => (execution.point === undefined ? execution.statement.getNewest(keys) : stopProgram()), true);
+
 /** Whether no two committed rows can have the same values in the index. */
 export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
 
@@ -352,7 +386,8 @@ const isWaitedFor = ({ isDeferrable, exclusionOperators }: Index): boolean =>
   isDeferrable === true || exclusionOperators !== undefined;
 
 /** Pairs the old and the new entries of an updated row. */
-const identityOf = ({ index, key }: TableEntry): number | string => (index.method === "gin" ? keyName(key) : index.oid);
+const identityOf = ({ index, key }: TableEntry): number | string =>
+  index.method === "gin" || index.storesRanges === true ? keyName(key) : index.oid;
 
 /** index/entry-owner: another row may have this entry. */
 const mayBeShared = ({ index, isUnique }: TableEntry): boolean => isUnique && index.state !== "public";

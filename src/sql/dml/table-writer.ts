@@ -364,6 +364,11 @@ export class TableWriter {
     return this.referablePositions.some((at) => !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null));
   }
 
+  /** See `TableIndexes`. */
+  indexedValues(values: SqlRow, execution: ChangeExecution): MaybePromise<readonly SqlValue[] | undefined> {
+    return this.#indexes.indexedValues(values, execution);
+  }
+
   /** The entries that a stored row has in the other indexes. */
   entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): MaybePromise<readonly TableEntry[]> {
     return this.#indexes.entriesOf(values, key, execution);

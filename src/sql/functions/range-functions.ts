@@ -5,6 +5,7 @@ import { SqlError } from "../sql-error.ts";
 import {
   type Bound,
   EMPTY_RANGE,
+  hullOf,
   includesLower,
   includesUpper,
   lowerBound,
@@ -41,13 +42,6 @@ const algebraOf = ({ typeOf, resultType }: CallTypes): RangeAlgebra =>
 
 const rangesOf = (set: RangeSet): readonly Range[] =>
   set instanceof Multirange ? set.ranges : set.isEmpty ? [] : [set];
-
-/** The smallest range that contains the set. */
-function hullOf(set: RangeSet): Range {
-  if (set instanceof Range) return set;
-  const [first, last] = [set.ranges[0], set.ranges.at(-1)];
-  return first === undefined || last === undefined ? EMPTY_RANGE : new Range(first.lower, last.upper);
-}
 
 type Relation = (algebra: RangeAlgebra, a: RangeSet, b: RangeSet) => boolean;
 

@@ -154,6 +154,7 @@ async function onlineRows(
     pause,
   });
   const rows = new StoredRows({
+    hasVectorsAndRanges: session.services.store.hasVectorsAndRanges,
     onCopy: (...copy) => session.services.analyzer.inherit(session.database.oid, ...copy),
     context,
     execution,

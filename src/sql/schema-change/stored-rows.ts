@@ -2,7 +2,14 @@
 
 import { PACKING_PROGRAM, PackedPage } from "../../txn/tablet/packing-program.ts";
 import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
-import { type Constraint, hasEntries, type Index, type StoredExpression, type Table } from "../catalog/relation.ts";
+import {
+  type Constraint,
+  hasEntries,
+  type Index,
+  type StoredExpression,
+  type Table,
+  vectorMetricOf,
+} from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
@@ -25,6 +32,7 @@ import type { CatchUpTarget, RoundReads } from "./catch-up.ts";
 import { NewEntries } from "./new-entries.ts";
 import { orphanRows } from "./orphan-rows.ts";
 import { hasDerivedKeys, TableCopy } from "./table-copy.ts";
+import { buildVectorIndex } from "./vector-build.ts";
 
 export interface StoredRowsOptions {
   /** Returns a planning context with the current catalog. */
@@ -32,6 +40,8 @@ export interface StoredRowsOptions {
   readonly execution: ChangeExecution;
   /** Returns a statement whose snapshot is newer than the table lock, so it sees all earlier writers. */
   readonly newStatement: () => SqlStatement;
+  /** As in `CatalogStore`. Until then a vector index stays empty, because some writers would not maintain it. */
+  readonly hasVectorsAndRanges: boolean;
   /** Called for each index that is built on existing rows. */
   readonly onFill?: (table: Table, index: Index) => void;
   /** Called after a rewrite has copied the rows, with the numbers of the columns that have new values. */
@@ -147,8 +157,16 @@ export class StoredRows implements RowChanges {
     const sink = this.#newEntries(writer, "early");
     const reads = this.#reads();
     const addPacked = isPackable(index) ? addEntriesOf : undefined;
-    for await (const page of this.#pages(table, { reads, sink, addPacked }))
-      await sink.add(await entriesOf(page, reads));
+    if (vectorMetricOf(index) === undefined) {
+      for await (const page of this.#pages(table, { reads, sink, addPacked }))
+        await sink.add(await entriesOf(page, reads));
+    } else if (this.#options.hasVectorsAndRanges)
+      await buildVectorIndex(
+        index,
+        { pages: () => this.#pages(table, { reads, limit: Number.POSITIVE_INFINITY }), writer, reads },
+        sink,
+        execution,
+      );
     await sink.finish();
     execution.work.recordDeferrable(table, index, { values: undefined, isNew: true });
     // An entry depends only on its row, so the row at the previous snapshot determines which entry to remove.

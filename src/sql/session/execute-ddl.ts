@@ -243,6 +243,7 @@ async function attemptDdl<T>(
     execution,
     // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
     newStatement: () => block.transaction.statement(block.level !== "read-committed"),
+    hasVectorsAndRanges: store.hasVectorsAndRanges,
     onCopy: (...copy) => services.analyzer.inherit(database.oid, ...copy),
     onFill: (table, index) => {
       if (block.level !== "read-committed") change.markBuiltAfterSnapshot(table, index);

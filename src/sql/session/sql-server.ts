@@ -47,6 +47,7 @@ import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
 import { importSession } from "./import-session.ts";
+import { IndexUpkeep } from "./index-upkeep.ts";
 import { LocalJobSession } from "./job-session.ts";
 import { Session } from "./session.ts";
 import { isSessionOf } from "./session-id.ts";
@@ -60,6 +61,7 @@ export class LocalSqlServer implements SqlServer {
   readonly #sessions = new Map<number, Session>();
   readonly #tasks: readonly BackgroundTask[];
   readonly #longTransactions: LongTransactions;
+  readonly #upkeep: IndexUpkeep;
   readonly #host: SqlHost;
   readonly #ownsHost: boolean;
   #temporaryFiles: TemporaryFiles | undefined;
@@ -75,6 +77,7 @@ export class LocalSqlServer implements SqlServer {
     const analyzer = new Analyzer({
       ...options,
       store,
+      onVisited: (database, tables) => this.#upkeep.visit(database, tables),
       environmentOf: (catalog, budget) => defaultEnvironment(options, catalog, budget),
     });
     const plans = new PlanCache();
@@ -119,6 +122,7 @@ export class LocalSqlServer implements SqlServer {
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,
     };
+    this.#upkeep = new IndexUpkeep(this.#services, (session) => this.#open(session));
   }
 
   /** The server of a branch on the same node. It must be closed first. */
@@ -225,7 +229,7 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async close(): Promise<void> {
-    for (const task of this.#tasks) task.stop();
+    for (const task of [...this.#tasks, this.#upkeep.task]) task.stop();
     this.#longTransactions.close();
     this.#services.notifications.close();
     if (this.#ownsHost) this.#host.threads?.close();

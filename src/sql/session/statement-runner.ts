@@ -181,6 +181,15 @@ export class StatementRunner implements StatementServices {
       await runCoroutine(this.#runWithRetry(statement, options, true, definition));
     if ("ReindexStmt" in node && (isSingleStatement || standalone !== undefined))
       return reindexOnline(session, statement, node.ReindexStmt, define);
+    // A vector index is trained before it has entries, so it is built like any other online change.
+    if (
+      "IndexStmt" in node &&
+      standalone !== undefined &&
+      isShared &&
+      /^(hnsw|ivfflat)$/.test(node.IndexStmt.accessMethod ?? "") &&
+      session.begin().level === "read-committed"
+    )
+      return changeOnline(session, statement, define);
     if ("IndexStmt" in node && standalone !== undefined && isShared)
       return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     if (

@@ -65,6 +65,8 @@ interface DatabaseUse {
 
 export type AnalyzerOptions = SqlServerOptions & {
   readonly store: CatalogStore;
+  /** Called when the statistics of a database's tables may have changed. */
+  readonly onVisited?: (database: Oid, tables: Iterable<Table>) => void;
   /** An environment with default settings. */
   readonly environmentOf: (catalog: CatalogVersion, budget: Budget) => SqlEnvironment;
 };
@@ -120,6 +122,11 @@ export class Analyzer {
       use.isPending = true;
       this.task.wake();
     }
+    return this.#store.statistics(database);
+  }
+
+  /** Like `statistics`, for a background task (auto-analyze/quiescent). */
+  cached(database: Oid): DatabaseStatistics {
     return this.#store.statistics(database);
   }
 
@@ -265,6 +272,7 @@ export class Analyzer {
       use.isPending = true;
       this.task.wake(Math.min(UNUSED_MS, Math.max(Math.min(DELAY_MS, this.#intervalMs), nextMs - clock.wallMs())));
     }
+    this.#options.onVisited?.(database, tables.values());
     await this.#removeUnused(database, tables);
   }
 

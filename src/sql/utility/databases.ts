@@ -14,6 +14,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { changeOwnSubscribers, removeSlot } from "../feed/subscribers.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { isAutomaticRebuild } from "../statistics/vector-policy.ts";
 import { as } from "../syntax/node-tag.ts";
 import { copyDatabase } from "./copy-database.ts";
 import { checkSameLocale, LOCALE_OPTIONS, localeFrom } from "./database-locale.ts";
@@ -136,7 +137,8 @@ export async function dropDatabase(
   // FORCE is the only option.
   const terminated = options.length > 0 ? await sessionsIn(session, database.oid, 0) : [];
   for (const other of terminated) checkSignal(session, other, "terminate");
-  for (const other of terminated) await sendSignal(session, other, "terminate");
+  const rebuilds = (await sessionsIn(session, database.oid, 0)).filter(isAutomaticRebuild); // index-upkeep/yields
+  for (const other of [...terminated, ...rebuilds]) await sendSignal(session, other, "terminate");
   const { length: others } = await sessionsIn(session, database.oid, DISCONNECT_MS);
   if (others > 0) {
     throw new SqlError("55006", `database "${dbname}" is being accessed by other users`, {

@@ -61,6 +61,13 @@ export class Multirange implements CustomValue {
   }
 }
 
+/** The smallest range that contains the set. */
+export function hullOf(set: Range | Multirange): Range {
+  if (set instanceof Range) return set;
+  const [first, last] = [set.ranges[0], set.ranges.at(-1)];
+  return first === undefined || last === undefined ? EMPTY_RANGE : new Range(first.lower, last.upper);
+}
+
 /** The operations on the ranges of one subtype. */
 export class RangeAlgebra {
   readonly subtype: SqlType;

@@ -116,6 +116,22 @@ export const contents: Readonly<Record<string, Content>> = {
     },
   },
 
+  "SQL indexes on vectors and ranges": {
+    async write(node) {
+      await sql(
+        node,
+        `create extension vector; create table places (id int primary key, at halfvec(2), during int4range);
+        insert into places select g, array[g % 50, g / 50], int4range(g, g + 2) from generate_series(0, 2499) g;
+        create index on places using hnsw (at halfvec_l2_ops); create index on places using gist (during);
+        insert into places values (-1, '[20.25,20.25]', '[7,8)')`,
+      );
+    },
+    async verify(node) {
+      assert.equal(await sql(node, "select id from places order by at <-> '[20.2,20.2]' limit 2"), "-1\n1020");
+      assert.equal(await sql(node, "select id from places where during @> 7 order by id"), "-1\n6\n7");
+    },
+  },
+
   "SQL indexes, constraints, routines, triggers, views, partitions and policies": {
     async write(node) {
       await sql(

@@ -157,6 +157,8 @@ export interface SortKey {
   readonly nullsFirst: boolean;
   /** The variant of the expression's type that has the order of its collation. Absent: that type itself. */
   readonly sortType?: SqlType | undefined;
+  /** Only in a required order: the caller sorts the first rows, so a vector index may provide them. */
+  readonly isApproximate?: boolean;
 }
 
 export interface AggregateCall {

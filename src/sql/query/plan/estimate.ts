@@ -4,8 +4,13 @@
  * A plan serves all parameter values, and a new table has no statistics, so the defaults favor an index. A wrongly
  * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
-
-import { type ColumnStatistics, isOrderedIndex, type Table, type TableStatistics } from "../../catalog/relation.ts";
+import {
+  type ColumnStatistics,
+  hasEntries,
+  isOrderedIndex,
+  type Table,
+  type TableStatistics,
+} from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
@@ -28,7 +33,7 @@ const closedRangeSelectivity = 0.005;
 const columnsSelectivity = 1 / 3;
 const matchSelectivity = 0.005;
 /** Containment, overlap and text search. */
-const searchOperators: ReadonlySet<string> = new Set(["@>", "<@", "&&", "@@", "?", "?|", "?&", "%"]);
+const searchOperators: ReadonlySet<string> = new Set(["@>", "<@", "&&", "@@", "?", "?|", "?&", "%", "-|-"]);
 const defaultSelectivity = 0.25;
 /** A selectivity is never zero, because it is used as a divisor. */
 const minSelectivity = 1e-12;
@@ -69,10 +74,7 @@ export const tableRows = (table: Table, tables: Tables): number =>
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
   const indexes = tables.tableOf(tableOid)?.indexes ?? [];
   spend(indexes.length);
-  return indexes.some(
-    (index) =>
-      (isOrderedIndex(index) || index.method === "gin") && index.key.some(({ column }) => column === columnNumber),
-  );
+  return indexes.some((index) => hasEntries(index) && index.key.some(({ column }) => column === columnNumber));
 }
 
 /** The column that an operand references, ignoring binary-compatible casts. */

@@ -29,6 +29,7 @@ import { restrictionOf } from "./or-factors.ts";
 import type { Planning } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 import { isVirtual } from "./virtual-plans.ts";
+import { distanceOperands } from "./vector-plans.ts";
 
 const exhaustiveMax = 8;
 const PRODUCT_ROWS_MIN = 100;
@@ -103,7 +104,11 @@ function goalFor(input: QueryNode, node: QueryNode, goal: RowGoal | undefined): 
   }
   if (goal === undefined) return undefined;
   const { count, key } = goal;
-  const by = (e: Expression | undefined): RowGoal => ({ count, key: e?.type === "variable" ? e.variable : "other" });
+  const by = (e: Expression | undefined): RowGoal => {
+    // A vector index on the column of a distance provides its order.
+    const column = (e && distanceOperands(e)?.find(({ type }) => type === "variable")) ?? e;
+    return { count, key: column?.type === "variable" ? column.variable : "other" };
+  };
   const source = (computed: readonly Computed[], { id }: Variable): RowGoal =>
     by(computed.find(({ variable }) => variable.id === id)?.expression);
   if (node.type === "sort") return key === undefined ? by(node.keys[0]?.expression) : undefined;

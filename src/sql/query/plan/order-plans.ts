@@ -11,13 +11,14 @@ import { idsOf, variablesOf } from "../bound/query-node.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
-import { type FirstGroupsSpec, firstGroups, limit } from "../run/row-operators.ts";
+import { type FirstGroupsSpec, firstGroups, type LimitSpec, limit } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
 import type { CompiledSortKey } from "../run/sort.ts";
 import { isLeakproof } from "./barriers.ts";
 import { rowGoalOf } from "./cardinality.ts";
 import { isKeyColumn } from "./estimate.ts";
 import { isOrderOf, type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
+import { isDistance } from "./vector-plans.ts";
 
 type Node<T extends QueryNode["type"]> = QueryNode & { readonly type: T };
 
@@ -60,8 +61,33 @@ export function planSort(planner: Planning, node: Node<"sort">, required: Requir
   const steps = stepsSpent();
   const input = planner.plan(node.input, inputRequired);
   if (input.isOrdered || keys.length === 0) return { operator: input.operator, isOrdered };
-  const presorted = mayReplan(steps) ? planFirstRows(planner, node.input, keys, inputRequired) : undefined;
+  const presorted = mayReplan(steps)
+    ? (planNearestRows(planner, node.input, keys, inputRequired) ??
+      planFirstRows(planner, node.input, keys, inputRequired))
+    : undefined;
   return { operator: planner.sorted(presorted ?? input.operator, keys, inputRequired), isOrdered };
+}
+
+/** Plans the rows that a vector index finds for an order by distance (`vector-plans.ts`), if it serves that order. */
+function planNearestRows(
+  planner: Planning,
+  input: QueryNode,
+  [key, ...others]: readonly SortKey[],
+  required: RequiredProperties,
+): Operator | undefined {
+  const { limit: count, rowGoal } = required;
+  if (count === undefined || key === undefined || !isDistance(key.expression, input)) return undefined;
+  const order = [{ ...key, isApproximate: true }];
+  const withTies = others.length === 0 ? {} : { limit: undefined, rowGoal: withNextRow(rowGoal) };
+  const { operator, isOrdered } = planner.plan(input, { ...required, order, ...withTies });
+  if (!isOrdered) return undefined;
+  if (others.length > 0) return limitPresorted(planner, operator, order, { count, counts: "rows" }, required);
+  const first: LimitSpec = {
+    count: (_, runtime) => (Number.isFinite(count(runtime)) ? count(runtime) : null),
+    offset: undefined,
+    isTie: undefined,
+  };
+  return limit(operator, first, planner.describe("Limit", [operator], rowGoal ?? operator.info.rows, 0));
 }
 
 /**

@@ -28,6 +28,7 @@ import {
   hasSideEffects,
   isVolatile,
   readsSequence,
+  substitute,
   variableOf,
   variablesInAll,
 } from "../bound/expression.ts";
@@ -57,6 +58,7 @@ import { hasNoEffects, planJoin } from "./join-plans.ts";
 import { compileKeys, planLimit, planSort } from "./order-plans.ts";
 import { planTable } from "./partition-plans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
+import { distanceOperands } from "./vector-plans.ts";
 import { planVirtualScan } from "./virtual-plans.ts";
 
 export class Planner implements Planning {
@@ -436,7 +438,9 @@ export class Planner implements Planning {
       expression:
         key.expression.type === "variable"
           ? (computed.get(key.expression.variable.id) ?? key.expression)
-          : key.expression,
+          : distanceOperands(key.expression) === undefined
+            ? key.expression
+            : substitute(key.expression, computed), // a scan evaluates its operands
     }));
     const expressions = outputs.map(({ expression }) => expression);
     const needed = variablesInAll(expressions);

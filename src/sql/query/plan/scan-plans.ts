@@ -29,11 +29,11 @@ import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, isAsync } from "../run/compile-expression.ts";
 import { ginScan } from "../run/gin-scan.ts";
-import type { Operator } from "../run/operator.ts";
+import type { Operator, OperatorInfo } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import { either } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
-import { lookup, type RowSpec, scan } from "../run/scan.ts";
+import { type KeyedSpec, lookup, type RowSpec, scan } from "../run/scan.ts";
 import { selectivityOf as estimateSelectivity, forAccessPaths, tableRows } from "./estimate.ts";
 import { compileGin, type GinMatch, matchGin } from "./gin-plans.ts";
 import { implies } from "./implies.ts";
@@ -51,8 +51,17 @@ import {
   spanOf,
 } from "./key-spans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
+import { matchRanges, planRangeScan, type RangeMatch } from "./range-plans.ts";
 import { extendedSpan } from "./row-spans.ts";
 import { tidKeys, tidSpan } from "./tid-lookups.ts";
+import {
+  distanceOrderOf,
+  planNearest,
+  planVectorScan,
+  searchCost,
+  servesOrder,
+  type VectorSearch,
+} from "./vector-plans.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
@@ -83,6 +92,9 @@ interface Path {
   readonly total: number;
   /** The index that finds the rows. The rest of the path is then the full scan that it falls back to. */
   readonly gin?: GinMatch;
+  readonly ranges?: RangeMatch;
+  /** The same for a vector index, with the cheapest other path. */
+  readonly vector?: VectorSearch;
 }
 
 export function planScan(
@@ -112,6 +124,11 @@ export function planScan(
     const gin = matchGin(index, columnsOf(planner, node, index), conditions, tableIds, planner.types);
     if (gin !== undefined) paths.push(ginPath(planner, node, gin, tableIds, required));
   }
+  for (const index of indexes) {
+    if (index.method !== "gist" || !isComplete(planner, node, index, conditions)) continue;
+    const ranges = matchRanges(table, index, columnsOf(planner, node, index), conditions, tableIds, planner.types);
+    if (ranges !== undefined) paths.push(rangesPath(planner, node, ranges, tableIds, required));
+  }
   const span = tidSpan(node.identity.key, conditions, tableIds);
   if (span !== undefined) {
     const costs = { rows: 1, entriesRead: 1, cost: startCost + ROW_COST, total: 0 };
@@ -121,7 +138,27 @@ export function planScan(
   const best = paths
     .filter((path) => !paired.some((other) => isNarrower(other, path)))
     .reduce((a, b) => (b.total < a.total ? b : a));
-  const properties = best.gin === undefined ? required : { ...required, grouping: undefined, limit: undefined };
+  const isSearched = (best.gin ?? best.ranges) !== undefined;
+  const order = isSearched ? undefined : distanceOrderOf(required, tableIds);
+  const nearest =
+    order &&
+    indexes.find(
+      (index) =>
+        servesOrder(index, columnsOf(planner, node, index), order) && isComplete(planner, node, index, conditions),
+    );
+  if (order !== undefined && nearest !== undefined) {
+    const where = nearest.where && planner.bindStored(nearest.where, node.columns, table.name);
+    const filters = conditions.filter((e) => where === undefined || !implies([where], e));
+    // A selective condition makes another index cheaper. The scan of a whole table can also be chosen at run time.
+    const cost = searchCost(planner, filters, required.rowGoal);
+    if (cost < best.total || !isConstrained(best.span)) {
+      const vector = { index: nearest, order, slot: planner.slots.allocate() };
+      const needed = withColumns(required.needed, [order.value, variableOf(node.identity.key)]);
+      const path = { ...best, span: { ...best.span, covered: new Set<Expression>() }, vector };
+      return planPath(planner, node, path, conditions, { ...required, needed, grouping: undefined });
+    }
+  }
+  const properties = isSearched ? { ...required, grouping: undefined, limit: undefined } : required;
   const fallback =
     best.span.equal.length < 2
       ? undefined
@@ -182,6 +219,7 @@ function planPath(
       best.span.equal.every(({ operator: op }) => op !== "null"));
   const isInOrder = required.order === undefined || best.direction !== undefined;
   const limit = above === undefined && isInOrder ? required.limit : undefined;
+  const rowsTaken = above === undefined ? required.limit : undefined;
   const program =
     isLookup || best.secondary !== undefined || best.direction === "reversed"
       ? undefined
@@ -193,6 +231,8 @@ function planPath(
           knownRows: isConstrained(best.span) ? undefined : planner.statisticsOf(table)?.rowCount,
           conditions: plain,
           grouping: above === undefined && !hasKey && !hasStored ? required.grouping : undefined,
+          nearest:
+            rowsTaken && planNearest(node, best.vector ?? distanceOrderOf(required, tableIds), rowsTaken, outerLayout),
           outerLayout,
         });
   const states = program?.isGrouping === true ? required.grouping?.states : undefined;
@@ -282,26 +322,39 @@ function planPath(
       info,
     });
   }
+  const searchSpec = (index: Index, cost: number, lines: OperatorInfo["details"]): KeyedSpec => ({
+    parts,
+    variables,
+    condition: compute,
+    counters: planner.countersOf(index),
+    info: planner.describe(`Index Scan using ${index.name} on ${name}`, [], rows, cost, lines),
+  });
+  const filterLines = (used: readonly Expression[]): OperatorInfo["details"] => {
+    const filter = conjunction(plain.filter((e) => !used.includes(e)));
+    return filter === undefined ? [] : [["Filter", [filter]]];
+  };
   if (best.gin !== undefined) {
     const { index, used } = best.gin;
-    const filter = conjunction(plain.filter((e) => !used.includes(e)));
-    const lines = [["Index Cond", used] as const, ...(filter === undefined ? [] : [["Filter", [filter]] as const])];
-    operator = ginScan({
-      table,
+    const spec = searchSpec(index, best.cost, [["Index Cond", used], ...filterLines(used)]);
+    const terms = compileGin(best.gin.condition, outerLayout);
+    const withDelegate = { ...spec.info, delegates: [operator] };
+    operator = ginScan({ ...spec, table, index, query: terms, fullScan: operator, info: withDelegate });
+  } else if (best.ranges !== undefined) {
+    const { index, used } = best.ranges;
+    const spec = searchSpec(index, best.cost, [["Index Cond", used], ...filterLines(used)]);
+    operator = planRangeScan(table, best.ranges, spec, operator, outerLayout);
+  } else if (best.vector !== undefined) {
+    const {
       index,
-      parts,
-      variables,
-      query: compileGin(best.gin.condition, outerLayout),
-      condition: compute,
-      fullScan: operator,
-      counters: planner.countersOf(index),
-      info: {
-        ...planner.describe(`Index Scan using ${index.name} on ${name}`, [], rows, best.cost, lines),
-        delegates: [operator],
-      },
-    });
+      order: { key },
+    } = best.vector;
+    const spec = searchSpec(index, searchCost(planner, [], required.rowGoal), [
+      ["Order By", [key]],
+      ...filterLines([]),
+    ]);
+    operator = planVectorScan(planner, node, best.vector, spec, operator, { ...required, limit: rowsTaken });
   }
-  const isOrdered = best.direction !== undefined;
+  const isOrdered = best.direction !== undefined || best.vector !== undefined;
   if (above !== undefined) {
     const mayReadAhead = !isLookup && takesAllRows(required, isOrdered) && !conditions.some(isVolatile);
     operator = planner.filtered(operator, above, required.frame, mayReadAhead);
@@ -442,6 +495,24 @@ function ginPath(
   const cost = 2 * startCost + (rows * (ROW_COST + LOOKUP_COST)) / Math.sqrt(gin.used.length);
   const sorting = direction === undefined && required.order !== undefined ? sortingCost(rows) : 0;
   return { ...full, gin, direction, rows, entriesRead: rows, cost, total: cost + sorting };
+}
+
+function rangesPath(
+  planner: Planning,
+  node: Scan,
+  ranges: RangeMatch,
+  tableIds: ReadonlySet<number>,
+  required: RequiredProperties,
+): Path {
+  const full = pathOf(planner, node, node.table.rows, undefined, [], tableIds, { ...required, rowGoal: undefined });
+  const tables = forAccessPaths(planner);
+  const rows = Math.max(
+    1,
+    ranges.used.reduce((count, e) => count * estimateSelectivity(e, tables), full.rows),
+  );
+  const cost = 4 * startCost + rows * (ROW_COST + LOOKUP_COST);
+  const sorting = required.order === undefined ? 0 : sortingCost(rows);
+  return { ...full, ranges, direction: undefined, rows, entriesRead: rows, cost, total: cost + sorting };
 }
 
 /** Null equals nothing, so even a unique index may have many entries with nulls. */

@@ -12,6 +12,7 @@ import { compile } from "../run/compile-expression.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { canPushDown, isBuiltIn, isPortable, serialize, withConstants } from "./expression-codec.ts";
+import type { NearestSpec } from "./nearest-rows.ts";
 import { hasPartialStates } from "./partial-states.ts";
 import { encodeProgram, PROGRAM_VERSION, type RowProgram } from "./row-program.ts";
 
@@ -36,6 +37,8 @@ export interface ScanSpec {
   readonly keyId: number;
   readonly conditions: readonly Expression[];
   readonly grouping: GroupingRequest | undefined;
+  /** pushdown/nearest-rows. It needs stored rows, and applies only if all conditions are pushed down. */
+  readonly nearest?: ((runtime: Runtime) => NearestSpec | undefined) | undefined;
   /** Locates the variables of outer queries. */
   readonly outerLayout: RowLayout;
 }
@@ -66,11 +69,12 @@ const REQUEST_ROWS_MIN = 32 * 1024;
 export function planProgram({
   columns,
   keyId,
-  needed,
+  needed: consumed,
   mayStopEarly,
   knownRows,
   conditions,
   grouping,
+  nearest: requested,
   outerLayout,
 }: ScanSpec): PlannedProgram {
   const rowIds = new Set(columns.map(({ variable }) => variable.id));
@@ -79,6 +83,8 @@ export function planProgram({
   const pushed = new Set(conditions.filter(isPushable));
   const condition = conjunction([...pushed]);
   const residual = conjunction(conditions.filter((e) => !pushed.has(e)));
+  const nearest = residual === undefined ? requested : undefined;
+  const needed = nearest === undefined ? consumed : undefined;
   const isGrouping =
     grouping !== undefined &&
     residual === undefined &&
@@ -110,6 +116,7 @@ export function planProgram({
       isGenerated: Number.isFinite(runtime.loops.closureRows),
       condition: condition && fixed(condition),
       grouping: isGrouping ? { keys: grouping.keys.map(fixed), aggregates } : undefined,
+      nearest: nearest?.(runtime),
     };
   };
   return {
@@ -118,7 +125,11 @@ export function planProgram({
     mayStopEarly,
     isLarge: knownRows !== undefined && knownRows >= LARGE_ROWS,
     residual,
-    steps: [...(condition === undefined ? [] : ["filter"]), ...(isGrouping ? ["aggregate"] : [])],
+    steps: [
+      ...(condition === undefined ? [] : ["filter"]),
+      ...(isGrouping ? ["aggregate"] : []),
+      ...(nearest === undefined ? [] : ["nearest"]),
+    ],
     encode: (runtime, filters = []) => {
       try {
         const text = utf8(serialize(programFor(runtime)));

@@ -44,6 +44,7 @@ import { positionsOf } from "../run/operator.ts";
 import { RowLayout, Slots } from "../run/row-layout.ts";
 import { Runtime } from "../run/runtime.ts";
 import { deserialize } from "./expression-codec.ts";
+import { NearestRows, type NearestSpec } from "./nearest-rows.ts";
 import { encodeStates } from "./partial-states.ts";
 import { openSizeProgram, SIZE_PROGRAM, TABLE_SIZE_PROGRAM } from "./size-program.ts";
 import { type SkippedRows, withSkipped } from "./skipped-rows.ts";
@@ -69,6 +70,8 @@ export interface RowProgram {
   readonly isGenerated: boolean;
   readonly condition: Expression | undefined;
   readonly grouping: Grouping | undefined;
+  /** pushdown/nearest-rows, for a program that is not packed. */
+  readonly nearest?: NearestSpec | undefined;
 }
 
 export interface Grouping {
@@ -134,7 +137,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: numbe
     skipped: { filtered: 0, unmatched: 0, merged: 0 },
     reportsSkipped: program.reportsSkipped === true,
   };
-  if (program.packed === undefined) return new StoredRows(scan);
+  if (program.packed === undefined) return new StoredRows(scan, program.nearest && new NearestRows(program.nearest));
   return new PackedRows(scan, program, program.packed, decodeFilters(encoded));
 }
 
@@ -160,10 +163,12 @@ function now<T>(value: MaybePromise<T>): T {
 class StoredRows implements ProgramRun {
   readonly #scan: ProgramScan;
   readonly #rows: StoredRow[] = [];
+  readonly #nearest: NearestRows | undefined;
   #bytes = 0;
 
-  constructor(scan: ProgramScan) {
+  constructor(scan: ProgramScan, nearest: NearestRows | undefined) {
     this.#scan = scan;
+    this.#nearest = nearest;
   }
 
   get isFull(): boolean {
@@ -179,6 +184,10 @@ class StoredRows implements ProgramRun {
     const { rows, count } = filter?.selection ?? { rows: SEQUENCE, count: next - from };
     for (let n = 0; n < count; n++) {
       const i = from + (rows[n] as number); // in bounds, here and below
+      if (this.#nearest?.admits(bytes, (valueStarts[i] as number) + VALUE_OFFSET) === false) {
+        skipped.merged++;
+        continue;
+      }
       const key = batch.key(i);
       const value = bytes.subarray((valueStarts[i] as number) + VALUE_OFFSET, valueEnds[i]);
       this.#rows.push([key, new Uint8Array(value)]);

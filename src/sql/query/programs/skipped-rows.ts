@@ -13,7 +13,7 @@ export interface SkippedRows {
   filtered: number;
   /** A key filter has shown that they have no partner in a join. */
   unmatched: number;
-  /** They were aggregated into the row of their group. */
+  /** They were aggregated into the row of their group, or are not among the nearest. */
   merged: number;
 }
 

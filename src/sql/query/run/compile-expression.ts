@@ -65,6 +65,9 @@ function compileNode(e: Expression, layout: RowLayout): Compute {
     case "cast": {
       const { cast, typmod, isExplicit } = e;
       const argument = compile(e.argument, layout);
+      const convert = (value: SqlValue, runtime: Runtime): SqlValue =>
+        value === null ? null : cast.convert(runtime.environment, value, typmod, isExplicit);
+      if (isCostlyOnParameter(e)) return withLastResult(argument, convert);
       return oncePerExecution(e, (row, runtime) => {
         const value = argument(row, runtime);
         return value === null ? null : cast.convert(runtime.environment, value, typmod, isExplicit);
@@ -220,6 +223,23 @@ function oncePerExecution(e: Expression, compute: Compute): Compute {
       runtime.retain(sizeOf(value));
       return { value };
     }).value;
+}
+
+/** As in `$1::text::vector`. */
+function isCostlyOnParameter({ cast, dataType, argument }: Expression & { readonly type: "cast" }): boolean {
+  const isParameter = (e: Expression): boolean =>
+    e.type === "parameter" || ((e.type === "relabel" || e.type === "cast") && isParameter(e.argument));
+  return cast.volatility === "immutable" && dataType.representation === "custom" && isParameter(argument);
+}
+
+/** Converts only if the argument differs from that of the previous row. */
+function withLastResult(argument: Compute, convert: (value: SqlValue, runtime: Runtime) => SqlValue): Compute {
+  return (row, runtime) => {
+    const last = runtime.stateOf<{ input: SqlValue; result: SqlValue }>(convert, () => ({ input: null, result: null }));
+    const input = argument(row, runtime);
+    if (input !== last.input) [last.result, last.input] = [convert(input, runtime), input];
+    return last.result;
+  };
 }
 
 function isFoldable(e: Expression): boolean {

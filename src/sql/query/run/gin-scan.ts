@@ -5,17 +5,17 @@ import type { Index, Table } from "../../catalog/relation.ts";
 import { CONJUNCTS_MAX, type TermQuery } from "../../functions/gin/gin-class.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, batchesOf, fromGenerator, type Operator } from "./operator.ts";
 import { after, intersection, type Postings, prefixList, TermList, union } from "./posting-lists.ts";
 import type { Runtime } from "./runtime.ts";
-import { type LookupSpec, lookup } from "./scan.ts";
+import { type KeyedSpec, rowsByKey } from "./scan.ts";
 
 /** A condition on the terms of several parts of an index. */
 export type IndexQuery =
   | { readonly type: "part"; readonly position: number; readonly query: TermQuery }
   | { readonly type: "and" | "or"; readonly args: readonly IndexQuery[] };
 
-export interface GinScanSpec extends Pick<LookupSpec, "parts" | "variables" | "condition" | "counters" | "info"> {
+export interface GinScanSpec extends KeyedSpec {
   readonly table: Table;
   readonly index: Index;
   readonly query: (runtime: Runtime) => MaybePromise<IndexQuery>;
@@ -118,16 +118,7 @@ class Search {
 /** The rows are in key order. */
 export function ginScan({ table, index, query, fullScan, ...spec }: GinScanSpec): Operator {
   const prefix = keyName(storagePrefix(table.rows.storage));
-  /** Passes the keys to `byKey`, which reads them when it is opened. */
-  const nextKeys = (runtime: Runtime): { keys: readonly Uint8Array[] } => runtime.stateOf(spec, () => ({ keys: [] }));
-  const rowsByKey = lookup({
-    ...spec,
-    keys: (runtime) => nextKeys(runtime).keys,
-    frame: undefined,
-    isDirect: false,
-    isSearched: true,
-  });
-  const byKey = { ...rowsByKey, info: { ...spec.info } }; // so that EXPLAIN ANALYZE counts no row twice
+  const read = rowsByKey(spec);
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const search = new Search(index, runtime);
     try {
@@ -136,11 +127,10 @@ export function ginScan({ table, index, query, fullScan, ...spec }: GinScanSpec)
       spec.counters.scans++;
       for (let from = "", size = FIRST_ROWS; ; size = Math.min(4 * size, PAGE_ROWS)) {
         const { rows, last } = await list.page(from, size);
-        for (let at = 0; at < rows.length; at += batchRows) {
-          nextKeys(runtime).keys = rows.slice(at, at + batchRows).map((row) => keyOfName(prefix + row));
-          yield* batchesOf(byKey, runtime);
-          await runtime.spend(Math.min(batchRows, rows.length));
-        }
+        yield* read(
+          rows.map((row) => keyOfName(prefix + row)),
+          runtime,
+        );
         if (last === undefined) return;
         from = after(last);
       }

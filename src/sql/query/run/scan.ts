@@ -21,6 +21,7 @@ import type { Compute } from "./compute.ts";
 import {
   type Batch,
   type BatchCursor,
+  batchesOf,
   batchRows,
   countFiltered,
   failAfter,
@@ -421,5 +422,25 @@ export function lookup(spec: LookupSpec): Operator {
         close: () => rest?.close(),
       };
     },
+  };
+}
+
+export type KeyedSpec = Pick<LookupSpec, "parts" | "variables" | "condition" | "counters" | "info">;
+
+/** For a search that finds the keys of rows: reads those that exist and satisfy the condition. */
+export function rowsByKey(
+  spec: KeyedSpec,
+): (keys: readonly Uint8Array[], runtime: Runtime) => AsyncGenerator<Batch, void> {
+  /** Passes the keys to the lookup, which reads them when it is opened. */
+  const next = (runtime: Runtime): { keys: readonly Uint8Array[] } => runtime.stateOf(next, () => ({ keys: [] }));
+  const keys = (runtime: Runtime): readonly Uint8Array[] => next(runtime).keys;
+  const found = lookup({ ...spec, keys, frame: undefined, isDirect: false, isSearched: true });
+  const operator = { ...found, info: { ...spec.info } }; // so that EXPLAIN ANALYZE counts no row twice
+  return async function* (all, runtime) {
+    for (let at = 0; at < all.length; at += batchRows) {
+      next(runtime).keys = all.slice(at, at + batchRows);
+      yield* batchesOf(operator, runtime);
+      await runtime.spend(Math.min(batchRows, all.length));
+    }
   };
 }
