@@ -73,6 +73,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchImages } = await import("./images.ts");
     await benchImages(args);
   },
+  vectors: async (args) => {
+    const { benchVectors } = await import("./vectors.ts");
+    await benchVectors(args);
+  },
   mapreduce: async (args) => {
     const { benchMapreduce } = await import("./mapreduce.ts");
     await benchMapreduce(args);

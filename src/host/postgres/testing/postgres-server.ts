@@ -20,9 +20,9 @@ directory=$1; shift; exec 3<&0
 wait $server`;
 
 /** Debian installs the servers of all versions side by side, and not on the path. Undefined: there is none. */
-export const postgresBinDirectory: string | undefined = directoriesOf("/usr/lib/postgresql").find((directory) =>
-  existsSync(join(directory, "initdb")),
-);
+export const postgresBinDirectory: string | undefined =
+  process.env["ALTHING_POSTGRES_BIN"] ??
+  directoriesOf("/usr/lib/postgresql").find((directory) => existsSync(join(directory, "initdb")));
 
 /** `ALTHING_TEST_POSTGRES` names the `bin` directory of another version. */
 function directoriesOf(root: string): readonly string[] {
