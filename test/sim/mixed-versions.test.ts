@@ -145,7 +145,7 @@ test("halfvec and the entries of a GiST index need the finalized upgrade", async
       "create extension vector; create table t (r int4range); create index i on t using gist (r)",
     );
     await query(cluster, 1, "insert into t values ('[1,3)')");
-    await expect(query(cluster, 2, "alter table t add h halfvec")).rejects.toThrow("upgrade is finalized");
+    await expect(query(cluster, 2, "alter table t add h halfvec")).rejects.toThrow("requires cluster version 3");
     expect(await plan()).not.toContain("using i");
     await cluster.restart(1, "new");
     await allRespond(cluster);

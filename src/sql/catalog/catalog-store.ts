@@ -49,7 +49,7 @@ import { newerBuiltinIn } from "./newer-builtins.ts";
 import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
 import { PG_CATALOG } from "./system-relations.ts";
 import { changedOids } from "./version-log.ts";
-import { storesRanges } from "./vector-formats.ts";
+import { usesVectorsOrRanges } from "./vector-formats.ts";
 
 export interface CatalogHeader {
   readonly version: number;
@@ -127,10 +127,10 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 export function encodeObject(object: CatalogObject): Uint8Array {
   if (newerBuiltinIn(object) !== undefined)
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.builtins });
-  if (storesRanges(object))
-    return encodeCatalogValue({ ...object, clusterVersion: featureVersions["vectors-and-ranges"] });
   const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
   const text = JSON.stringify(object);
+  if (usesVectorsOrRanges(text))
+    return encodeCatalogValue({ ...object, clusterVersion: featureVersions["vectors-and-ranges"] });
   if (usesCollations(object, text))
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.collations });
   return hasBindings ? encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] }) : utf8(text);

@@ -287,7 +287,7 @@ describe("a vector index", () => {
       `index "r" is recorded, but queries do not use it until the cluster's upgrade is finalized and REINDEX has run`,
     ]);
     for (const sql of ["create table h (e halfvec)", "create view h as select vector_dims(e::halfvec) from t"])
-      expect(await session.rows(sql)).toMatch(/^0A000 the type halfvec/);
+      expect(await session.rows(sql)).toMatch(/^55000 the type halfvec/);
     const byRange = "explain select from t where int4range(id, id + 1) @> 5";
     expect([await usesIndex(session, nearest(next())), (await one(session, byRange)).includes("using r")]).toEqual([
       false,
