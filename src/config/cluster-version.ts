@@ -24,6 +24,8 @@ export const featureVersions = {
   imports: 3,
   /** The entries of vector indexes and of GiST indexes on ranges, and the type `halfvec`. */
   "vectors-and-ranges": 3,
+  /** Event triggers and their functions. */
+  "sql-objects": 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

@@ -308,3 +308,18 @@ test("xid8 and the extensions of version 3 wait for the finalized upgrade", asyn
     expect(await query(cluster, 1, "select nlevel('a.b') + count(tx) from outbox")).toBe(2n);
   });
 });
+
+test("the newer kinds of SQL objects need the finalized upgrade", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const outcome = (sql: string): Promise<unknown> => query(cluster, 3, sql).catch(messageOf);
+    const gated = [
+      "create function noted() returns event_trigger language plpgsql as 'begin end'",
+      "create event trigger noted on sql_drop execute function noted()",
+    ];
+    for (const sql of gated) expect(await outcome(sql)).toMatch("requires cluster version 3");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    for (const sql of gated) expect(await outcome(sql)).toBeUndefined();
+  });
+});

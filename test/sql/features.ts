@@ -288,6 +288,10 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "create trigger x before update on people for each row execute function suppress_redundant_updates_trigger()",
       cockroachdb: no,
     },
+    {
+      name: "event triggers",
+      sql: "create function e() returns event_trigger language plpgsql as 'begin end'; create event trigger e on sql_drop execute function e()",
+    },
     { name: "DO blocks", sql: "do $$ begin end $$" },
     { name: "extensions", sql: "create extension citext" },
     { name: "pg_stat_activity and pg_locks", sql: "select * from pg_stat_activity left join pg_locks using (pid)" },

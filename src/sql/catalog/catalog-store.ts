@@ -47,6 +47,7 @@ import { DEFAULT_COLLATION, databaseLocaleIn } from "./collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
 import { newerBuiltinIn } from "./newer-builtins.ts";
 import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
+import { EVENT_TRIGGER_TYPE } from "./routine.ts";
 import { PG_CATALOG } from "./system-relations.ts";
 import { changedOids } from "./version-log.ts";
 import { usesVectorsOrRanges } from "./vector-formats.ts";
@@ -128,6 +129,7 @@ export function encodeObject(object: CatalogObject): Uint8Array {
   if (newerBuiltinIn(object) !== undefined)
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.builtins });
   const hasBindings = partsOf(object).texts.some(({ bindings }) => bindings !== undefined);
+  if (usesSqlObjects(object)) return encodeCatalogValue({ ...object, clusterVersion: featureVersions["sql-objects"] });
   const text = JSON.stringify(object);
   if (usesVectorsOrRanges(text))
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions["vectors-and-ranges"] });
@@ -135,6 +137,9 @@ export function encodeObject(object: CatalogObject): Uint8Array {
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.collations });
   return hasBindings ? encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] }) : utf8(text);
 }
+
+const usesSqlObjects = (object: CatalogObject): boolean =>
+  object.kind === "event-trigger" || (object.kind === "routine" && object.resultType === EVENT_TRIGGER_TYPE);
 
 /** `text`: the object as JSON, where quotes within strings are escaped. */
 function usesCollations(object: CatalogObject, text: string): boolean {
@@ -237,6 +242,14 @@ export class CatalogStore {
   /** False while the cluster may have a node that maintains neither vector indexes nor GiST indexes on ranges. */
   get hasVectorsAndRanges(): boolean {
     return this.#features?.isActive("vectors-and-ranges") !== false;
+  }
+
+  /** Fails with 55000 while the cluster may have a node that does not know this kind of object. */
+  requireSqlObjects(what: string): void {
+    if (this.#features?.isActive("sql-objects") !== false) return;
+    throw new SqlError("55000", `${what} requires cluster version ${featureVersions["sql-objects"]}`, {
+      hint: "Upgrade all nodes, and finalize the upgrade.",
+    });
   }
 
   /** Returns the last loaded version. It may be stale, which `load` detects. */

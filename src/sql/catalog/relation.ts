@@ -10,6 +10,7 @@ import type { Locale } from "../values/collation/locales.ts";
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl, Ownership } from "./acl.ts";
 import type { StoredExpression } from "./bindings.ts";
+import type { EventTrigger } from "./event-trigger.ts";
 import type { Publication, Subscriber } from "./publication.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
@@ -28,6 +29,7 @@ export type CatalogObject =
   | Routine
   | SearchObject
   | UserCollation
+  | EventTrigger
   | Publication
   | Subscriber;
 

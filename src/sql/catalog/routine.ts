@@ -73,8 +73,12 @@ export interface AggregateParts {
 }
 
 export const TRIGGER_TYPE = 2279;
+export const EVENT_TRIGGER_TYPE = 3838;
 export const VOID_TYPE = 2278;
 export const RECORD_TYPE = 2249;
+
+export const isTriggerFunction = ({ resultType }: Routine): boolean =>
+  resultType === TRIGGER_TYPE || resultType === EVENT_TRIGGER_TYPE;
 
 export const isInput = ({ mode }: RoutineParameter): boolean => mode !== "out" && mode !== "table";
 export const isOutput = ({ mode }: RoutineParameter): boolean => mode !== "in" && mode !== "variadic";

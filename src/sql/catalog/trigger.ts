@@ -47,7 +47,7 @@ export const builtinTriggerFunctions: ReadonlyMap<number, string> = new Map([
   [3753, "tsvector_update_trigger_column"],
 ]);
 
-export const isEnabled = ({ enabled }: Trigger, isReplica: boolean): boolean =>
+export const isEnabled = ({ enabled }: Pick<Trigger, "enabled">, isReplica: boolean): boolean =>
   enabled === "always" || enabled === (isReplica ? "replica" : "origin");
 
 /** The bits of `pg_trigger.tgtype`. The parser uses them too. */

@@ -9,7 +9,6 @@ import type { DdlContext } from "./ddl-context.ts";
 
 const nouns: Readonly<Partial<Record<ObjectType, string>>> = {
   OBJECT_RULE: "rule",
-  OBJECT_EVENT_TRIGGER: "event trigger",
   OBJECT_FDW: "foreign-data wrapper",
   OBJECT_FOREIGN_SERVER: "server",
 };

@@ -159,20 +159,20 @@ function checkCondition(ddl: DdlContext, relation: Table | View, shape: Shape, n
   });
 }
 
-function triggerFunctionNamed(ddl: DdlContext, names: readonly string[]): Oid {
+export function triggerFunctionNamed(ddl: DdlContext, names: readonly string[], type: Oid = TRIGGER_TYPE): Oid {
   const { catalog } = ddl.change;
   const [name = "", schema] = names.toReversed();
   const path = schema === undefined ? ["pg_catalog", ...ddl.path.filter((it) => it !== TEMPORARY_SCHEMA)] : [schema];
   for (const candidate of path) {
     const builtin = [...builtinTriggerFunctions].find(([, own]) => own === name && candidate === "pg_catalog");
-    if (builtin !== undefined) return builtin[0];
+    if (builtin !== undefined && type === TRIGGER_TYPE) return builtin[0];
     const routine = catalog
       .routines(name)
       .find((it) => it.schema === catalog.schema(candidate)?.oid && inputTypesOf(it).length === 0);
     if (routine === undefined) continue;
     ddl.authority.require(routine, "X");
-    if (routine.resultType === TRIGGER_TYPE) return routine.oid;
-    throw new SqlError("42P17", `function ${names.join(".")} must return type trigger`);
+    if (routine.resultType === type) return routine.oid;
+    throw new SqlError("42P17", `function ${names.join(".")} must return type ${catalog.types.byOid(type)?.name}`);
   }
   throw new SqlError("42883", `function ${names.join(".")}() does not exist`);
 }

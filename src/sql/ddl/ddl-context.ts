@@ -118,6 +118,9 @@ export class DdlContext {
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
   mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
+  /** For event triggers: the objects that the statement has dropped by name, and the reasons of its table rewrites. */
+  readonly droppedByName: { readonly oid: Oid; readonly column?: number | undefined }[] = [];
+  readonly rewrites: Map<Oid, number> = new Map();
   readonly settings: DdlSettings;
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];

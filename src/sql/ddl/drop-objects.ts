@@ -56,6 +56,7 @@ async function findDropped(
   altered: Table | undefined,
 ): Promise<readonly GraphObject[]> {
   const { plan } = ddl;
+  for (const address of addresses) ddl.droppedByName.push(address);
   const graph = await graphAround(ddl, addresses, altered);
   const named = addresses.flatMap((address) => graph.find(address) ?? []);
   const describe = ({ kind, object }: GraphObject): string => kind.describe(object, plan);

@@ -4,6 +4,7 @@ import type { ObjectType } from "@pgsql/types";
 import { collationKind } from "./collations.ts";
 import { attributeKind } from "./composite-attributes.ts";
 import { domainCheckKind, domainKind } from "./domain-kinds.ts";
+import { eventTriggerKind } from "./events/event-triggers.ts";
 import { statisticsKind } from "./extended-statistics.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
@@ -48,6 +49,7 @@ export const objectKinds: readonly ObjectKind[] = [
   extensionKind,
   ...extensionMemberKinds,
   policyKind,
+  eventTriggerKind,
   ...publicationKinds,
 ];
 
@@ -66,6 +68,7 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_TSDICTIONARY: dictionaryKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
+  OBJECT_EVENT_TRIGGER: eventTriggerKind,
   OBJECT_POLICY: policyKind,
   OBJECT_PUBLICATION: publicationKind,
 };

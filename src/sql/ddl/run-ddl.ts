@@ -11,6 +11,7 @@ import { createTrigger } from "./create-trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { alterDomain, createDomain } from "./domains.ts";
 import { drop } from "./drop.ts";
+import { alterEventTrigger, createEventTrigger } from "./events/event-triggers.ts";
 import { alterStatistics, createStatistics } from "./extended-statistics.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
@@ -67,6 +68,7 @@ const statements: DdlStatements = {
   AlterDefaultPrivilegesStmt: ["ALTER DEFAULT PRIVILEGES", alterDefaultPrivileges],
   AlterDomainStmt: ["ALTER DOMAIN", alterDomain],
   AlterEnumStmt: ["ALTER TYPE", alterEnum],
+  AlterEventTrigStmt: ["ALTER EVENT TRIGGER", alterEventTrigger],
   AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
   AlterFunctionStmt: ["ALTER %", alterRoutine],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
@@ -85,6 +87,7 @@ const statements: DdlStatements = {
   CompositeTypeStmt: ["CREATE TYPE", createComposite],
   CreateDomainStmt: ["CREATE DOMAIN", createDomain],
   CreateEnumStmt: ["CREATE TYPE", createEnum],
+  CreateEventTrigStmt: ["CREATE EVENT TRIGGER", createEventTrigger],
   CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
   CreatePolicyStmt: ["CREATE POLICY", createPolicy],
   CreatePublicationStmt: ["CREATE PUBLICATION", createPublication],

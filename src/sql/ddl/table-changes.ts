@@ -32,6 +32,10 @@ export const noWork = (): TableWork => ({
   fromChildren: [],
 });
 
+/** The bits of `pg_event_trigger_table_rewrite_reason()`. */
+const DEFAULT_REWRITE = 2;
+const COLUMN_REWRITE = 4;
+
 /** Used only to find the columns that an expression reads. */
 const anyUse = { clause: "UPDATE" } as const;
 
@@ -52,6 +56,10 @@ export async function changeRows(
 ): Promise<void> {
   let table = withRows(after);
   const hasNewValues = work.values.size > 0;
+  for (const number of table.partitioning === undefined ? work.values.keys() : []) {
+    const reason = number < before.columnNumberNext ? COLUMN_REWRITE : DEFAULT_REWRITE;
+    ddl.rewrites.set(table.oid, (ddl.rewrites.get(table.oid) ?? 0) | reason);
+  }
   const hadPrimary = keyOfRows(before) !== undefined;
   const hasPrimary = keyOfRows(table) !== undefined;
   const isCopied = hasNewValues || hadPrimary !== hasPrimary || table.rows.storage !== before.rows.storage;

@@ -3,6 +3,7 @@
 import { ownedDatabase } from "../catalog/acl.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { DEFAULT_COLLATION } from "../catalog/collations.ts";
+import type { EventTrigger } from "../catalog/event-trigger.ts";
 import type { Publication } from "../catalog/publication.ts";
 import {
   type CatalogObject,
@@ -19,7 +20,7 @@ import { collationName, functionName, qualifiedName, stringLiteral } from "../de
 import { quoteIdentifier } from "../functions/quote.ts";
 import { functionArguments, functionResult } from "../system/function-rows.ts";
 import { routineDefinition, settingText } from "../system/routine-rows.ts";
-import { commentOn, flag, type ItemPrinter, idOf, shapeOf } from "./item-printer.ts";
+import { commentOn, flag, idOf, type ItemPrinter, setting, shapeOf } from "./item-printer.ts";
 import { relationItems, sequenceItems } from "./relation-items.ts";
 import type { SchemaItem } from "./schema-item.ts";
 
@@ -85,6 +86,8 @@ export function itemsOf(p: ItemPrinter, object: CatalogObject): Iterable<SchemaI
       return [searchItem(p, object)];
     case "publication":
       return [publicationItem(p, object)];
+    case "event-trigger":
+      return [eventTriggerItem(p, object)];
     case "multirange": // its range type creates it
     case "subscriber":
       return [];
@@ -254,4 +257,19 @@ function publicationItem(p: ItemPrinter, publication: Publication): SchemaItem {
   const create = `CREATE PUBLICATION ${name}${tables.length === 0 ? "" : ` FOR ${tables.join(", ")}`} WITH (${options})`;
   const own = { kind: "publication", shape: shapeOf(publication), ...defined(create) } as const;
   return { ...p.common(publication, "PUBLICATION", name), ...own };
+}
+
+function eventTriggerItem(p: ItemPrinter, trigger: EventTrigger): SchemaItem {
+  const { event, tags, enabled } = trigger;
+  const name = quoteIdentifier(trigger.name);
+  const routine = p.catalog.objectOf(trigger.routine) as Routine; // it depends on it
+  const when = tags === undefined ? "" : ` WHEN TAG IN (${tags.map(stringLiteral).join(", ")})`;
+  const create = `CREATE EVENT TRIGGER ${name} ON ${event}${when} EXECUTE FUNCTION ${p.name(routine)}()`;
+  const common = p.common(trigger, "EVENT TRIGGER", name);
+  const state = { origin: undefined, disabled: "DISABLE", replica: "ENABLE REPLICA", always: "ENABLE ALWAYS" }[enabled];
+  const settings = {
+    ...common.settings,
+    enabled: setting(state, (it = "ENABLE") => `ALTER EVENT TRIGGER ${name} ${it}`),
+  };
+  return { ...common, kind: "event-trigger", shape: shapeOf(trigger), ...defined(create), settings };
 }

@@ -35,6 +35,7 @@ export const itemKinds = [
   "trigger",
   "policy",
   "publication",
+  "event-trigger",
 ] as const;
 
 export interface SchemaItem {

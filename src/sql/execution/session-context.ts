@@ -24,6 +24,7 @@ import type {
   StatementDescription,
 } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
+import type { FiredEvent } from "../ddl/events/command-report.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import type { LogLanes } from "../dml/rewrite-log.ts";
@@ -237,6 +238,7 @@ export interface SessionRoutines extends RoutineCalls<SessionExecution> {
 /** Statement execution, for statements that contain other statements. */
 export interface StatementServices {
   readonly routines: SessionRoutines;
+  readonly events: { readonly fired: FiredEvent | undefined };
   readonly notices: HeldNotices;
   /** Runs a planned statement of a routine once. If it fails and may be retried, it has left nothing but locks. */
   runPlanned(

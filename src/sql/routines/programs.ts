@@ -8,7 +8,7 @@
 import type { CacheSlot } from "../budget/charged-cache.ts";
 import { runSteps, type Steps, withoutPauses } from "../budget/steps.ts";
 import type { Table, View } from "../catalog/relation.ts";
-import { isInput, isOutput, type Routine } from "../catalog/routine.ts";
+import { EVENT_TRIGGER_TYPE, isInput, isOutput, type Routine } from "../catalog/routine.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
@@ -29,6 +29,8 @@ import { SqlProgram } from "./sql-routines.ts";
 
 type CompileCall = PlpgsqlOptions["compileCall"];
 
+/** TG_EVENT and TG_TAG follow FOUND. */
+const EVENT_SLOTS = [1, 2];
 const INLINE_NAME = "inline_code_block";
 /** The parsing of one character of SQL. */
 const CHARACTER_WORK = 1_000;
@@ -160,6 +162,7 @@ function* plpgsqlSteps(
   const { context } = frame;
   const slotsOf = (test: typeof isInput): readonly number[] =>
     parameters.flatMap((it, slot) => (test(it) ? [slot] : []));
+  const inputs = routine.resultType === EVENT_TRIGGER_TYPE ? EVENT_SLOTS : slotsOf(isInput);
   try {
     const body = yield* bodyOf(routine);
     const types = yield* variableTypes(new Binding(context, source, binders), body, { ...call, name, source });
@@ -168,7 +171,7 @@ function* plpgsqlSteps(
       { ...typed, transitionTables: transitionTables ?? [] },
       {
         signature: signatureOf(context, routine),
-        inputs: transitionTables === undefined ? slotsOf(isInput) : undefined,
+        inputs: transitionTables === undefined ? inputs : undefined,
         isProcedure: routine.routineKind === "procedure",
         compileCall,
       },

@@ -8,7 +8,7 @@
  */
 
 import type { CallStmt, DoStmt, Node } from "@pgsql/types";
-import { isOutput, type Routine, TRIGGER_TYPE, unknownLanguage } from "../catalog/routine.ts";
+import { isOutput, isTriggerFunction, type Routine, unknownLanguage } from "../catalog/routine.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import type { ChangeWork } from "../dml/change-work.ts";
 import type { ActiveRelations } from "../execution/active-tables.ts";
@@ -316,7 +316,7 @@ function asRoutine(session: SessionContext, routine: Routine, run: () => MaybePr
   }
   const enter = (): MaybePromise<Frame> => runCoroutine(withSettings());
   // DDL binds defaults and index expressions without privileges, and then evaluates them.
-  if (routine.isSecurityDefiner && routine.acl !== undefined && routine.resultType !== TRIGGER_TYPE)
+  if (routine.isSecurityDefiner && routine.acl !== undefined && !isTriggerFunction(routine))
     session.roles.authority.require(routine, "X", routine.routineKind);
   return routine.isSecurityDefiner ? session.roles.runAs(routine, enter) : enter();
 }

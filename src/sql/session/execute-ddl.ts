@@ -35,11 +35,13 @@ import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { assignmentOf } from "../utility/utility.ts";
+import type { EventTriggers } from "./event-triggers.ts";
 
 export interface DdlRunner {
   readonly session: SessionContext;
   readonly setup: StatementSetup;
   readonly constraints: ConstraintChecks;
+  readonly events?: EventTriggers;
   /** Absent at a commit, which closes the cursors. */
   readonly routines?: { activeRelations(): ActiveRelations };
 }
@@ -199,7 +201,7 @@ function mayBeTemporary(setup: StatementSetup, block: TransactionBlock, node: No
 }
 
 async function attemptDdl<T>(
-  { session, setup, routines }: DdlRunner,
+  { session, setup, routines, events }: DdlRunner,
   statement: ParsedStatement,
   block: TransactionBlock,
   work: (ddl: DdlContext) => Promise<T>,
@@ -269,10 +271,12 @@ async function attemptDdl<T>(
     notice: (notice) => sendNotice(session, notice),
   });
   const before = change.catalog;
+  const report = events?.observe(ddl);
   const run = (): Promise<T> => preservingReferences(ddl, statement.node, () => work(ddl));
   const result = await lockingRoles(ddl, run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
   await change.lockChanges();
+  report?.();
   return { result, change, sequences, execution, roles, changesDatabases: hasChangedDatabases(ddl) };
 }

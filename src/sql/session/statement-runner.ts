@@ -73,6 +73,7 @@ import { prepareTransaction } from "../utility/prepared-transactions.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
+import { EventTriggers, eventTagOf } from "./event-triggers.ts";
 import { alteredRelation, executeDdl, standaloneName } from "./execute-ddl.ts";
 import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
@@ -96,6 +97,7 @@ export class StatementRunner implements StatementServices {
   readonly constraints: ConstraintChecks;
   readonly session: SessionContext;
   readonly routines: RoutineRunner;
+  readonly events: EventTriggers;
   readonly notices: HeldNotices;
   readonly points: PointRunner;
   readonly #plans: StatementPlans;
@@ -107,6 +109,7 @@ export class StatementRunner implements StatementServices {
     this.session = session;
     this.notices = new HeldNotices(session);
     this.routines = new RoutineRunner(session);
+    this.events = new EventTriggers(session);
     this.setup = new StatementSetup(session, this);
     this.#plans = new StatementPlans(session);
     this.constraints = new ConstraintChecks(this.setup, session.roles);
@@ -168,6 +171,33 @@ export class StatementRunner implements StatementServices {
       if (counts !== undefined) counts[run instanceof Promise ? "suspended" : "synchronous"]++;
       return run;
     }
+    const tag = "TransactionStmt" in node ? undefined : eventTagOf(node);
+    return tag === undefined ? this.#runOther(statement, options) : this.#runWithEvents(statement, options, tag);
+  }
+
+  async #runWithEvents(statement: ParsedStatement, options: RunOptions, tag: string): Promise<StatementRun> {
+    const { session, events } = this;
+    const block = session.begin();
+    const isSingle = options.mayCommit && block.isUntouched;
+    const command = events.commandIn(await this.setup.forDescription(block), statement.node, tag);
+    const run = async (mayCommit: boolean): Promise<StatementRun> =>
+      await this.#runOther(statement, { ...options, mayCommit });
+    if (command === undefined || block.isReadOnly) return await events.unobserved(() => run(options.mayCommit));
+    const retried = async (isAlone: boolean, own: () => Promise<StatementRun>): Promise<StatementRun> =>
+      await runCoroutine(this.#runWithRetry(statement, options, isAlone, own));
+    const standalone = standaloneName(statement.node);
+    if (standalone === undefined) return await retried(isSingle, () => events.around(command, () => run(false)));
+    checkOutsideBlock(session, standalone);
+    return await events.around(
+      command,
+      () => run(options.mayCommit),
+      (fire) => retried(true, () => fire().then(() => ({ type: "done", tag }))),
+    );
+  }
+
+  #runOther(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun> {
+    const { session } = this;
+    const { node } = statement;
     if ("TransactionStmt" in node || !isDdl(node)) {
       if (!options.mayCommit) session.begin(); // among other statements, even SET is part of their transaction
       return session.utility(statement, options);
@@ -210,7 +240,7 @@ export class StatementRunner implements StatementServices {
     statement: ParsedStatement,
     options: RunOptions,
     isSingleStatement: boolean,
-    definition?: Definition,
+    definition?: Definition | (() => Promise<StatementRun>),
   ): Coroutine<StatementRun> {
     const session = this.session;
     let block = session.begin();
@@ -222,7 +252,11 @@ export class StatementRunner implements StatementServices {
         try {
           run = isPlannable(statement.node)
             ? yield* this.#runOnce(statement, options, block, isSingleStatement, attempts)
-            : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
+            : yield* awaited(
+                typeof definition === "function"
+                  ? definition()
+                  : this.#runDdl(statement, block, isSingleStatement, definition),
+              );
           if (run.type === "rows" && run.isComplete === true) yield* checkResult(session, run, options);
           // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
           if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) {

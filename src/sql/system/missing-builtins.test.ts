@@ -46,8 +46,8 @@ const FUNCTIONS: Reasons = {
     pg_stat_get_(activity|archiver|(backend|bgwriter|buf|checkpoint|db|function|xact|wal|subscription)\w*)
     pg_stat_get_(progress_info|recovery_prefetch|replication_slot|slru|snapshot_timestamp)
     pg_stat_(reset_\w+|have_stats|force_next_flush) pg_get_replication_slots pg_prepared_xact`,
-  "the addresses of objects, which event triggers use": String.raw`
-    pg_event_trigger_\w+ pg_identify_object\w* pg_get_object_address`,
+  "the addresses of objects": String.raw`
+    pg_identify_object\w* pg_get_object_address`,
   "for initdb, pg_upgrade, extension scripts and PostgreSQL's own tests": String.raw`
     binary_upgrade_\w+ pg_nextoid pg_stop_making_pinned_objects pg_import_system_collations \w+_validator
     pg_extension_(config_dump|update_paths) pg_isolation_test_session_is_blocked pg_safe_snapshot_blocking_pids`,

@@ -10,6 +10,7 @@ import { definitionPart } from "./definition-functions.ts";
 import { dependencyPart } from "./dependency-rows.ts";
 import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
+import { eventTriggerPart } from "./event-trigger-rows.ts";
 import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { objectPart } from "./object-functions.ts";
@@ -48,6 +49,7 @@ export const parts: readonly SystemPart[] = [
   descriptionPart,
   extendedStatisticsPart,
   domainPart,
+  eventTriggerPart,
   extensionPart,
   partitionPart,
   objectPart,

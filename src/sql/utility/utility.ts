@@ -151,7 +151,6 @@ async function runOther(
 
 /** Statements whose parse node name differs from their SQL name. */
 const statementNames: Readonly<Record<string, string>> = {
-  CreateEventTrigStmt: "CREATE EVENT TRIGGER",
   RuleStmt: "CREATE RULE",
 };
 

@@ -327,6 +327,22 @@ export const contents: Readonly<Record<string, Content>> = {
     },
   },
 
+  "an event trigger": {
+    async write(node) {
+      await sql(
+        node,
+        `create function no_rules() returns event_trigger language plpgsql as $$ begin raise 'no rules'; end $$;
+        create event trigger no_rules on ddl_command_start when tag in ('DROP RULE') execute function no_rules()`,
+      );
+    },
+    async verify(node) {
+      assert.equal(
+        await sql(node, "select evtevent, evtfoid::regproc from pg_event_trigger"),
+        "ddl_command_start|no_rules",
+      );
+    },
+  },
+
   "writes in the log and in the increment": {
     isLate: true,
     async write(node) {

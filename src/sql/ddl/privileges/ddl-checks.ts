@@ -159,6 +159,11 @@ async function checkNewOwner(ddl: DdlContext, object: CatalogObject): Promise<vo
       detail: `Sequence "${object.name}" is linked to table "${table.name}".`,
     });
   }
+  if (object.kind === "event-trigger" && !new Authority(authority.scope, object.owner).isSuperuser) {
+    throw new SqlError("42501", `permission denied to change owner of event trigger "${object.name}"`, {
+      hint: "The owner of an event trigger must be a superuser.",
+    });
+  }
   if (authority.ownsAll) return;
   authority.requireMember(object.owner);
   const creator = object.kind === "schema" ? authority : new Authority(authority.scope, object.owner);

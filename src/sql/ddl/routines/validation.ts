@@ -4,7 +4,15 @@
  */
 
 import { runSteps } from "../../budget/steps.ts";
-import { isInput, isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import {
+  EVENT_TRIGGER_TYPE,
+  isInput,
+  isOutput,
+  RECORD_TYPE,
+  type Routine,
+  TRIGGER_TYPE,
+  VOID_TYPE,
+} from "../../catalog/routine.ts";
 import { searchPathIn } from "../../catalog/temporary-objects.ts";
 import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
@@ -36,6 +44,7 @@ const CHARACTER_WORK = 1_000;
 
 export async function validateRoutine(ddl: DdlContext, routine: Routine): Promise<void> {
   checkPseudoTypes(ddl, routine);
+  if (routine.resultType === EVENT_TRIGGER_TYPE) ddl.change.store.requireSqlObjects("an event trigger function");
   const context = routine.standardBody === undefined ? quotedBodyContext(ddl, routine) : ddl.plan;
   if (context === undefined) return;
   try {
@@ -62,7 +71,10 @@ function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }:
   const isSql = language === "sql";
   const isOther = (type: SqlType): boolean => type.kind === "pseudo" && !isPolymorphic(type.name);
   const result = requireType(ddl.change.catalog.types, resultType);
-  if (isOther(result) && ![RECORD_TYPE, VOID_TYPE, isSql ? 0 : TRIGGER_TYPE].includes(resultType))
+  if (
+    isOther(result) &&
+    ![RECORD_TYPE, VOID_TYPE, ...(isSql ? [] : [TRIGGER_TYPE, EVENT_TRIGGER_TYPE])].includes(resultType)
+  )
     throw new SqlError(
       isSql ? "42P13" : "0A000",
       `${isSql ? "SQL" : "PL/pgSQL"} functions cannot return type ${result.sqlName}`,
@@ -88,6 +100,8 @@ async function validatePlpgsql(ddl: DdlContext, routine: Routine, context: PlanC
       where: `compilation of PL/pgSQL function "${name}" near line 1`,
     });
   }
+  if (routine.resultType === EVENT_TRIGGER_TYPE && parameters.length > 0)
+    throw invalidDefinition("event trigger functions cannot have declared arguments");
   const names = parameters.map((parameter) => parameter.name);
   const twice = names.find((each, i) => each !== "" && names.indexOf(each) < i);
   if (twice !== undefined) throw invalidDefinition(`parameter name "${twice}" used more than once`);

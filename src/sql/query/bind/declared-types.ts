@@ -3,11 +3,18 @@
 import type { TypeName } from "@pgsql/types";
 import type { Steps } from "../../budget/steps.ts";
 import { withDeclaredCollation } from "../../catalog/collations.ts";
-import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import {
+  EVENT_TRIGGER_TYPE,
+  isOutput,
+  RECORD_TYPE,
+  type Routine,
+  TRIGGER_TYPE,
+  VOID_TYPE,
+} from "../../catalog/routine.ts";
 import { NAME_BYTES_MAX } from "../../name-limit.ts";
 import { SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
-import { compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.ts";
+import { type BodyHeader, compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.ts";
 import { parseTypeName, shifted, TYPE_PREFIX } from "../../syntax/plpgsql/sql-text.ts";
 import { positionAt } from "../../syntax/plpgsql/tokens.ts";
 import { type Body, findVariable, type Variable } from "../../syntax/plpgsql/tree.ts";
@@ -104,6 +111,12 @@ export function* variableTypes(
   return types;
 }
 
+const plainResults: Readonly<Record<number, BodyHeader["result"]>> = {
+  [VOID_TYPE]: "void",
+  [TRIGGER_TYPE]: "trigger",
+  [EVENT_TRIGGER_TYPE]: "event",
+};
+
 const bodies = new WeakMap<Routine, Body>();
 
 /** The compiled programs of a routine account for its parsed body. Without one, the caller must forget it. */
@@ -114,7 +127,7 @@ export function* bodyOf(routine: Routine): Steps<Body> {
   let body = bodies.get(routine);
   if (body !== undefined) return body;
   const { name, source, parameters, resultType, returnsSet, routineKind } = routine;
-  const plain = resultType === VOID_TYPE ? "void" : resultType === TRIGGER_TYPE ? "trigger" : "value";
+  const plain = plainResults[resultType] ?? "value";
   const result = routineKind === "procedure" ? "procedure" : parameters.some(isOutput) ? "outputs" : plain;
   body = yield* parseBody(source, {
     name,

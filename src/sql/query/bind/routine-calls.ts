@@ -10,7 +10,7 @@
  *     `hidden`.
  */
 import type { Node } from "@pgsql/types";
-import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE } from "../../catalog/routine.ts";
+import { isOutput, isTriggerFunction, RECORD_TYPE, type Routine } from "../../catalog/routine.ts";
 import type { Volatility } from "../../functions/resolved-call.ts";
 import { andThen } from "../../maybe-promise.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -37,8 +37,7 @@ function noteCall(binding: Binding, { call: { routine }, args }: ResolvedRoutine
     const message = `${callText([routine.name], args, {})} is a procedure`;
     throw binding.error("42809", message, location, { hint: "To call a procedure, use CALL." });
   }
-  if (routine.resultType === TRIGGER_TYPE)
-    throw new SqlError("0A000", "trigger functions can only be called as triggers");
+  if (isTriggerFunction(routine)) throw new SqlError("0A000", "trigger functions can only be called as triggers");
   binding.usesSession = true;
   if (routine.volatility !== "volatile") return;
   binding.callsVolatile = true;

@@ -28,7 +28,7 @@ export interface BodyHeader {
   /** The names of all parameters, empty for those without one. */
   readonly parameters: readonly string[];
   /** What RETURN takes. `outputs`: nothing, because the routine has output parameters. */
-  readonly result: "value" | "void" | "procedure" | "outputs" | "trigger";
+  readonly result: "value" | "void" | "procedure" | "outputs" | "trigger" | "event";
   readonly returnsSet: boolean;
 }
 
@@ -98,6 +98,7 @@ class Parser extends Reader {
     const resultType = { type: "parameter", index: -1 } as const;
     for (const [variable, type] of result === "trigger" ? triggerVariables : [])
       this.declare({ name: variable, type: type === undefined ? resultType : { type: "builtin", name: type } });
+    for (const variable of result === "event" ? ["tg_event", "tg_tag"] : []) this.declareBuiltin(variable, "text");
     if (result === "value") this.declare({ name: "$0", type: resultType });
     this.#labels.push({ label: name, isLoop: false });
     const label = this.#label();
@@ -518,6 +519,7 @@ class Parser extends Reader {
 
 const withoutValue: Readonly<Partial<Record<BodyHeader["result"], string>>> = {
   void: "function returning void",
+  event: "function returning void",
   procedure: "a procedure",
   outputs: "function with OUT parameters",
 };
