@@ -292,6 +292,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "event triggers",
       sql: "create function e() returns event_trigger language plpgsql as 'begin end'; create event trigger e on sql_drop execute function e()",
     },
+    { name: "CREATE OPERATOR", sql: "create operator === (leftarg = int, rightarg = int, function = int4eq)" },
     { name: "DO blocks", sql: "do $$ begin end $$" },
     { name: "extensions", sql: "create extension citext" },
     { name: "pg_stat_activity and pg_locks", sql: "select * from pg_stat_activity left join pg_locks using (pid)" },

@@ -12,6 +12,13 @@ const SCHEMAS: Readonly<Record<string, string>> = {
     create event trigger a on sql_drop when tag in ('drop table', 'DROP VIEW') execute function noted();
     create event trigger b on ddl_command_end execute function noted();
     alter event trigger b enable always; comment on event trigger a is 'drops'`,
+  operators: `create type tint as enum ('red'); create function tint_like(tint, text) returns bool immutable return $1::text like $2;
+    create operator ~~ (leftarg = tint, rightarg = text, function = tint_like, negator = !~~, restrict = likesel);
+    create operator === (leftarg = int, rightarg = int, function = int4eq, commutator = ===, negator = !==, hashes, merges);
+    create operator !== (leftarg = int, rightarg = int, function = int4ne, join = neqjoinsel);
+    create operator @- (rightarg = int, function = abs); comment on operator @- (none, int) is 'size';
+    create table t (c tint check (c like 'r%'), n int); create index on t ((@- n)) where n === 1;
+    create view v as select @- n as m from t where c like any (array['r%']) and n !== all ('{1}')`,
 };
 
 async function run(program: string, args: readonly string[], input = ""): Promise<string> {

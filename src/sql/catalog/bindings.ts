@@ -44,7 +44,7 @@ export interface Bindings {
   readonly path: readonly (Oid | string)[];
   /** By `nameKey`. */
   readonly names?: Readonly<Record<string, Oid>>;
-  /** By `nameKey`, and then by the types of the arguments. */
+  /** Routines and operators by `nameKey`, and then by the types of the arguments. */
   readonly routines?: Readonly<Record<string, Readonly<Record<string, Oid>>>>;
   /** The tables, views and composite types whose columns it can name. */
   readonly relations?: Readonly<Record<Oid, BoundRelation>>;
@@ -57,7 +57,8 @@ export interface Bindings {
   readonly uses?: readonly Use[];
 }
 
-export type NameKind = "relation" | "type" | "range" | "collation" | "constraint" | "extension" | "routine";
+export type NameKind =
+  "relation" | "type" | "range" | "collation" | "constraint" | "extension" | "routine" | "operator";
 
 export const nameKey = (kind: NameKind, name: string, qualifier?: string): string =>
   `${kind} ${JSON.stringify(qualifier === undefined ? [name] : [qualifier, name])}`;

@@ -1,6 +1,5 @@
 /**
- * PostgreSQL's built-in objects by name and by OID, for `'now'::regproc` and similar casts. Users cannot create
- * functions or operators, so the lists never change.
+ * PostgreSQL's built-in objects by name and by OID, for `'now'::regproc` and similar casts.
  * Each list is parsed on first use. It covers everything in `pg_catalog`, including functions and types that Althing
  * does not implement.
  */

@@ -139,7 +139,9 @@ export function encodeObject(object: CatalogObject): Uint8Array {
 }
 
 const usesSqlObjects = (object: CatalogObject): boolean =>
-  object.kind === "event-trigger" || (object.kind === "routine" && object.resultType === EVENT_TRIGGER_TYPE);
+  object.kind === "event-trigger" ||
+  object.kind === "operator" ||
+  (object.kind === "routine" && object.resultType === EVENT_TRIGGER_TYPE);
 
 /** `text`: the object as JSON, where quotes within strings are escaped. */
 function usesCollations(object: CatalogObject, text: string): boolean {

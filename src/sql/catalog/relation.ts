@@ -29,6 +29,7 @@ export type CatalogObject =
   | Routine
   | SearchObject
   | UserCollation
+  | UserOperator
   | EventTrigger
   | Publication
   | Subscriber;
@@ -67,6 +68,24 @@ export interface UserCollation extends Locale {
   readonly collate?: string | undefined;
   readonly ctype?: string | undefined;
   readonly comment?: string;
+}
+
+/** From CREATE OPERATOR. */
+export interface UserOperator extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
+  readonly kind: "operator";
+  /** 0 for a prefix operator. */
+  readonly left: Oid;
+  readonly right: Oid;
+  /** A user-defined or built-in function. 0 for a shell, which another operator has named before its definition. */
+  readonly routine: Oid;
+  readonly resultType: Oid;
+  /** These are only recorded in the catalog. The first two may be the OIDs of dropped operators. */
+  readonly commutator?: Oid | undefined;
+  readonly negator?: Oid | undefined;
+  readonly restrict?: string | undefined;
+  readonly join?: string | undefined;
+  readonly hashes?: boolean;
+  readonly merges?: boolean;
 }
 
 /** From CREATE EXTENSION. Its types and functions are not stored (`extensions.ts`). */

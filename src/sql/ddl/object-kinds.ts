@@ -8,6 +8,7 @@ import { eventTriggerKind } from "./events/event-triggers.ts";
 import { statisticsKind } from "./extended-statistics.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
+import { operatorKind } from "./operators.ts";
 import { policyKind } from "./privileges/policies.ts";
 import { publicationKind, publicationKinds } from "./publications.ts";
 import {
@@ -42,6 +43,7 @@ export const objectKinds: readonly ObjectKind[] = [
   triggerKind,
   statisticsKind,
   routineKind,
+  operatorKind,
   configurationKind,
   dictionaryKind,
   ...unaccentKinds,
@@ -69,6 +71,7 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
   OBJECT_EVENT_TRIGGER: eventTriggerKind,
+  OBJECT_OPERATOR: operatorKind,
   OBJECT_POLICY: policyKind,
   OBJECT_PUBLICATION: publicationKind,
 };

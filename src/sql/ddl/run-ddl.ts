@@ -17,6 +17,7 @@ import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keepBindings } from "./keep-bindings.ts";
 import { keywordsOf } from "./object-kind.ts";
+import { alterOperator, createOperator } from "./operators.ts";
 import { inheritTriggers } from "./partitions/inherited-triggers.ts";
 import { alterClusterObject } from "./privileges/cluster-objects.ts";
 import { alterDatabaseSet } from "./privileges/databases.ts";
@@ -54,6 +55,7 @@ const definitions: Partial<Record<ObjectType, DdlStatement<DefineStmt>[1]>> = {
   OBJECT_TSCONFIGURATION: createConfiguration,
   OBJECT_TSDICTIONARY: createDictionary,
   OBJECT_COLLATION: createCollation,
+  OBJECT_OPERATOR: createOperator,
 };
 
 function define(ddl: DdlContext, statement: DefineStmt): Promise<string> | string {
@@ -72,6 +74,7 @@ const statements: DdlStatements = {
   AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
   AlterFunctionStmt: ["ALTER %", alterRoutine],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
+  AlterOperatorStmt: ["ALTER OPERATOR", alterOperator],
   AlterOwnerStmt: ["ALTER %", changeOwner],
   AlterPolicyStmt: ["ALTER POLICY", alterPolicy],
   AlterPublicationStmt: ["ALTER PUBLICATION", alterPublication],

@@ -1,9 +1,11 @@
 /** The names of objects in SQL text: qualified with their schema, unless the current search path finds them. */
 
+import { builtins } from "../catalog/builtin-names.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { extensionOfMember, extensionViews, installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import { operatorClasses } from "../catalog/operator-classes.ts";
-import type { CollationId, Oid } from "../catalog/relation.ts";
+import { detailOf, visibleOperators } from "../catalog/operators.ts";
+import type { CollationId, Oid, UserOperator } from "../catalog/relation.ts";
 import { inputTypesOf, type Routine } from "../catalog/routine.ts";
 import { functionsNamed } from "../functions/function-catalog.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -89,8 +91,28 @@ export function functionName(context: NameContext, name: string, objects: readon
 }
 
 export function operatorName(context: NameContext, name: string, objects: readonly Oid[]): string {
-  const schema = hiddenSchemaOf(context, name, objects);
+  const own = objects.map((oid) => context.catalog.objectOf(oid)).find((it) => it?.kind === "operator");
+  const schema = own === undefined ? hiddenSchemaOf(context, name, objects) : hiddenSchemaOfOperator(context, own);
   return schema === undefined ? name : `OPERATOR(${quoteIdentifier(schema)}.${name})`;
+}
+
+function hiddenSchemaOfOperator({ catalog, searchPath }: NameContext, operator: UserOperator): string | undefined {
+  const { oid, name, schema } = operator;
+  const twins = builtins("operators").byName.get(name) ?? [];
+  const isVisible =
+    visibleOperators(catalog, searchPath, name).some((it) => it.oid === oid) &&
+    !twins.some(({ detail }) => detail === detailOf(operator));
+  return isVisible ? undefined : catalog.schemaOf(schema)?.name;
+}
+
+/** `public.===(integer,text)`, as `regoperator` prints it. */
+export function operatorSignature(context: NameContext, operator: UserOperator): string {
+  const schema = hiddenSchemaOfOperator(context, operator);
+  const types = [operator.left, operator.right].map((oid) => {
+    const type = context.catalog.types.byOid(oid);
+    return type === undefined ? "NONE" : typeName(context, type);
+  });
+  return `${schema === undefined ? "" : `${quoteIdentifier(schema)}.`}${operator.name}(${types.join()})`;
 }
 
 export function collationName(context: NameContext, id: CollationId): string {

@@ -69,6 +69,7 @@ const CATALOGS = [
   "select schemaname, sequencename, sequenceowner, data_type, start_value, max_value, increment_by, cycle from pg_sequences",
   "select objid::regclass, refobjid::regclass, deptype from pg_depend join pg_class c on c.oid = objid where relkind = 'S' and deptype <> 'n'",
   "select * from pg_policies",
+  "select oid::regoperator, oprcode, oprcom::regoperator, oprrest from pg_operator where oid >= 16384",
   "select evtname, evtevent, evtfoid::regproc, evtenabled, evttags from pg_event_trigger",
   "select pubname, schemaname, tablename, attnames from pg_publication_tables",
   "select extname, extnamespace::regnamespace from pg_extension",
@@ -163,6 +164,9 @@ const CHANGES: Readonly<Record<string, string>> = {
   "a disabled trigger": "alter table users disable trigger touched",
   "an event trigger": `create function noted() returns event_trigger language plpgsql as 'begin end';
     create event trigger noted on sql_drop when tag in ('DROP RULE') execute function noted(); alter event trigger noted disable`,
+  "an operator": `create function near(int, int) returns bool return abs($1 - $2) < 2;
+    create operator app.~= (leftarg = int, rightarg = int, function = near, commutator = operator(app.~=), restrict = eqsel);
+    create view thirty as select id from users where age operator(app.~=) 30`,
   "no trigger": "drop function touch cascade",
   policies: `alter table users enable row level security; create policy own on users to clerk using (email = current_user) with check (age > 1)`,
   privileges: `revoke select on users from clerk; grant update (email), insert on users to clerk with grant option;

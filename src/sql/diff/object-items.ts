@@ -1,6 +1,7 @@
 /** The items of databases, schemas, types, routines and the other objects that are no relations. */
 
 import { ownedDatabase } from "../catalog/acl.ts";
+import { builtins } from "../catalog/builtin-names.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { DEFAULT_COLLATION } from "../catalog/collations.ts";
 import type { EventTrigger } from "../catalog/event-trigger.ts";
@@ -11,6 +12,7 @@ import {
   namesOfColumns,
   type Oid,
   type SearchObject,
+  type UserOperator,
   type UserType,
 } from "../catalog/relation.ts";
 import type { Routine, SupportFunction } from "../catalog/routine.ts";
@@ -20,6 +22,7 @@ import { collationName, functionName, qualifiedName, stringLiteral } from "../de
 import { quoteIdentifier } from "../functions/quote.ts";
 import { functionArguments, functionResult } from "../system/function-rows.ts";
 import { routineDefinition, settingText } from "../system/routine-rows.ts";
+import { numberIn, textIn } from "../system/row-values.ts";
 import { commentOn, flag, idOf, type ItemPrinter, setting, shapeOf } from "./item-printer.ts";
 import { relationItems, sequenceItems } from "./relation-items.ts";
 import type { SchemaItem } from "./schema-item.ts";
@@ -86,6 +89,8 @@ export function itemsOf(p: ItemPrinter, object: CatalogObject): Iterable<SchemaI
       return [searchItem(p, object)];
     case "publication":
       return [publicationItem(p, object)];
+    case "operator":
+      return object.routine === 0 ? [] : [operatorItem(p, object)]; // another operator creates a shell
     case "event-trigger":
       return [eventTriggerItem(p, object)];
     case "multirange": // its range type creates it
@@ -272,4 +277,30 @@ function eventTriggerItem(p: ItemPrinter, trigger: EventTrigger): SchemaItem {
     enabled: setting(state, (it = "ENABLE") => `ALTER EVENT TRIGGER ${name} ${it}`),
   };
   return { ...common, kind: "event-trigger", shape: shapeOf(trigger), ...defined(create), settings };
+}
+
+function operatorItem(p: ItemPrinter, operator: UserOperator): SchemaItem {
+  const { left, right, routine, restrict, join, hashes, merges } = operator;
+  const nameOf = (oid: Oid | undefined): string | undefined => {
+    const row = p.call.first("pg_operator", "oid", oid ?? 0);
+    const schema = p.catalog.schemaOf(numberIn(row, "oprnamespace"))?.name ?? "pg_catalog";
+    return row && `${quoteIdentifier(schema)}.${textIn(row, "oprname")}`;
+  };
+  const [commutator, negator] = [operator.commutator, operator.negator]
+    .map(nameOf)
+    .map((it) => it && `OPERATOR(${it})`);
+  const own = p.catalog.objectOf(routine);
+  const options = Object.entries({
+    function: own?.kind === "routine" ? p.name(own) : `pg_catalog.${builtins("functions").byOid.get(routine)?.name}`,
+    ...{ leftarg: left === 0 ? undefined : p.type(left), rightarg: p.type(right) },
+    ...{ commutator, negator, restrict, join, hashes, merges },
+  }).flatMap(([key, value]) => (value === undefined ? [] : `${key} = ${value}`));
+  const [name, operands] = [nameOf(operator.oid), `(${left === 0 ? "NONE" : p.type(left)}, ${p.type(right)})`];
+  const create = defined(`CREATE OPERATOR ${name} (${options.join(", ")})`);
+  return {
+    ...p.common(operator, "OPERATOR", `${name} ${operands}`),
+    kind: "operator",
+    name: operator.name + operands,
+    ...create,
+  };
 }

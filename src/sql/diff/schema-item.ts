@@ -20,6 +20,7 @@ export const itemKinds = [
   "type",
   "sequence",
   "routine",
+  "operator",
   "table",
   "column",
   "default",

@@ -10,12 +10,14 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { tableOfIndex } from "../catalog/catalog-indexes.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
+import { detailOf, visibleOperators } from "../catalog/operators.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject, SearchObject } from "../catalog/relation.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
+import { operatorSignature } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { checkName } from "../query/bind/qualified-names.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
@@ -121,6 +123,12 @@ export class SessionNames implements CatalogNames {
 
   #routinesNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
     const catalog = this.#catalog;
+    if (catalog !== undefined && kind === "operators")
+      return visibleOperators(catalog, this.#path, name, schema).map((it) => ({
+        oid: it.oid,
+        name,
+        detail: detailOf(it),
+      }));
     if (catalog === undefined || kind !== "functions") return [];
     const routines = visibleRoutines(
       { catalog, searchPath: this.#path },
@@ -250,6 +258,12 @@ export class SessionNames implements CatalogNames {
       if (kind === "regprocedure") return signatureOf({ catalog, searchPath: this.#path }, object);
       const [first, second] = this.#builtinsNamed("functions", object.name, undefined);
       return this.#withSchema(object, first?.oid === oid && second === undefined);
+    }
+    if (object?.kind === "operator" && catalog !== undefined && kind.startsWith("regoper")) {
+      if (kind === "regoperator") return operatorSignature({ catalog, searchPath: this.#path }, object);
+      const [first, second] = this.#builtinsNamed("operators", object.name, undefined);
+      const schema = quoteIdentifier(catalog.schemaOf(object.schema)?.name ?? "");
+      return first?.oid === oid && second === undefined ? object.name : `${schema}.${object.name}`;
     }
     if (kind === "regtype") {
       if (object?.kind === "view") return this.#ownText("regclass", oid); // its row type

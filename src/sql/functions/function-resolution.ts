@@ -73,19 +73,25 @@ export function resolveOperator(
     const resolved = finish(choice.candidate, actual, types, {}, { name, isOperator: true, types: actual });
     if (resolved.type === "scalar") return resolved.call;
   }
-  const operands = actual.map((type) => type.sqlName);
-  const text = left === undefined ? `${name} ${operands[0]}` : `${operands[0]} ${name} ${operands[1]}`;
-  if (choice.type === "ambiguous") {
-    throw new SqlError("42725", `operator is not unique: ${text}`, {
-      hint: "Could not choose a best candidate operator. You might need to add explicit type casts.",
-    });
-  }
+  if (choice.type === "ambiguous") throw ambiguousOperator(name, actual);
   const hint =
     left === undefined
       ? "No operator matches the given name and argument type. You might need to add an explicit type cast."
       : "No operator matches the given name and argument types. You might need to add explicit type casts.";
-  throw new SqlError("42883", `operator does not exist: ${text}`, { hint });
+  throw new SqlError("42883", `operator does not exist: ${operatorText(name, actual)}`, { hint });
 }
+
+/** `integer + text`, `- text` */
+export const operatorText = (name: string, operands: readonly SqlType[]): string =>
+  operands
+    .map(({ sqlName }) => sqlName)
+    .toSpliced(-1, 0, name)
+    .join(" ");
+
+export const ambiguousOperator = (name: string, operands: readonly SqlType[]): SqlError =>
+  new SqlError("42725", `operator is not unique: ${operatorText(name, operands)}`, {
+    hint: "Could not choose a best candidate operator. You might need to add explicit type casts.",
+  });
 
 export function resolveFunction(
   name: string,

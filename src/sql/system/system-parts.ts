@@ -14,6 +14,7 @@ import { eventTriggerPart } from "./event-trigger-rows.ts";
 import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { objectPart } from "./object-functions.ts";
+import { operatorPart } from "./operator-rows.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { privilegePart } from "./privilege-rows.ts";
 import { publicationPart } from "./publication-rows.ts";
@@ -53,6 +54,7 @@ export const parts: readonly SystemPart[] = [
   extensionPart,
   partitionPart,
   objectPart,
+  operatorPart,
   privilegePart,
   publicationPart,
   rolePart,

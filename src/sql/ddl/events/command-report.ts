@@ -56,6 +56,8 @@ function namedBy(node: Node): NamedObject | undefined {
   if ("CommentStmt" in node) return [node.CommentStmt.objtype, node.CommentStmt];
   if ("RenameStmt" in node) return [node.RenameStmt.renameType, node.RenameStmt];
   if ("AlterTableStmt" in node) return [node.AlterTableStmt.objtype, node.AlterTableStmt];
+  if ("AlterOperatorStmt" in node)
+    return ["OBJECT_OPERATOR", { object: { ObjectWithArgs: node.AlterOperatorStmt.opername ?? {} } }];
   const moved = as(node, "AlterObjectSchemaStmt") ?? as(node, "AlterOwnerStmt");
   if (moved !== undefined) return [moved.objectType, moved];
   const { typeName: items } = as(node, "AlterEnumStmt") ?? as(node, "AlterDomainStmt") ?? {};
@@ -192,7 +194,7 @@ function commandsOf(
 /** False for what comes with another object: columns, constraints, row types, and the copies in partitions. */
 function isCreatedByCommand({ kind, object, holder, dependencies }: GraphObject): boolean {
   if (object.column !== undefined || holder.kind === "multirange" || holder.oid === TEMPORARY_SCHEMA_OID) return false;
-  if (object.oid === holder.oid) return true;
+  if (object.oid === holder.oid) return holder.kind !== "operator" || holder.routine !== 0;
   if (!("columns" in holder) || kind.catalog === "pg_type" || kind.catalog === "pg_constraint") return false;
   const index = holder.kind === "table" ? holder.indexes.find(({ oid }) => oid === object.oid) : undefined;
   return index?.inheritedFrom === undefined && !dependencies.some(({ type }) => type === "partition");

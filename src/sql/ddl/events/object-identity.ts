@@ -73,6 +73,11 @@ export function identify(context: PlanContext, { kind, object, holder }: GraphOb
     const addressArguments = inputTypesOf(holder).map((oid) => typeIdentity(catalog, oid));
     return { ...own, name: undefined, identity: `${own.identity}(${addressArguments.join()})`, addressArguments };
   }
+  if (holder.kind === "operator") {
+    const addressArguments = [holder.left, holder.right].map((oid) => typeIdentity(catalog, oid));
+    const identity = `${quoteIdentifier(schema ?? "")}.${holder.name}(${addressArguments.join()})`;
+    return { ...own, name: undefined, identity, addressArguments: addressArguments.filter((it) => it !== "NONE") };
+  }
   if (object.oid === holder.oid) return own;
   if (holder.kind === "domain") {
     const check = part("domain constraint", holder.domain?.checks);

@@ -74,6 +74,7 @@ function typesOf(object: CatalogObject | undefined): readonly number[] {
     const { resultType, aggregate, parameters } = object;
     return [resultType, aggregate?.stateType ?? resultType, ...parameters.map(({ type }) => type)];
   }
+  if (object?.kind === "operator") return [object.left, object.right, object.resultType];
   if (object?.kind === "composite") return (object.fields ?? []).map(({ type }) => type);
   return object?.kind === "domain" && object.domain !== undefined ? [object.domain.base] : [];
 }

@@ -25,6 +25,8 @@ const rules: Rules = {
   AlterDefaultPrivilegesStmt: ownChecks,
   AlterEnumStmt: (ddl, { typeName = [] }) => ownsNamed(ddl, "OBJECT_TYPE", { object: { List: { items: typeName } } }),
   AlterObjectSchemaStmt: (ddl, statement) => ownsNamed(ddl, statement.objectType, statement),
+  AlterOperatorStmt: (ddl, { opername = {} }) =>
+    ownsNamed(ddl, "OBJECT_OPERATOR", { object: { ObjectWithArgs: opername } }),
   AlterOwnerStmt: (ddl, statement) => ownsNamed(ddl, statement.objectType, statement),
   AlterDomainStmt: (ddl, { typeName = [] }) => ownsNamed(ddl, "OBJECT_TYPE", { object: { List: { items: typeName } } }),
   AlterPolicyStmt: (ddl, { table }) => ownsRelation(ddl, table),
@@ -89,7 +91,12 @@ const nameFields = ["funcname", "objname", "names", "collname", "collation", "op
 function qualifiersOf(node: Node): readonly (string | undefined)[] {
   const fields = node as Partial<Record<(typeof nameFields)[number], readonly Node[]>>;
   const position = "pct_type" in node && node.pct_type === true ? -3 : -2; // schema.table.column%TYPE
-  return [as(node, "RangeVar")?.schemaname, ...nameFields.map((field) => namesOf(fields[field]).at(position))];
+  const operator = namesOf(as(node, "A_Expr")?.name ?? as(node, "SubLink")?.operName).at(-2);
+  return [
+    as(node, "RangeVar")?.schemaname,
+    operator,
+    ...nameFields.map((field) => namesOf(fields[field]).at(position)),
+  ];
 }
 
 type Command = "drop" | "alter";

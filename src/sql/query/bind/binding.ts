@@ -19,6 +19,7 @@ import type { Catalog } from "../../catalog/catalog.ts";
 import { databaseCollation } from "../../catalog/collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA } from "../../catalog/descriptor-parts.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
+import type { SupportFunction } from "../../catalog/routine.ts";
 import { definerOf } from "../../catalog/user-types.ts";
 import { extensionOfOid } from "../../extensions/available.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -47,6 +48,8 @@ export interface SelectOptions {
 
 /** Expressions and queries contain each other, so their binders call each other through this interface. */
 export interface Binders {
+  /** The call of the function of an operator. */
+  support(binding: Binding, target: SupportFunction, args: readonly Expression[]): Expression;
   expression(binding: Binding, scope: NameScope, node: Node): Expression;
   query(binding: Binding, scope: NameScope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
 }

@@ -33,5 +33,5 @@ export function bindCurrentOf(
   };
   binding.usesSession = true;
   const key: Expression = { type: "session-call", call, args: [cursor], dataType, typmod: -1 };
-  return operation(binding, "=", ctid.expression, key, undefined);
+  return operation(binding, "pg_catalog.=", ctid.expression, key, undefined);
 }

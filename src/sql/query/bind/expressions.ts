@@ -17,7 +17,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
 import { baseTypeOf, builtinNameOf } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
-import { constantOf, isVolatile, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
+import { constantOf, isVolatile, nullTest, some, startOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
@@ -465,12 +465,22 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
   const left = lefts.map((e, i) => (computed[i] === undefined ? e : variableOf(variables[i] as Variable, e.location)));
   const test = toBoolean(binding, compareRows(binding, name, left, right, location), "the comparison");
   const kind = subLinkType === "ROWCOMPARE_SUBLINK" ? "compare" : subLinkType === "ALL_SUBLINK" ? "all" : "any";
+  // The call of a user-defined operator may wait, so it is a column of the subquery.
+  const ids = new Set(columns.map(({ id }) => id));
+  const waits = some(test, (e) => e.type === "session-call" && !variablesIn(e).isDisjointFrom(ids));
+  const variable = waits ? binding.variable("test", bool) : undefined;
+  const tested =
+    variable === undefined
+      ? subquery(kind, node, bool, { test })
+      : subquery(kind, { type: "project", input: node, outputs: [{ variable, expression: test }] }, bool, {
+          test: variableOf(variable),
+        });
   return computed.reduce<Expression>(
     (body, value, i) =>
       value === undefined
         ? body
         : { type: "let", variable: variables[i] as Variable, value, body, dataType: bool, typmod: -1 },
-    subquery(kind, node, bool, { test }),
+    tested,
   );
 }
 

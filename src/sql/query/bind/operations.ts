@@ -4,6 +4,7 @@
  */
 
 import type { A_Expr, Node } from "@pgsql/types";
+import type { UserOperator } from "../../catalog/relation.ts";
 import { commonType } from "../../functions/common-type.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
@@ -12,7 +13,15 @@ import { folded } from "../../values/folding.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, differsPerCall, isVolatile, some, variableOf, variablesIn } from "../bound/expression.ts";
+import {
+  constantOf,
+  differsPerCall,
+  isVolatile,
+  nullTest,
+  some,
+  variableOf,
+  variablesIn,
+} from "../bound/expression.ts";
 import { spend, stepsSpent } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
@@ -20,6 +29,7 @@ import { collatedCall, mergedCollation, withCollation } from "./collations.ts";
 import { findOperator, qualifiedOperator } from "./resolution.ts";
 import { checkVersionOperands } from "./row-version.ts";
 import type { NameScope } from "./scope.ts";
+import { applyOperator, findUserOperator, quantifiedOperator } from "./user-operators.ts";
 
 export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr): Expression {
   const { kind = "AEXPR_OP", lexpr, rexpr, location } = node;
@@ -110,6 +120,11 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
 
 /** The result has the type that `=` gives to the first argument: `nullif(7, 0.0)` is numeric. */
 function nullIf(binding: Binding, left: Expression, right: Expression, location: number | undefined): Expression {
+  const own = withUserEquality(binding, [left, right], location, (a, _, when) => {
+    const branches = [{ when, result: constantOf(null, a.dataType) }];
+    return { type: "case", branches, otherwise: a, dataType: a.dataType, typmod: a.typmod, location };
+  });
+  if (own !== undefined) return own;
   const equal = binding.at(location, () => findOperator(binding, "=", left, right));
   const [first, other] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
   const value = withCollation(first, mergedCollation(binding, [left, right]));
@@ -140,8 +155,43 @@ export function operation(
   location: number | undefined,
 ): Expression {
   if (left !== undefined) checkVersionOperands(left, right);
+  const args = left === undefined ? [right] : [left, right];
+  const own = userOperator(binding, name, args, location);
+  if (own !== undefined) return { ...applyOperator(binding, own, args), location };
   const call = binding.at(location, () => findOperator(binding, name, left, right));
-  return callOf(binding, call, left === undefined ? [right] : [left, right], location);
+  return callOf(binding, call, args, location);
+}
+
+function userOperator(
+  binding: Binding,
+  name: string,
+  args: readonly Expression[],
+  location: number | undefined,
+): UserOperator | undefined {
+  const types = args.map(({ dataType }) => dataType);
+  return binding.at(location, () => findUserOperator(binding, name, types));
+}
+
+/** For NULLIF and IS DISTINCT FROM. `use` gets the operands and their comparison. Undefined: `=` is not user-defined. */
+function withUserEquality(
+  binding: Binding,
+  operands: Operands,
+  location: number | undefined,
+  use: (left: Expression, right: Expression, equal: Expression) => Expression,
+): Expression | undefined {
+  const own = userOperator(binding, "=", operands, location);
+  if (own === undefined) return undefined;
+  const converted = (e: Expression, oid: number): Expression => {
+    const type = binding.catalog.types.byOid(oid);
+    return (type && type.kind !== "pseudo" ? coerce(binding, e, type) : undefined) ?? resolveUnknown(binding, e);
+  };
+  return evaluatedOnce(binding, converted(operands[0], own.left), (a) =>
+    evaluatedOnce(binding, converted(operands[1], own.right), (b) => {
+      const equal = applyOperator(binding, own, [a, b]);
+      if (equal.dataType.name === "bool") return use(a, b, equal);
+      throw binding.error("42804", "NULLIF and IS DISTINCT FROM require = operator to yield boolean", location);
+    }),
+  );
 }
 
 /** Coerces the arguments to the types of the call. Folds immutable calls with constant arguments. */
@@ -201,6 +251,11 @@ export function convertArguments(
   });
 }
 
+/** Unlike IS NULL, it is false for a row whose fields are all null. */
+function isNullRow(binding: Binding, row: Expression): Expression & { readonly type: "distinct" } {
+  return builtinDistinct(binding, row, constantOf(null, row.dataType), true, undefined);
+}
+
 export function distinct(
   binding: Binding,
   left: Expression,
@@ -215,10 +270,30 @@ export function distinct(
     const argument = resolveUnknown(binding, isNull(right) ? left : right);
     // IS NULL would also be true for a row whose fields are all null.
     if (argument.dataType.representation === "record") {
-      return distinct(binding, argument, constantOf(null, argument.dataType), isNegated, location);
+      const test = isNullRow(binding, argument);
+      return { ...test, isNegated, location };
     }
     return { type: "is-null", argument, isNegated: !isNegated, dataType: bool, typmod: -1, location };
   }
+  const own = withUserEquality(binding, [left, right], location, (a, b, equal) => {
+    const nulls = [a, b].map((e) =>
+      e.dataType.representation === "record" ? isNullRow(binding, e) : nullTest(e, false, bool),
+    );
+    const branches = [{ when: junction(binding, "or", nulls), result: junction(binding, "and", nulls) }];
+    const same: Expression = { type: "case", branches, otherwise: equal, dataType: bool, typmod: -1, location };
+    return isNegated ? same : { type: "not", argument: same, dataType: bool, typmod: -1, location };
+  });
+  return own ?? builtinDistinct(binding, left, right, isNegated, location);
+}
+
+function builtinDistinct(
+  binding: Binding,
+  left: Expression,
+  right: Expression,
+  isNegated: boolean,
+  location: number | undefined,
+): Expression & { readonly type: "distinct" } {
+  const bool = binding.type("bool");
   const found = binding.at(location, () => findOperator(binding, "=", left, right));
   const [a, b] = convertArguments(binding, found, [left, right], location) as [Expression, Expression];
   const equal = collatedCall(binding, found, [left, right]);
@@ -233,6 +308,9 @@ export function quantified(
   isAll: boolean,
   location: number | undefined,
 ): Expression {
+  const given = isUnknown(right) ? right.dataType : baseTypeOf(right.dataType).element;
+  const own = given && binding.at(location, () => findUserOperator(binding, name, [left.dataType, given]));
+  if (own !== undefined) return binding.at(location, () => quantifiedOperator(binding, own, [left, right], isAll));
   const arrayType = (): SqlType => {
     const dataType = baseTypeOf(resolveUnknown(binding, left).dataType);
     if (dataType.name === "tsvector" && name.startsWith("@@")) return binding.type("tsquery[]");

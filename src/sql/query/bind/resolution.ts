@@ -88,6 +88,18 @@ const isUserSchema = ({ catalog, bindings }: Binding, schema: string | undefined
 /** `public.=` for `OPERATOR(public.=)`. No operator contains a period. */
 export const qualifiedOperator = (names: readonly Node[] | undefined): string => namesOf(names).slice(-2).join(".");
 
+export function splitOperator(qualifiedName: string): { readonly name: string; readonly schema: string | undefined } {
+  const period = qualifiedName.lastIndexOf(".");
+  return { name: qualifiedName.slice(period + 1), schema: period < 0 ? undefined : qualifiedName.slice(0, period) };
+}
+
+/** The built-in operators and those of extensions. */
+export const operatorDefinitions = (
+  binding: Binding,
+  schema: string | undefined,
+  name: string,
+): readonly FunctionDefinition[] => visibleDefinitions(binding, schema, name, operatorsNamed(name));
+
 /** `qualifiedName` may be a result of `qualifiedOperator`. */
 export function findOperator(
   binding: Binding,
@@ -97,10 +109,8 @@ export function findOperator(
 ): ResolvedCall {
   spend(30);
   const { types } = binding.catalog;
-  const period = qualifiedName.lastIndexOf(".");
-  const name = qualifiedName.slice(period + 1);
-  const schema = period < 0 ? undefined : qualifiedName.slice(0, period);
-  const definitions = visibleDefinitions(binding, schema, name, operatorsNamed(name));
+  const { name, schema } = splitOperator(qualifiedName);
+  const definitions = operatorDefinitions(binding, schema, name);
   try {
     const call = resolveOperator(name, left?.dataType, right.dataType, types, definitions);
     if (call.oid !== undefined) binding.recordObject(call.oid);

@@ -174,7 +174,8 @@ function matchOf(routine: Routine, count: number, form: CallForm & { readonly is
   return isComplete ? { routine, positions, isSpread } : undefined;
 }
 
-const nameInSignature = (type: SqlType): string => (type.kind === "pseudo" ? type.name : signatureNameOf(type.oid));
+export const nameInSignature = (type: SqlType): string =>
+  type.kind === "pseudo" ? type.name : signatureNameOf(type.oid);
 
 function declaredNames(binding: Binding, match: Match, args: readonly Expression[]): readonly string[] {
   return match.positions.map((at, i) => {

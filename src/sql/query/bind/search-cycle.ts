@@ -63,7 +63,7 @@ const pathColumn = (binding: Binding, name: string, positions: readonly number[]
   compute(columns, previous) {
     const args = [rowOf(binding, keysAt(columns, positions))];
     const step: Expression = { type: "array", args, isNested: false, dataType: binding.type("record[]"), typmod: -1 };
-    return previous === undefined ? step : operation(binding, "||", previous(name), step, undefined);
+    return previous === undefined ? step : operation(binding, "pg_catalog.||", previous(name), step, undefined);
   },
 });
 
