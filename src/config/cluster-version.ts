@@ -24,7 +24,7 @@ export const featureVersions = {
   imports: 3,
   /** The entries of vector indexes and of GiST indexes on ranges, and the type `halfvec`. */
   "vectors-and-ranges": 3,
-  /** Event triggers and their functions, and user-defined operators. */
+  /** Event triggers and their functions, user-defined operators, and table inheritance. */
   "sql-objects": 3,
 } as const;
 

@@ -316,6 +316,7 @@ test("the newer kinds of SQL objects need the finalized upgrade", async () => {
       "create function noted() returns event_trigger language plpgsql as 'begin end'",
       "create event trigger noted on sql_drop execute function noted()",
       "create operator === (leftarg = int, rightarg = int, function = int4eq)",
+      "create table parent (); create table heir () inherits (parent)",
     ];
     for (const sql of gated) expect(await outcome(sql)).toMatch("requires cluster version 3");
     for (const node of [1, 2]) await cluster.restart(node, "new");

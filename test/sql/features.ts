@@ -240,7 +240,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "create unlogged table a (id int primary key with (fillfactor = 70)) with (autovacuum_enabled = off)",
     },
     { name: "CREATE TABLE … LIKE", sql: "create table a (like people including all)" },
-    { name: "inheritance", sql: "create table a () inherits (people)", ...later },
+    { name: "inheritance", sql: "create table a () inherits (people)" },
     {
       name: "GIN indexes",
       sql: "create index on people using gin (to_tsvector('simple', name))",

@@ -19,6 +19,12 @@ const SCHEMAS: Readonly<Record<string, string>> = {
     create operator @- (rightarg = int, function = abs); comment on operator @- (none, int) is 'size';
     create table t (c tint check (c like 'r%'), n int); create index on t ((@- n)) where n === 1;
     create view v as select @- n as m from t where c like any (array['r%']) and n !== all ('{1}')`,
+  inheritance: `create table a (id serial primary key, n int default 1 check (n > 0), check (n < 9) no inherit);
+    create table b (t text not null, n int); create table c (own date, n int default 2) inherits (a, b);
+    create table d () inherits (c); alter table d alter own set not null; alter table a add later int default 5;
+    alter table b add constraint short check (length(t) < 5) not valid;
+    insert into a (n) values (1); insert into d (t, own) values ('x', '2000-01-01');
+    create view v as select id from only a union all select id from c`,
 };
 
 async function run(program: string, args: readonly string[], input = ""): Promise<string> {
@@ -45,6 +51,6 @@ whenInstalled(postgresBinDirectory !== undefined, "dumped objects (PostgreSQL, D
     };
     const expected = await create(control, name, schema);
     expect(await create(own, name, schema)).toBe(expected);
-    expect(await create(own, "reloaded", expected)).toBe(expected);
+    expect(await create(own, "reloaded", expected)).toBe(await create(control, `reloaded_${name}`, expected));
   });
 });

@@ -141,6 +141,8 @@ export function encodeObject(object: CatalogObject): Uint8Array {
 const usesSqlObjects = (object: CatalogObject): boolean =>
   object.kind === "event-trigger" ||
   object.kind === "operator" ||
+  (object.kind === "table" &&
+    (object.inherits !== undefined || object.constraints.some((it) => "isNoInherit" in it))) ||
   (object.kind === "routine" && object.resultType === EVENT_TRIGGER_TYPE);
 
 /** `text`: the object as JSON, where quotes within strings are escaped. */

@@ -11,6 +11,7 @@
  *     changes or drops an object                       the object              update
  *     changes only its privileges or comments          the object              no-key-update
  *     adds a partition, or removes one                 all its ancestors       update
+ *     adds a parent with INHERIT                       all its ancestors       update
  *     stores an OID, or SQL that may name an object    that object, its types  key-share
  *     gives a name in a schema                         the name                update
  *                                                      its mention             table-share
@@ -29,6 +30,7 @@ import type { Catalog, ObjectChange } from "./catalog.ts";
 import { holderOf } from "./catalog-indexes.ts";
 import { isSameObject, objectKey } from "./catalog-store.ts";
 import { FIRST_OID, partsOf } from "./descriptor-parts.ts";
+import { forebearsOf } from "./inheritance.ts";
 import { mentionedBy, mentionOf, mentionsIn, namesOf, type SchemaName } from "./name-mentions.ts";
 import { ancestorsOf } from "./partitions.ts";
 import type { CatalogObject, Oid } from "./relation.ts";
@@ -84,6 +86,8 @@ export class ObjectLocks {
       if (now?.kind === "table") for (const { oid } of ancestorsOf(after, now)) this.#add(lockNameOf(oid), "update");
     }
     if (now === undefined) return;
+    if (now.kind === "table" && now.inherits?.join() !== (old?.kind === "table" ? old.inherits?.join() : undefined))
+      for (const { oid } of forebearsOf(after, now)) this.#add(lockNameOf(oid), "update");
     this.#addNames(after, old, now);
     this.#addUse(after, now);
     const { defined, referenced, texts } = partsOf(now);

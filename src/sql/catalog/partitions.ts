@@ -15,7 +15,7 @@ import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts"
 import type { SqlValue } from "../values/sql-value.ts";
 import type { PartitionMember, ValueEnvironment } from "../values/value-environment.ts";
 import type { Catalog, CatalogIndex } from "./catalog.ts";
-import { tableOfIndex, tableOfStorage } from "./catalog-indexes.ts";
+import { tableOfIndex } from "./catalog-indexes.ts";
 import type { Oid, PartitionBound, Partitioning, RangeDatum, Table } from "./relation.ts";
 
 interface CatalogPartitions {
@@ -47,7 +47,7 @@ export const descendantsOf = (catalog: Catalog, table: Table): readonly Table[] 
 
 /** The tables that store the rows of this one, which may be the table itself. */
 export const leavesOf = (catalog: Catalog, table: Table): readonly Table[] =>
-  [table, ...descendantsOf(catalog, table)].filter(({ partitioning }) => partitioning === undefined);
+  table.members ?? [table, ...descendantsOf(catalog, table)].filter(({ partitioning }) => partitioning === undefined);
 
 export const parentOf = (catalog: Catalog, { partitionOf }: Table): Table | undefined =>
   partitionOf && catalog.tableOf(partitionOf.parent);
@@ -70,11 +70,6 @@ export function partitionTreeOf(catalog: Catalog, oid: Oid): readonly PartitionM
     if (own !== undefined) return { oid: relation, parent: partitionOf?.parent, isLeaf };
     return indexes.map((index) => ({ oid: index.oid, parent: index.inheritedFrom, isLeaf }));
   });
-}
-
-export function partitionOfStorage(catalog: Catalog, storage: number): Table | undefined {
-  const table = tableOfStorage(catalog, storage);
-  return table?.partitionOf === undefined ? undefined : table;
 }
 
 /** The numbers that columns of `from` have in `to`, a table of the same partition tree. */

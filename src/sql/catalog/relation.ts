@@ -221,6 +221,10 @@ export interface Table extends Relation {
   readonly partitioning?: Partitioning;
   /** Set for a partition. It has the columns of its parent by name, but their order and numbers may differ. */
   readonly partitionOf?: { readonly parent: Oid; readonly bound: PartitionBound };
+  /** INHERITS. It has the columns and checks of these tables by name, and may have more. */
+  readonly inherits?: readonly Oid[] | undefined;
+  /** Never stored: the descriptor stands for the rows of all these tables (`withHeirs` in `inheritance.ts`). */
+  readonly members?: readonly Table[];
 }
 
 /** From CREATE STATISTICS. */
@@ -287,6 +291,8 @@ export interface Column {
   /** GENERATED ALWAYS AS (…) STORED. */
   readonly generated?: StoredExpression;
   readonly identity?: "always" | "by-default";
+  /** Only INHERITS has given it to the table, so it is dropped with that of the last parent. */
+  readonly isInherited?: true | undefined;
   /** The sequence that belongs to an identity or serial column. */
   readonly sequence?: Oid;
   readonly comment?: string;
@@ -408,7 +414,13 @@ export type Constraint = {
   readonly inheritedFrom?: Oid;
   readonly comment?: string;
 } & (
-  | { readonly type: "check"; readonly expression: StoredExpression }
+  | {
+      readonly type: "check";
+      readonly expression: StoredExpression;
+      readonly isNoInherit?: true | undefined;
+      /** As for a column. */
+      readonly isInherited?: true | undefined;
+    }
   /** `index` has the columns, and the operators and the predicate of EXCLUDE. */
   | { readonly type: "primary-key" | "unique" | "exclusion"; readonly index: Oid }
   | ForeignKey

@@ -23,6 +23,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { sizeOf } from "../values/value-size.ts";
 import { catalogIn } from "./catalog-store.ts";
+import { heirsOf } from "./inheritance.ts";
 import { descendantsOf } from "./partitions.ts";
 import type { Column, Table } from "./relation.ts";
 
@@ -73,7 +74,7 @@ export async function tableLines(ports: TablePorts, name: string): Promise<Table
       `Cannot read ${name}: the materialized view has not been populated; run REFRESH MATERIALIZED VIEW`,
     );
   const { types } = catalog;
-  const tables = [table, ...descendantsOf(catalog, table)];
+  const tables = [table, ...descendantsOf(catalog, table), ...heirsOf(catalog, table)];
   const source = storedRowSource(ports, types);
   const formatters = new Map<number, Formatter>();
   const formatterOf = (storage: number): Formatter => {

@@ -8,6 +8,7 @@ import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as Constraint
 import { announcedTables } from "../catalog/announced-checks.ts";
 import { inOidOrder, referencingTables } from "../catalog/catalog-indexes.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
+import { childrenOf } from "../catalog/inheritance.ts";
 import { possibleUsers } from "../catalog/name-mentions.ts";
 import {
   type Column,
@@ -44,6 +45,8 @@ import { objectsWithin } from "./dependency-graph.ts";
 import { dropPart } from "./drop-objects.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
 import { checkRetyped } from "./index-methods.ts";
+import { alterWithHeirs, checkKeepsInherited } from "./inheritance/alter-heirs.ts";
+import { alterParents } from "./inheritance/parents.ts";
 import { indexPartFor } from "./key-orders.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
@@ -97,9 +100,11 @@ export async function alterTable(
   if (found.materialized !== undefined) for (const command of commands) checkForMaterialized(found, command);
   if (await attachOrDetach(ddl, found, commands[0])) return { tag };
   for (const command of commands) checkInherited(ddl, found, command);
-  if (found.partitioning !== undefined) {
+  for (const command of commands) checkKeepsInherited(ddl.change.catalog, found, command);
+  if (found.partitioning !== undefined || childrenOf(ddl.change.catalog, found).length > 0) {
     const apply = applyCommands.bind(undefined, ddl);
-    await alterPartitioned({ ddl, commands, apply }, found, statement.relation?.inh !== true);
+    const alterAll = found.partitioning === undefined ? alterWithHeirs : alterPartitioned;
+    await alterAll({ ddl, commands, apply }, found, statement.relation?.inh !== true);
     return { tag };
   }
   // Writers already enforce a NOT VALID constraint, so they may continue while it is validated.
@@ -238,6 +243,9 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
       if (!constraint.isValidated) work.newConstraints.push(constraint);
       return withConstraint(table, { ...constraint, isValidated: true });
     }
+    case "AT_AddInherit":
+    case "AT_DropInherit":
+      return await alterParents(ddl, table, command);
     case "AT_AlterConstraint":
       return alterConstraint(ddl, table, def);
     case "AT_AddIdentity":

@@ -43,7 +43,6 @@ export async function addConstraint(ddl: DdlContext, table: Table, node: Constra
   await ddl.pace(namingWork(table.constraints));
   const isKey = node.contype === "CONSTR_PRIMARY" || node.contype === "CONSTR_UNIQUE"; // see `checkKeyName`
   if (node.conname !== undefined && !isKey) checkConstraintName(ddl, table, node.conname);
-  if (node.is_no_inherit === true) throw notSupported("NO INHERIT");
   if (node.without_overlaps === true || node.fk_with_period === true || node.pk_with_period === true)
     throw notSupported("a key over a period");
   if ((node.contype === "CONSTR_CHECK" || node.contype === "CONSTR_FOREIGN") && node.is_enforced !== true)
@@ -219,7 +218,13 @@ function addCheck(ddl: DdlContext, table: Table, node: ConstraintNode): Constrai
   const bound = conditionExpression(ddl.plan, table, expression, "check constraints");
   const middle = bound.columns.length === 1 ? namesOfColumns(table, bound.columns).join() : "";
   const name = node.conname ?? uniqueName(table.name, middle, "check", isConstraintTaken(ddl, table));
-  const constraint: Constraint = { oid: ddl.change.newOid(), name, type: "check", expression, ...common(node) };
+  if (node.is_no_inherit === true) {
+    ddl.change.store.requireSqlObjects("NO INHERIT");
+    if (table.partitioning !== undefined)
+      throw new SqlError("42P16", `cannot add NO INHERIT constraint to partitioned table "${table.name}"`);
+  }
+  const own = { expression, ...(node.is_no_inherit === true && ({ isNoInherit: true } as const)) };
+  const constraint: Constraint = { oid: ddl.change.newOid(), name, type: "check", ...own, ...common(node) };
   return { table: { ...table, constraints: [...table.constraints, constraint] }, constraint, index: undefined };
 }
 

@@ -1,6 +1,7 @@
 /** CREATE TABLE. A table's rows are the entries of its primary key, or else are keyed by a hidden row number. */
 
 import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
+import { parentsWith } from "../catalog/inheritance.ts";
 import { type Index, isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf, tagOf } from "../syntax/node-tag.ts";
@@ -15,6 +16,7 @@ import {
 import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
+import { inheritedColumns, mergedColumn, withInheritedChecks, withParent } from "./inheritance/parents.ts";
 import { LikeTable } from "./like-table.ts";
 import { namingWork } from "./object-names.ts";
 import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
@@ -35,8 +37,11 @@ const commitActions: Readonly<Record<string, Pick<Table, "onCommit">>> = {
 /** Returns undefined if IF NOT EXISTS finds the name in use. */
 export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promise<Table | undefined> {
   const { relation: name, tableElts: elements = [] } = statement;
-  const { inhRelations: [parentName] = [], partspec, partbound: spec } = statement;
-  if (parentName !== undefined && spec === undefined) throw notSupported("INHERITS");
+  const { inhRelations, partspec, partbound: spec } = statement;
+  const [parentName, inherited] =
+    spec === undefined ? [undefined, nodesOf(inhRelations, "RangeVar")] : [inhRelations?.[0], []];
+  if (inherited.length > 0 && partspec !== undefined)
+    throw ddl.error("42P17", "cannot create partitioned table as inheritance child");
   if (statement.ofTypename !== undefined) throw notSupported("CREATE TABLE … OF");
   const schema = ddl.schemaOfRelation(name);
   if ((statement.oncommit ?? "ONCOMMIT_NOOP") !== "ONCOMMIT_NOOP" && !isTemporary(schema))
@@ -49,12 +54,13 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   ddl.checkNoType(schema, plain);
   checkTablespace(statement.tablespacename);
   checkAccessMethod(statement.accessMethod);
-  const empty: Table = {
+  let empty: Table = {
     ...(await emptyTable(ddl, schema.oid, plain)),
     ...withParameters("table", statement.options),
     ...commitActions[statement.oncommit ?? ""],
     ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
   };
+  for (const range of inherited) empty = await withParent(ddl, empty, range);
   const parent = parentName && ddl.table({ ...as(parentName, "RangeVar"), location: -1 });
   const { constraints, models, ...created } =
     parent === undefined ? await readElements(ddl, empty, elements) : inheritElements(ddl, empty, elements, parent);
@@ -88,8 +94,13 @@ async function withConstraints(
   const nodes = constraints.map((node) => ({ ...node, skip_validation: false }));
   const ofType = (type: ConstraintNode["contype"]): ConstraintNode[] => nodes.filter((it) => it.contype === type);
   for (const model of models) table = model.withChecks(table);
-  for (const node of [...ofType("CONSTR_CHECK"), ...distinctKeys(nodes)])
-    ({ table } = await addConstraint(ddl, table, node));
+  table = { ...table, constraints: table.constraints.map(asOwn) };
+  const { merged = [], own = [] } = Object.groupBy(ofType("CONSTR_CHECK"), ({ conname = "" }) =>
+    parentsWith(ddl.change.catalog, created, "check", conname).length > 0 ? "merged" : "own",
+  );
+  for (const node of merged) ({ table } = await addConstraint(ddl, table, node));
+  table = withInheritedChecks(ddl, table, true);
+  for (const node of [...own, ...distinctKeys(nodes)]) ({ table } = await addConstraint(ddl, table, node));
   for (const node of ofType("CONSTR_EXCLUSION")) ({ table } = await addExclusion(ddl, table, node));
   for (const model of models) table = await model.withIndexesAndStatistics(table);
   for (const node of nodes.filter(({ contype }) => !BEFORE_FOREIGN_KEYS.has(contype)))
@@ -115,6 +126,9 @@ async function withPartitionConstraints(
   return await withConstraints(ddl, table, own, []);
 }
 
+/** LIKE may copy a column or check that its source has inherited. */
+const asOwn = <T extends object>(part: T): T => ("isInherited" in part ? { ...part, isInherited: undefined } : part);
+
 const BEFORE_FOREIGN_KEYS: ReadonlySet<ConstraintNode["contype"]> = new Set([
   "CONSTR_CHECK",
   "CONSTR_PRIMARY",
@@ -130,22 +144,33 @@ interface Elements {
 }
 
 async function readElements(ddl: DdlContext, empty: Table, elements: readonly Node[]): Promise<Elements> {
-  let table = empty;
+  const { columns, conflicts } = inheritedColumns(ddl, empty);
+  let table: Table = { ...empty, columns, columnNumberNext: columns.length + 1 };
   const constraints: ConstraintNode[] = [];
   const sequences: Sequence[] = [];
   const models: LikeTable[] = [];
   const isTaken = (candidate: string): boolean =>
     isNameTaken(ddl, table, candidate) || sequences.some((sequence) => sequence.name === candidate);
+  const unresolved = new Set(conflicts);
   const add = ({ column, sequence }: Pick<ColumnResult, "column" | "sequence">): void => {
     checkColumnNumber(ddl, column.number);
-    if (table.columns.some((other) => other.name === column.name))
+    const known = table.columns.find((other) => other.name === column.name);
+    if (known !== undefined && known.isInherited !== true)
       throw ddl.error("42701", `column "${column.name}" specified more than once`);
     if (sequence !== undefined && isTaken(sequence.name))
       throw ddl.error("42P07", `relation "${sequence.name}" already exists`);
-    table = { ...table, columns: [...table.columns, column], columnNumberNext: column.number + 1 };
+    const own = asOwn(column);
+    if ((own.default ?? own.generated) !== undefined) unresolved.delete(own.name);
+    table =
+      known === undefined
+        ? { ...table, columns: [...table.columns, own], columnNumberNext: own.number + 1 }
+        : { ...table, columns: table.columns.with(known.number - 1, mergedColumn(ddl, known, own)) };
     if (sequence === undefined) return;
     sequences.push(sequence);
-    ddl.change.put(sequence); // the default of a later column may name it
+    // The default of a later column may name it.
+    ddl.change.put(
+      known === undefined ? sequence : { ...sequence, ownedBy: { table: table.oid, column: known.number } },
+    );
   };
   for (const element of elements) {
     if ("Constraint" in element) constraints.push(element.Constraint);
@@ -159,6 +184,12 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
       for (const column of model.columns) add(await model.column(table, column, isTaken));
       models.push(model);
     } else throw notSupported(`${tagOf(element)} in CREATE TABLE`);
+  }
+  const [conflict] = unresolved;
+  if (conflict !== undefined) {
+    throw ddl.error("42611", `column "${conflict}" inherits conflicting default values`).with({
+      hint: "To resolve the conflict, specify a default explicitly.",
+    });
   }
   return { table, constraints, models };
 }

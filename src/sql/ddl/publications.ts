@@ -9,6 +9,7 @@ import type { AlterPublicationStmt, CreatePublicationStmt, Node, PublicationObjS
 import { ownedDatabase } from "../catalog/acl.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
+import { heirsOf } from "../catalog/inheritance.ts";
 import {
   type Publication,
   type PublicationAction,
@@ -103,6 +104,12 @@ async function listedIn(ddl: DdlContext, nodes: readonly Node[] | undefined, isD
     if (before !== undefined && (before.columns ?? one.columns) !== undefined)
       throw new SqlError("42710", `conflicting or redundant column lists for table "${nameOfTarget(ddl, one)}"`);
     listed.set(one.target, one);
+    const table = spec.pubtable?.relation?.inh === true ? ddl.change.catalog.tableOf(one.target) : undefined;
+    for (const { name: relname, schema } of table === undefined ? [] : heirsOf(ddl.change.catalog, table)) {
+      const relation = { relname, schemaname: ddl.schemaName(schema) };
+      const heir = listedTable(ddl, { pubtable: { ...spec.pubtable, relation } }, isDrop);
+      listed.getOrInsert(heir.target, heir);
+    }
   }
   return [...listed.values()];
 }

@@ -57,6 +57,7 @@ export const tableKind: ObjectKind<Table> = {
       ...(materialized === undefined ? [] : dependenciesOf(context, materialized.query, { reads: materialized.reads })),
       ...(materialized === undefined ? [] : dependsOn(...table.columns.map(({ type }) => type))),
       ...(partitionOf === undefined ? [] : [{ oid: partitionOf.parent, type: "auto" as const }]),
+      ...dependsOn(...(table.inherits ?? [])),
       ...key.filter(({ oid }) => oid !== table.oid),
       ...[...parts, ...keyColumns].flatMap((it) => [...dependsOn(it.type), ...dependsOnCollation(it.collation)]),
     ];

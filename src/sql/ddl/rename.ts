@@ -16,6 +16,7 @@ import { checkConstraintName, columnOf } from "./constraints.ts";
 import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
+import { heirsToChange } from "./inheritance/alter-heirs.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
 import { blockWritersOf } from "./view-locks.ts";
 
@@ -64,7 +65,10 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       const table = ddl.find(range);
       if (table === undefined) return skip();
       if (table.kind === "sequence") throw ddl.error("42809", `cannot rename columns of relation "${table.name}"`);
-      const below = table.kind === "table" ? descendantsOf(before, table) : [];
+      const below =
+        table.kind === "table"
+          ? [...descendantsOf(before, table), ...heirsToChange(before, table, ["rename", "column", subname])]
+          : [];
       if ("partitionOf" in table) throw ddl.error("42P16", `cannot rename inherited column "${subname}"`);
       if (below.length > 0 && range?.inh !== true)
         throw ddl.error("42P16", `inherited column "${subname}" must be renamed in child tables too`);
@@ -82,7 +86,8 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (constraint === undefined) {
         throw ddl.error("42704", `constraint "${subname}" for table "${table.name}" does not exist`);
       }
-      if (constraint.type === "check") renameInheritedCheck(ddl, table, constraint, name);
+      if (constraint.type === "check" && constraint.isNoInherit !== true)
+        renameInheritedCheck(ddl, table, constraint, name);
       const index = "index" in constraint ? constraint.index : 0;
       if (index !== 0) checkFree(ddl, table.schema, name);
       checkConstraintName(ddl, table, name);
@@ -120,10 +125,14 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
   }
 }
 
-/** A check has the same name in all partitions. */
+/** A check has the same name in all partitions and heirs. */
 function renameInheritedCheck(ddl: DdlContext, table: Table, check: Constraint, name: string): void {
   if (check.inheritedFrom !== undefined) throw ddl.error("42P16", `cannot rename inherited constraint "${check.name}"`);
-  for (const child of descendantsOf(ddl.change.catalog, table)) {
+  const { catalog } = ddl.change;
+  for (const child of [
+    ...descendantsOf(catalog, table),
+    ...heirsToChange(catalog, table, ["rename", "check", check.name]),
+  ]) {
     ddl.authority.requireOwner(child);
     checkConstraintName(ddl, child, name);
     ddl.change.put({

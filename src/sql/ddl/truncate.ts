@@ -5,6 +5,7 @@
 
 import type { TruncateStmt } from "@pgsql/types";
 import { ownedSequences, referencingTables } from "../catalog/catalog-indexes.ts";
+import { heirsOf } from "../catalog/inheritance.ts";
 import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
 import { captureOf } from "../catalog/publications.ts";
 import type { Table } from "../catalog/relation.ts";
@@ -25,7 +26,8 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
         hint: "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly.",
       });
     }
-    for (const each of [table, ...descendantsOf(ddl.change.catalog, table)]) tables.set(each.oid, each);
+    const heirs = as(node, "RangeVar")?.inh === true ? heirsOf(ddl.change.catalog, table) : [];
+    for (const each of [table, ...descendantsOf(ddl.change.catalog, table), ...heirs]) tables.set(each.oid, each);
     ddl.authority.require(table, "D");
   }
   const isCascade = statement.behavior === "DROP_CASCADE";

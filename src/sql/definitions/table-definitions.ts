@@ -92,7 +92,7 @@ export function constraintText(options: DefinitionOptions, table: Table, constra
 
 function constraintBody(options: DefinitionOptions, table: Table, constraint: Constraint): string {
   if (constraint.type === "check")
-    return `CHECK (${expressionText(options, constraint.expression, { table, type: BOOL })})`;
+    return `CHECK (${expressionText(options, constraint.expression, { table, type: BOOL })})${constraint.isNoInherit ? " NO INHERIT" : ""}`;
   if (constraint.type === "foreign-key") return foreignKeyText(options, table, constraint);
   const index = table.indexes.find(({ oid }) => oid === constraint.index);
   if (index === undefined) return "";

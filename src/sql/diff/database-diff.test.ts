@@ -69,6 +69,7 @@ const CATALOGS = [
   "select schemaname, sequencename, sequenceowner, data_type, start_value, max_value, increment_by, cycle from pg_sequences",
   "select objid::regclass, refobjid::regclass, deptype from pg_depend join pg_class c on c.oid = objid where relkind = 'S' and deptype <> 'n'",
   "select * from pg_policies",
+  "select inhrelid::regclass, inhparent::regclass from pg_inherits join pg_class on oid = inhrelid where not relispartition",
   "select oid::regoperator, oprcode, oprcom::regoperator, oprrest from pg_operator where oid >= 16384",
   "select evtname, evtevent, evtfoid::regproc, evtenabled, evttags from pg_event_trigger",
   "select pubname, schemaname, tablename, attnames from pg_publication_tables",
@@ -121,6 +122,25 @@ const BASE = [
   "insert into events values ('2025-02-03', 'login')",
 ];
 
+test.each([
+  "alter table parent add d int default 4 check (d > 0)",
+  "alter table parent drop b",
+  "alter table only parent drop b",
+  "alter table parent rename a to z; alter table parent rename constraint positive to sign",
+  "alter table parent alter a type bigint",
+  "alter table parent drop constraint positive, alter a set not null",
+  "alter table heir no inherit parent",
+])("a diff among heirs applies: %s", async (change) => {
+  const base = [
+    "create table parent (a int constraint positive check (a > 0), b text)",
+    "create table heir (c int) inherits (parent)",
+    "insert into heir values (1, 'kept', 3)",
+  ];
+  const [from, to] = [await Keyspace.of(base), await Keyspace.of([...base, change])];
+  await expectApplies(from, to);
+  expect(await from.session.rows("table heir")).toEqual(await to.session.rows("table heir"));
+});
+
 const CHANGES: Readonly<Record<string, string>> = {
   "a column with a default": "alter table users add plan text not null default 'free'",
   "a serial column": "alter table users add ticket bigserial",
@@ -167,6 +187,7 @@ const CHANGES: Readonly<Record<string, string>> = {
   "an operator": `create function near(int, int) returns bool return abs($1 - $2) < 2;
     create operator app.~= (leftarg = int, rightarg = int, function = near, commutator = operator(app.~=), restrict = eqsel);
     create view thirty as select id from users where age operator(app.~=) 30`,
+  "an heir": "create table admins (level int) inherits (users)",
   "no trigger": "drop function touch cascade",
   policies: `alter table users enable row level security; create policy own on users to clerk using (email = current_user) with check (age > 1)`,
   privileges: `revoke select on users from clerk; grant update (email), insert on users to clerk with grant option;

@@ -36,14 +36,16 @@ export async function describeSchema(
   }
   const itemAt = (address: ObjectAddress): SchemaItem | undefined =>
     items.get(aliases.get(addressOf(address)) ?? addressOf(address));
-  for (const { kind, object, dependencies } of graph) {
+  for (const { kind, object, holder, dependencies } of graph) {
     const item = kind.catalog === "pg_attrdef" ? items.get(`${addressOf(object)}.default`) : itemAt(object);
     for (const dependency of dependencies) {
       const needed = itemAt(dependency);
       if (item === undefined || needed === undefined || needed === item) continue;
       // The items `ownership` and `attachment` have these needs.
       const isSeparate = dependency.type === "auto" && (item.kind === "sequence" || item.kind === "table");
-      if (isSeparate || (dependency.type === "partition" && item.inheritedBy === undefined)) continue;
+      if (isSeparate || (item.kind === "table" && holder.kind === "table" && holder.inherits?.includes(dependency.oid)))
+        continue;
+      if (dependency.type === "partition" && item.inheritedBy === undefined) continue;
       const isOfDefault = item.keyword === "DOMAIN" && (needed.kind === "routine" || needed.kind === "sequence");
       (isOfDefault ? items.get(`${item.id}.default`) : item)?.needs.add(needed.id);
     }

@@ -288,7 +288,7 @@ function operatorItem(p: ItemPrinter, operator: UserOperator): SchemaItem {
   };
   const [commutator, negator] = [operator.commutator, operator.negator]
     .map(nameOf)
-    .map((it) => it && `OPERATOR(${it})`);
+    .map((it) => (it === undefined ? undefined : `OPERATOR(${it})`));
   const own = p.catalog.objectOf(routine);
   const options = Object.entries({
     function: own?.kind === "routine" ? p.name(own) : `pg_catalog.${builtins("functions").byOid.get(routine)?.name}`,

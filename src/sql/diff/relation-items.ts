@@ -1,4 +1,5 @@
 /** The items of tables, views and sequences. */
+import { childrenOf, inheritableChecks, parentsOf, parentsWith } from "../catalog/inheritance.ts";
 import {
   type Column,
   type Constraint,
@@ -47,7 +48,8 @@ export function* relationItems(p: ItemPrinter, relation: Table | View): Iterable
   const table = relation.kind === "table" ? relation : undefined;
   const query = relation.kind === "view" ? relation.query : relation.materialized?.query;
   const keyword = table === undefined ? "VIEW" : query === undefined ? "TABLE" : "MATERIALIZED VIEW";
-  const alter = `ALTER ${keyword} ${name}`;
+  const only = table !== undefined && childrenOf(p.catalog, table).length > 0 ? "ONLY " : "";
+  const alter = `ALTER ${keyword} ${only}${name}`;
   const attachment = table?.partitionOf && idOf(relation.oid, "attachment");
   const holder = { p, relation, name, alter, attachment };
   const common = p.common(relation, keyword, name, "TABLE");
@@ -67,7 +69,10 @@ export function* relationItems(p: ItemPrinter, relation: Table | View): Iterable
     const create = () => [`CREATE ${keyword} ${name} AS\n${text}${data}`];
     yield { ...common, kind: "view", keyword, settings, definition: keyword + text, shape, create };
   } else if (table !== undefined) yield { ...common, ...tableParts({ ...holder, relation: table }), keyword, settings };
-  for (const column of relation.columns) yield* columnItems(holder, column, query === undefined);
+  for (const column of relation.columns) {
+    const [own, ...others] = columnItems(holder, column, query === undefined);
+    if (own !== undefined) yield* [amongHeirs(holder, "column", own), ...others];
+  }
   for (const trigger of relation.triggers ?? [])
     if (trigger.inheritedFrom === undefined) yield triggerItem(holder, trigger);
   if (table !== undefined) yield* partsOfTable({ ...holder, relation: table });
@@ -88,11 +93,45 @@ function tableParts({ p, relation: table, name }: Holder<Table>) {
   } as const;
 }
 
+const partsOfBoth = (parent: Table, child: Table): readonly ItemId[] =>
+  [parent, child].flatMap(({ oid, columns, indexes, constraints }) => [
+    ...columns.map(({ number }) => idOf(oid, number)),
+    ...[...indexes, ...constraints].map((it) => idOf(it.oid)),
+  ]);
+
+/**
+ * An heir adds a column or check before its parents, and drops it after them, so that these statements merge with it or
+ * leave it. Only renames and changes of types are passed on.
+ */
+function amongHeirs({ p, relation, alter }: Holder, part: "column" | "check", item: SchemaItem): SchemaItem {
+  if (relation.kind !== "table") return item;
+  const idsIn = (table: Table): readonly ItemId[] =>
+    part === "column"
+      ? table.columns.flatMap(({ name, number }) => (name === item.name ? idOf(table.oid, number) : []))
+      : inheritableChecks(table).flatMap(({ name, oid }) => (name === item.name ? idOf(oid) : []));
+  const [below, isInherited] = [
+    childrenOf(p.catalog, relation).flatMap(idsIn),
+    parentsWith(p.catalog, relation, part, item.name).length > 0,
+  ];
+  if (idsIn(relation).length === 0 || (below.length === 0 && !isInherited)) return item;
+  const withHeirs = (statement: string): string => statement.replace(alter, () => `ALTER TABLE ${p.name(relation)}`);
+  return {
+    ...item,
+    after: below,
+    create: (clauses) => item.create(clauses).map(withHeirs),
+    alter: (from) => {
+      const statements = item.alter?.(from)?.map(withHeirs);
+      return statements && isInherited && part === "column" ? [] : statements;
+    },
+    renameFrom: (old) => (isInherited ? undefined : withHeirs(item.renameFrom?.(old) ?? "")),
+  };
+}
+
 function* partsOfTable(holder: Holder<Table>): Iterable<SchemaItem> {
   const { p, relation: table, name, alter, attachment } = holder;
   const itemOf = (index: Index): ItemId =>
     idOf(table.constraints.find((it) => "index" in it && it.index === index.oid)?.oid ?? index.oid);
-  for (const constraint of table.constraints) yield constraintItem(holder, constraint);
+  for (const constraint of table.constraints) yield amongHeirs(holder, "check", constraintItem(holder, constraint));
   for (const index of table.indexes)
     if (index.state === "public" && itemOf(index) === idOf(index.oid)) yield indexItem(holder, index);
   for (const policy of table.policies ?? []) yield policyItem(holder, policy);
@@ -117,15 +156,21 @@ function* partsOfTable(holder: Holder<Table>): Iterable<SchemaItem> {
   }
   const clustered = table.indexes.find(({ oid }) => oid === clusteredIndex);
   if (clustered !== undefined) yield option("cluster", "CLUSTER ON", "SET WITHOUT CLUSTER", clustered);
+  for (const inherited of parentsOf(p.catalog, table)) {
+    const [clause, part] = [
+      `INHERIT ${p.name(inherited)}`,
+      partIn(holder, idOf(table.oid, "parent", inherited.oid), inherited.name),
+    ];
+    part.needs.add(idOf(inherited.oid));
+    const statements = { create: () => [`${alter} ${clause}`], drop: `${alter} NO ${clause}` };
+    yield { ...part, kind: "attachment", after: partsOfBoth(inherited, table), definition: "", ...statements };
+  }
   const parent = p.catalog.tableOf(partitionOf?.parent ?? 0);
   if (parent === undefined || attachment === undefined) return;
   const definition = `ALTER TABLE ${p.name(parent)} ATTACH PARTITION ${name} ${partitionBoundText(p.options.plan, table)}`;
   const part = partIn(holder, attachment, "");
   part.needs.add(idOf(parent.oid));
-  const after = [parent, table].flatMap(({ oid, columns, indexes, constraints }) => [
-    ...columns.map(({ number }) => idOf(oid, number)),
-    ...[...indexes, ...constraints].map((it) => idOf(it.oid)),
-  ]);
+  const after = partsOfBoth(parent, table);
   const drop = `ALTER TABLE ${p.name(parent)} DETACH PARTITION ${name}`;
   yield {
     ...part,

@@ -186,7 +186,9 @@ class SchemaChanges {
   #renameOfPart(item: SchemaItem): readonly string[] {
     const { name } = this.#kept.get(item) ?? item;
     const isPassedOn = this.#isInherited(item) && item.kind === "column";
-    return name === item.name || item.renameFrom === undefined || isPassedOn ? [] : [item.renameFrom(name)];
+    return name === item.name || item.renameFrom === undefined || isPassedOn
+      ? []
+      : [item.renameFrom(name) ?? []].flat();
   }
 
   #isInherited({ inheritedBy = "" }: SchemaItem): boolean {

@@ -68,8 +68,8 @@ export interface SchemaItem {
   alter?(from: SchemaItem): readonly string[] | undefined;
   /** For an object of a schema that can be renamed and moved, as in `ALTER TABLE`. */
   readonly keyword?: string;
-  /** For a part that can be renamed. */
-  renameFrom?(name: string): string;
+  /** For a part that can be renamed. Undefined: the rename of another item does it. */
+  renameFrom?(name: string): string | undefined;
   /** Properties with statements of their own, such as its comment. */
   readonly settings?: Readonly<Record<string, Setting | undefined>>;
   readonly grants?: Grants | undefined;

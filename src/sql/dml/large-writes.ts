@@ -95,7 +95,7 @@ async function uniqueEntry(
   writer: TableWriter,
   execution: ChangeExecution,
 ): Promise<UniqueEntry | undefined> {
-  const leaf = writer.partitions?.writerOfStorage(storageOfKey(key));
+  const leaf = (writer.partitions ?? writer.heirs)?.writerOfStorage(storageOfKey(key));
   if (leaf !== undefined) return await uniqueEntry(key, leaf, execution);
   const [{ table }, { statement }] = [writer, execution];
   const index = table.indexes.find(({ storage }) => storage === storageOfKey(key));

@@ -54,7 +54,7 @@ export interface Leaf<Writer> {
   readonly fromLeaf: (row: SqlRow) => SqlValue[];
 }
 
-function reordering(from: Table, to: Table): (row: SqlRow) => SqlValue[] {
+export function reordering(from: Table, to: Table): (row: SqlRow) => SqlValue[] {
   const positions = to.columns.map(({ name }) => from.columns.findIndex((column) => column.name === name));
   return (row) => positions.map((at) => row[at] ?? null);
 }

@@ -2,6 +2,7 @@
 
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { childrenOf } from "../catalog/inheritance.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import { andThen } from "../maybe-promise.ts";
@@ -61,7 +62,8 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
 
 /** changed-rows/once: a program stops if two parts of its statement may change the same rows. */
 function asOnlyChange(table: Table, program: PointProgram | undefined): PointProgram | undefined {
-  if (program === undefined || (table.partitioning ?? table.partitionOf) !== undefined) return undefined;
+  if (program === undefined || (table.partitioning ?? table.partitionOf ?? table.inherits) !== undefined)
+    return undefined;
   return (execution, rows) => {
     const { work } = changing(execution);
     if (work.targets?.includes(table.oid) === true) stopProgram();
@@ -148,9 +150,10 @@ function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext
   return planMerge(node.MergeStmt, change, context);
 }
 
-/** A partition shares its rows with the partitioned tables above it. */
+/** A partition shares its rows with the partitioned tables above it. All parents and heirs have the root 0. */
 function rootOf(catalog: PlanContext["catalog"], oid: number): number {
   const table = catalog.tableOf(oid);
+  if (table !== undefined && (table.inherits !== undefined || childrenOf(catalog, table).length > 0)) return 0;
   return (table && ancestorsOf(catalog, table).at(-1)?.oid) ?? oid;
 }
 

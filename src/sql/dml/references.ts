@@ -286,9 +286,10 @@ function partitionOfKey(
   return table;
 }
 
+/** For FROM and UPDATE. A foreign key does not cover the heirs of its tables. */
 export function qualifiedName(table: Table, catalog: Catalog): string {
   const schema = catalog.objectOf(table.schema);
-  return `${quotedName(schema?.name ?? "public")}.${quotedName(table.name)}`;
+  return `${table.partitioning === undefined ? "ONLY " : ""}${quotedName(schema?.name ?? "public")}.${quotedName(table.name)}`;
 }
 
 /** Built-in types that have operators for each other. Without a cast, an index on the child's column is usable. */

@@ -22,6 +22,7 @@ import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts"
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
+import { HeirRouter } from "./heir-router.ts";
 import { RowEncoder, removeChunks } from "./large-rows.ts";
 import { recordOldRow } from "./old-entries.ts";
 import { PartitionRouter } from "./partition-router.ts";
@@ -45,6 +46,8 @@ export class TableWriter {
   readonly capture: TableCapture | undefined;
   /** Set for a partitioned table. The methods that take or write a row then delegate to it. */
   readonly partitions: PartitionRouter<TableWriter> | undefined;
+  /** Set for the result of `withHeirs`. The methods of UPDATE and DELETE then delegate to it. */
+  readonly heirs: HeirRouter<TableWriter> | undefined;
   /** A BEFORE ROW trigger may read the table, or one of its partitions. */
   readonly mayRunSql: boolean;
   readonly #rules: RowRules;
@@ -61,10 +64,10 @@ export class TableWriter {
     this.counters = countersOf(context, table.oid);
     this.triggers = RelationTriggers.of(context, table, assigned, target);
     this.capture = captureOf(context.catalog, table);
-    this.partitions =
-      table.partitioning &&
-      new PartitionRouter<TableWriter>(context, this, (inner, leaf) => new TableWriter(inner, leaf, assigned, table));
-    this.mayRunSql = this.triggers?.mayRunSql === true || this.partitions?.mayRunSql === true;
+    const newWriter = (inner: PlanContext, leaf: Table): TableWriter => new TableWriter(inner, leaf, assigned, table);
+    this.partitions = table.partitioning && new PartitionRouter<TableWriter>(context, this, newWriter);
+    this.heirs = table.members && new HeirRouter(context, table, newWriter);
+    this.mayRunSql = this.triggers?.mayRunSql === true || (this.partitions ?? this.heirs)?.mayRunSql === true;
     this.#types = context.catalog.types;
     this.columnTypes = table.columns.map((column) => requireType(this.#types, column.type));
     this.storedColumns = table.columns.map((column, i) => {
@@ -93,7 +96,7 @@ export class TableWriter {
 
   /** Whether a point program can write the table: no index reads other entries, and no trigger is for the statement. */
   get isPointTarget(): boolean {
-    return this.#indexes.areIndependent && this.triggers?.hasStatementWork !== true;
+    return this.heirs === undefined && this.#indexes.areIndependent && this.triggers?.hasStatementWork !== true;
   }
 
   /** Returns a reader for rows that are not large. */
@@ -135,6 +138,7 @@ export class TableWriter {
     execution: ChangeExecution,
     mayMove: boolean,
   ): MaybePromise<SqlRow | undefined> {
+    if (this.heirs !== undefined) return this.heirs.beforeUpdate(key, before, after, execution);
     if (this.partitions !== undefined) return this.partitions.beforeUpdate(key, before, after, execution, mayMove);
     if (this.triggers === undefined) return this.complete(after, execution);
     return this.#completed(this.triggers.beforeRow("UPDATE", before, after, execution), execution);
@@ -142,6 +146,7 @@ export class TableWriter {
 
   /** Returns the row. undefined: a trigger has skipped it. */
   beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.heirs !== undefined) return this.heirs.beforeDelete(key, values, execution);
     if (this.partitions !== undefined) return this.partitions.beforeDelete(key, values, execution);
     return this.triggers === undefined ? values : this.triggers.beforeRow("DELETE", values, undefined, execution);
   }
@@ -248,6 +253,7 @@ export class TableWriter {
     execution: ChangeExecution,
   ): MaybePromise<void> {
     const { triggers, partitions } = this;
+    if (this.heirs !== undefined) return this.heirs.update(key, stored, before, execution);
     if (partitions !== undefined) return partitions.update(key, stored, before, after, execution);
     const written = this.#updateRow(key, stored, before, after, execution);
     if (triggers === undefined) return written;
@@ -314,6 +320,7 @@ export class TableWriter {
     execution: ChangeExecution,
     movedTo?: SqlRow,
   ): MaybePromise<void> {
+    if (this.heirs !== undefined) return this.heirs.remove(key, stored, values, execution);
     if (this.partitions !== undefined) return this.partitions.remove(key, stored, values, execution);
     if (stored !== undefined) execution.writes.remove(key);
     if (stored !== undefined) this.counters.deleted++;

@@ -40,6 +40,11 @@ export function changeOf(
   execution: ChangeExecution,
 ): MaybePromise<RowChange | undefined> {
   const before = row.slice(2, 2 + plan.targets.table.columns.length);
+  const { heirs } = plan.writer;
+  if (heirs !== undefined) {
+    const whole = heirs.load(keyOfTarget(row), storedOfTarget(row), before, execution);
+    return andThen(whole, () => assigned(plan, row, before, execution));
+  }
   if (!isLargeRow(storedOfTarget(row))) return assigned(plan, row, before, execution);
   const loaded = plan.writer.loadTarget(storedOfTarget(row), before, execution, plan.assign !== undefined);
   return loaded.then(() => assigned(plan, row, before, execution));

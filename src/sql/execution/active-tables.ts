@@ -7,6 +7,7 @@
  *     dropped storage. The same holds while a query reads it, whose later rows would come from a dropped table.
  */
 import type { Catalog } from "../catalog/catalog.ts";
+import { heirsOf } from "../catalog/inheritance.ts";
 import { ancestorsOf, descendantsOf, partitionsOf } from "../catalog/partitions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
@@ -15,11 +16,13 @@ function shapeOf(catalog: Catalog, oid: Oid): string {
   const relation = catalog.relationOf(oid);
   if (relation?.kind !== "table") return JSON.stringify(relation?.kind === "view" && relation.columns);
   return JSON.stringify(
-    [relation, ...descendantsOf(catalog, relation)].map(({ rows, indexes, columns, constraints }) => [
-      [rows, ...indexes].map(({ storage }) => storage),
-      columns.map(({ number, type, typmod, isNotNull }) => [number, type, typmod, isNotNull]),
-      constraints.map((constraint) => constraint.oid),
-    ]),
+    [relation, ...descendantsOf(catalog, relation), ...heirsOf(catalog, relation)].map(
+      ({ rows, indexes, columns, constraints }) => [
+        [rows, ...indexes].map(({ storage }) => storage),
+        columns.map(({ number, type, typmod, isNotNull }) => [number, type, typmod, isNotNull]),
+        constraints.map((constraint) => constraint.oid),
+      ],
+    ),
   );
 }
 

@@ -3,8 +3,10 @@
 import { assert } from "../../base/assert.ts";
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
+import { tableOfStorage } from "../catalog/catalog-indexes.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { descendantsOf, partitionOfStorage } from "../catalog/partitions.ts";
+import { spansTables } from "../catalog/inheritance.ts";
+import { descendantsOf } from "../catalog/partitions.ts";
 import { isTemporary, type Sequence, type Table, type View } from "../catalog/relation.ts";
 import type { ChangeExecution, ChangeSession, SequenceSource } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
@@ -173,17 +175,17 @@ export class StatementChanges implements ChangeSession {
   }
 
   lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void> {
-    if (keys !== undefined && table.partitioning !== undefined) return this.#lockPartitions(table, keys);
+    if (keys !== undefined && spansTables(table)) return this.#lockPartitions(table, keys);
     const { checked, point } = this.#scope;
     if (point !== undefined) return point.lockTable(table);
     if (this.#needsLock(table)) return andThen(checked.lockForWrites(table), () => this.#locked(table));
     return andThen(checked.guard(table), () => undefined); // avoids taking a snapshot for the catalog check
   }
 
-  /** DDL on a partition does not lock its parent, so writers lock the partitions of their rows too. */
+  /** DDL on a partition or an heir does not lock its parent, so writers lock the tables of their rows too. */
   #lockPartitions(table: Table, keys: readonly Uint8Array[]): MaybePromise<void> {
     const storages = [...new Set(keys.map(storageOfKey))];
-    const tables = [table, ...storages.flatMap((storage) => partitionOfStorage(this.#scope.catalog, storage) ?? [])];
+    const tables = [table, ...storages.flatMap((storage) => tableOfStorage(this.#scope.catalog, storage) ?? [])];
     return andThen(
       mapInOrder(tables, (each) => this.lockForWrites(each)),
       () => undefined,
@@ -206,7 +208,7 @@ export class StatementChanges implements ChangeSession {
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]> {
     if (keys.length === 0) return [];
     const { checked } = this.#scope;
-    if (table.partitioning !== undefined)
+    if (spansTables(table))
       return andThen(this.#lockPartitions(table, keys), () => checked.lock(keys, strength, "wait"));
     if (!this.#needsLock(table)) return checked.lock(keys, strength, "wait");
     return andThen(checked.lockFirstRows(table, keys, strength), (states) => {

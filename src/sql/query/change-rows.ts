@@ -15,6 +15,7 @@ import type {
   UpdateStmt,
 } from "@pgsql/types";
 import type { Authority } from "../catalog/authority.ts";
+import { spansTables } from "../catalog/inheritance.ts";
 import type { Column, Constraint, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { andThen, eachInOrder, type MaybePromise } from "../maybe-promise.ts";
@@ -282,8 +283,9 @@ export class ChangeBinding {
   ): TargetRows {
     const { binding, scope } = this;
     const range = relation ?? {};
-    const table = this.table(range);
+    const named = this.table(range);
     const target = this.#view ?? bindTarget(binding, range, this.#operation, true, this.#use);
+    const table = target.node.type === "scan" && target.node.table.members !== undefined ? target.node.table : named;
     const unread = new Set<number>();
     binding.updatedTables.push(table.oid);
     // FROM does not see the target, but everything after it does
@@ -347,11 +349,7 @@ export class ChangeBinding {
       isByKey: operator.isByKey === true,
       isRowByRow,
       mayStream:
-        !binding.locksRows &&
-        !isRowByRow &&
-        !hasVolatileQuery &&
-        operator.isByKey !== true &&
-        table.partitioning === undefined,
+        !binding.locksRows && !isRowByRow && !hasVolatileQuery && operator.isByKey !== true && !spansTables(table),
       joinColumns: joinColumns(table, target, condition),
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,

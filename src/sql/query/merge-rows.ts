@@ -56,6 +56,8 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
   const table = change.table(range);
   const target = bindTarget(binding, range, "UPDATE");
   if (target.node.type !== "scan") throw new TypeError("the target of MERGE must be a table");
+  if (target.node.table.members !== undefined)
+    throw notSupported("MERGE into a table that others inherit from", { hint: "Use ONLY, or UPDATE and INSERT." });
   const source = bindFrom(binding, scope, sourceRelation === undefined ? [] : [sourceRelation]);
   const sourceTables = scope.tables;
   const name = target.tables[0]?.name ?? "";

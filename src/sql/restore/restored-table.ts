@@ -15,6 +15,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findCollation } from "../catalog/collations.ts";
+import { childrenOf } from "../catalog/inheritance.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Column, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
@@ -40,10 +41,12 @@ export interface TableParts {
 
 /** What is restored with a table, as it is in the backup. Unfinished schema changes are left out. */
 export function partsOfTable(old: CatalogVersion, table: Table): TableParts {
-  const { partitionOf: _, ...root } = table;
+  const { partitionOf: _, inherits, ...root } = table;
   const tables = [root, ...descendantsOf(old, table).filter(({ oid }) => oid !== table.oid)];
   const oids = new Set(tables.map(({ oid }) => oid));
   const warnings: string[] = [];
+  if (inherits !== undefined || childrenOf(old, table).length > 0)
+    warnings.push(`Table "${table.name}" was restored with its own rows only, without its parents and heirs`);
   const finished = ({ announced, ...it }: Table): Table => {
     const indexes = it.indexes.filter(({ state }) => state === "public");
     const constraints = it.constraints.filter((constraint) => {

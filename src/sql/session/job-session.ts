@@ -12,6 +12,7 @@ import type { SelectStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import { heirsOf } from "../catalog/inheritance.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import { checkMemberNames, jsonLineOf } from "../catalog/table-lines.ts";
 import type { JobSession, LoadTarget, Receipt } from "../contract/job-session.ts";
@@ -101,7 +102,12 @@ export class LocalJobSession implements JobSession {
     const statement = await this.#enter(query, at);
     return await this.#session.guarded(() => {
       const { table, catalog } = this.#parts(statement);
-      return table && [table, ...descendantsOf(catalog, table)].map(({ rows }) => tableRange(rows.storage));
+      return (
+        table &&
+        [table, ...descendantsOf(catalog, table), ...heirsOf(catalog, table)].map(({ rows }) =>
+          tableRange(rows.storage),
+        )
+      );
     });
   }
 

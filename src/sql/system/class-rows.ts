@@ -4,6 +4,7 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
+import { childrenOf, parentsWith } from "../catalog/inheritance.ts";
 import { partitionsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, CollationId } from "../catalog/relation.ts";
 import {
@@ -83,7 +84,7 @@ function tableRow(table: Table, isReferenced: boolean): SystemRow {
     relforcerowsecurity: table.forcesRowSecurity === true,
     relispartition: table.partitionOf !== undefined,
     relpartbound: table.partitionOf && ((execution) => nodeTree({ text: partitionBoundText(execution, table) })),
-    relhassubclass: kind === "p" && (({ catalog }) => partitionsOf(catalog, table).length > 0),
+    relhassubclass: ({ catalog }) => (kind === "p" ? partitionsOf : childrenOf)(catalog, table).length > 0,
   });
 }
 
@@ -239,18 +240,22 @@ const attributeRows = (catalog: Catalog): readonly SystemRow[] =>
 
 function attributesOf(catalog: Catalog, object: CatalogObject): readonly SystemRow[] {
   const rows: SystemRow[] = [];
-  const add = (relation: Oid, columns: readonly Attribute[], end = 0, own?: SystemRow): void => {
+  const add = (relation: Oid, columns: readonly Attribute[], end = 0, own?: (name: string) => SystemRow): void => {
     let next = 1;
     for (const column of columns) {
       while (next < column.number) rows.push(droppedRow(relation, next++));
       next++;
       const row = attributeRow(relation, column, catalog.types.byOid(column.type ?? 0) ?? typeOfColumn("text"));
-      rows.push(own === undefined ? row : { ...row, ...own });
+      rows.push(own === undefined ? row : { ...row, ...own(column.name) });
     }
     while (next < end) rows.push(droppedRow(relation, next++));
   };
   if (object.kind === "table") {
-    const inherited = object.partitionOf && { attislocal: false, attinhcount: 1 };
+    const ofHeir = (name: string): SystemRow => ({
+      attislocal: !object.columns.some((it) => it.name === name && it.isInherited === true),
+      attinhcount: (execution) => parentsWith(execution.catalog, object, "column", name).length,
+    });
+    const inherited = object.partitionOf ? () => ({ attislocal: false, attinhcount: 1 }) : object.inherits && ofHeir;
     add(object.oid, object.columns, object.columnNumberNext, inherited);
     for (const index of object.indexes) add(index.oid, indexColumns(object, index));
   } else if (object.kind === "view") add(object.oid, object.columns);

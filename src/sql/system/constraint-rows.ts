@@ -2,6 +2,7 @@
 
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { parentsWith } from "../catalog/inheritance.ts";
 import {
   accessMethodOf,
   type CollationId,
@@ -129,7 +130,11 @@ function ownColumns(table: Table, constraint: Constraint): SystemRow {
     const columns = checkColumns(execution, table, constraint);
     return columns.length === 0 ? undefined : columns;
   };
-  return { contype: "c", connoinherit: false, conkey, conbin: treeOf(expression) };
+  const own = { contype: "c", connoinherit: constraint.isNoInherit === true, conkey, conbin: treeOf(expression) };
+  if (table.inherits === undefined) return own;
+  const coninhcount = ({ catalog }: SessionExecution): number =>
+    parentsWith(catalog, table, "check", constraint.name).length;
+  return { ...own, conislocal: constraint.isInherited !== true, coninhcount };
 }
 
 function constraintRow(table: Table, constraint: Constraint): SystemRow {

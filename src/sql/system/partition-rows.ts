@@ -10,7 +10,8 @@ import { nodeTree } from "./node-tree.ts";
 import { type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 
 function* inheritsRows(catalog: Catalog): Iterable<SystemRow> {
-  for (const { oid, partitionOf, indexes } of catalog.tables()) {
+  for (const { oid, partitionOf, inherits = [], indexes } of catalog.tables()) {
+    for (const [i, inhparent] of inherits.entries()) yield { inhrelid: oid, inhparent, inhseqno: i + 1 };
     if (partitionOf !== undefined) yield { inhrelid: oid, inhparent: partitionOf.parent, inhseqno: 1 };
     for (const index of indexes)
       if (index.inheritedFrom !== undefined) yield { inhrelid: index.oid, inhparent: index.inheritedFrom, inhseqno: 1 };

@@ -13,6 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import { ThreadPool } from "../../ports/thread-pool.ts";
+import { withHeirs } from "../catalog/inheritance.ts";
 import { leavesOf } from "../catalog/partitions.ts";
 import type { DatabaseStatistics } from "../catalog/relation.ts";
 import type { QueryThreadOptions } from "../contract/query-threads.ts";
@@ -279,7 +280,7 @@ class MovableQuery implements QueryRows {
     const { owner, catalog } = this.#execution;
     const { version, tables } = owner.services.analyzer.statistics(owner.database.oid);
     const read = this.#plan.reads.flatMap((oid) => catalog.tableOf(oid) ?? []);
-    const leaves = read.flatMap((table) => leavesOf(catalog, table));
+    const leaves = read.flatMap((table) => leavesOf(catalog, withHeirs(catalog, table)));
     const own = leaves.flatMap(({ rows: { storage } }) => {
       const statistics = tables.get(storage);
       return statistics === undefined ? [] : [[storage, statistics] as const];

@@ -178,5 +178,5 @@ async function selectText(session: SessionContext, range: RangeVar, names: reado
   }
   const columns = copiedColumns(table, names).map(({ name }) => quotedName(name));
   const from = [range.schemaname, range.relname].filter((part) => part !== undefined).map(quotedName);
-  return `SELECT ${columns.join(", ")} FROM ${from.join(".")}`;
+  return `SELECT ${columns.join(", ")} FROM ONLY ${from.join(".")}`;
 }

@@ -11,6 +11,7 @@ import { strengthsConflict } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { permissionDenied } from "../catalog/authority.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { heirsOf } from "../catalog/inheritance.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import type { SessionContext } from "../execution/session-context.ts";
@@ -125,5 +126,5 @@ function tablesToLock(
       detail: "This operation is not supported for materialized views.",
     });
   if (isTemporary(table)) return []; // no other session can use it
-  return range?.inh === true ? [table, ...descendantsOf(catalog, table)] : [table];
+  return range?.inh === true ? [table, ...descendantsOf(catalog, table), ...heirsOf(catalog, table)] : [table];
 }

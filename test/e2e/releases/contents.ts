@@ -343,6 +343,19 @@ export const contents: Readonly<Record<string, Content>> = {
     },
   },
 
+  "an heir and an operator": {
+    async write(node) {
+      await sql(
+        node,
+        `create table lines (n int); create table verses () inherits (lines); insert into verses values (1);
+        create operator === (leftarg = int, rightarg = int, function = int4eq)`,
+      );
+    },
+    async verify(node) {
+      assert.equal(await sql(node, "select tableoid::regclass from lines where n === 1"), "verses");
+    },
+  },
+
   "writes in the log and in the increment": {
     isLate: true,
     async write(node) {

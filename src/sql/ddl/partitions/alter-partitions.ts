@@ -67,14 +67,14 @@ function checkOnly(table: Table, { subtype, name = "", def }: AlterTableCmd): vo
   if (typeof problem === "string") throw new SqlError("42P16", problem);
 }
 
-interface Alteration {
+export interface Alteration {
   readonly ddl: DdlContext;
   readonly commands: readonly AlterTableCmd[];
   readonly apply: ApplyCommands;
 }
 
 /** The versions of one table before and after the statement. */
-interface Altered {
+export interface Altered {
   readonly before: Table;
   readonly after: Table;
   readonly work: TableWork;
@@ -88,7 +88,8 @@ export async function alterPartitioned(alteration: Alteration, before: Table, is
     checkKeyKept(ddl, before, command);
   }
   await ddl.change.lockTable(before.rows);
-  for (const { subtype, name } of commands) if (subtype === "AT_DropColumn") dropDefaults(ddl, before, name);
+  for (const { subtype, name } of commands)
+    if (subtype === "AT_DropColumn") dropDefaults(ddl, descendantsOf(ddl.change.catalog, before), name);
   const work = noWork();
   const after = await apply(before, commands, work);
   checkPartitioned(after);
@@ -107,9 +108,8 @@ export async function alterPartitioned(alteration: Alteration, before: Table, is
 }
 
 /** The default of a partition's column must not keep the parent from dropping the sequence of that column. */
-function dropDefaults({ change }: DdlContext, parent: Table, name: string | undefined): void {
+export function dropDefaults({ change }: DdlContext, tables: readonly Table[], name: string | undefined): void {
   const withoutDefault = ({ default: _, ...column }: Column): Column => column;
-  const tables = descendantsOf(change.catalog, parent);
   change.put(
     ...tables.map((it) => ({
       ...it,
@@ -144,28 +144,45 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
   for (const command of own) checkKeyKept(ddl, before, command);
   const work = noWork();
   let table = await apply(before, own, work);
-  for (const model of added) {
-    const number = table.columnNumberNext;
-    checkColumnNumber(ddl, number);
-    const { missing } = model;
-    const column = { ...inheritedColumn(parent.after, model, number), ...(missing === undefined ? {} : { missing }) };
-    const value = parent.work.values.get(model.number);
-    if (value !== undefined) work.values.set(number, column.generated ?? value);
-    checkNotOwnMember(ddl, table, column.type);
-    checkRowTypeExtensible(ddl, table, column, value !== undefined);
-    if (column.isNotNull && missing === undefined) work.newNotNull.push(number);
-    table = { ...table, columns: [...table.columns, column], columnNumberNext: number + 1 };
-  }
-  // A new primary key makes its columns NOT NULL.
-  const required = namesOfColumns(parent.after, parent.work.newNotNull);
-  const nullable = table.columns.filter(({ name, isNotNull }) => !isNotNull && required.includes(name));
-  work.newNotNull.push(...nullable.map(({ number }) => number));
-  table = { ...table, columns: table.columns.map((it) => (nullable.includes(it) ? { ...it, isNotNull: true } : it)) };
+  for (const model of added) table = withCopiedColumn(ddl, parent, model, table, work);
+  table = withRequiredColumns(parent, table, work);
   const { table: after, indexes, constraints } = await inheritParts(ddl, parent.after, table, parent.before);
   if (indexes.length > 0) ddl.requireCreate(table.schema);
   work.newIndexes.push(...indexes);
   work.newConstraints.push(...constraints);
   return { before, after, work };
+}
+
+/** Adds a column that the statement has added to `parent`. */
+export function withCopiedColumn(
+  ddl: DdlContext,
+  parent: Altered,
+  model: Column,
+  table: Table,
+  work: TableWork,
+): Table {
+  const number = table.columnNumberNext;
+  checkColumnNumber(ddl, number);
+  const { missing } = model;
+  const column: Column = {
+    ...inheritedColumn(parent.after, model, number),
+    ...(missing !== undefined && { missing }),
+    ...(table.inherits !== undefined && { isInherited: true }),
+  };
+  const value = parent.work.values.get(model.number);
+  if (value !== undefined) work.values.set(number, column.generated ?? value);
+  checkNotOwnMember(ddl, table, column.type);
+  checkRowTypeExtensible(ddl, table, column, value !== undefined);
+  if (column.isNotNull && missing === undefined) work.newNotNull.push(number);
+  return { ...table, columns: [...table.columns, column], columnNumberNext: number + 1 };
+}
+
+/** A new primary key makes its columns NOT NULL. */
+export function withRequiredColumns(parent: Altered, table: Table, work: TableWork): Table {
+  const required = namesOfColumns(parent.after, parent.work.newNotNull);
+  const nullable = table.columns.filter(({ name, isNotNull }) => !isNotNull && required.includes(name));
+  work.newNotNull.push(...nullable.map(({ number }) => number));
+  return { ...table, columns: table.columns.map((it) => (nullable.includes(it) ? { ...it, isNotNull: true } : it)) };
 }
 
 /** Returns undefined if the partition does not repeat the command. */

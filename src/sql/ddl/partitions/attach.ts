@@ -5,12 +5,13 @@
  */
 import type { AlterTableCmd, PartitionCmd } from "@pgsql/types";
 import { referencingTables } from "../../catalog/catalog-indexes.ts";
+import { childrenOf } from "../../catalog/inheritance.ts";
 import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalog/partitions.ts";
 import type { Constraint, Table } from "../../catalog/relation.ts";
 import { partitionConstraintText } from "../../definitions/partition-definitions.ts";
 import { referencesOf } from "../../dml/change-work.ts";
 import { withCurrentColumns } from "../../query/bind/stored-expressions.ts";
-import { hasState, notSupported, SqlError } from "../../sql-error.ts";
+import { hasState, SqlError } from "../../sql-error.ts";
 import { as, firstTarget } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
@@ -18,7 +19,7 @@ import type { DdlContext } from "../ddl-context.ts";
 import { standalone } from "../like-table.ts";
 import { withExactText } from "../stored-bindings.ts";
 import { changeRows, noWork } from "../table-changes.ts";
-import { inheritParts, isSameExpression } from "./inherited-parts.ts";
+import { checkColumns, inheritParts } from "./inherited-parts.ts";
 import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
 
 /** Returns false for any other command. */
@@ -48,6 +49,8 @@ export async function attachOrDetach(
 
 async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spec = {} }: PartitionCmd): Promise<void> {
   if (child.partitionOf !== undefined) throw new SqlError("42809", `"${child.name}" is already a partition`);
+  if (child.inherits !== undefined || childrenOf(ddl.change.catalog, child).length > 0)
+    throw new SqlError("42809", `cannot attach inheritance ${child.inherits ? "child" : "parent"} as partition`);
   if ([parent, ...ancestorsOf(ddl.change.catalog, parent)].some(({ oid }) => oid === child.oid))
     throw new SqlError("42P07", "circular inheritance not allowed", {
       detail: `"${parent.name}" is already a child of "${child.name}".`,
@@ -60,6 +63,15 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
   )
     for (const below of descendantsOf(ddl.change.catalog, child)) ddl.authority.requireOwner(below);
   const partition = await asPartition(ddl, parent, child, { spec, verb: "attach" });
+  const extra = child.columns.find(({ name }) => !parent.columns.some((it) => it.name === name));
+  if (extra !== undefined)
+    throw new SqlError(
+      "42804",
+      `table "${child.name}" contains column "${extra.name}" not found in parent "${parent.name}"`,
+      {
+        detail: "The new partition may contain only the columns present in parent.",
+      },
+    );
   checkColumns(ddl, parent, child);
   const trigger = child.triggers?.find((it) => it.level === "ROW" && (it.oldTable ?? it.newTable) !== undefined);
   if (trigger !== undefined) {
@@ -76,39 +88,6 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
   const problem = ({ name }: Table): string => `partition constraint of relation "${name}" is violated by some row`;
   await checkBounds(ddl, ddl.change.catalog.tableOf(child.oid) ?? partition, problem);
   await checkDefaultPartition(ddl, partition);
-}
-
-function checkColumns(ddl: DdlContext, parent: Table, child: Table): void {
-  const extra = child.columns.find(({ name }) => !parent.columns.some((it) => it.name === name));
-  if (extra !== undefined)
-    throw new SqlError(
-      "42804",
-      `table "${child.name}" contains column "${extra.name}" not found in parent "${parent.name}"`,
-      {
-        detail: "The new partition may contain only the columns present in parent.",
-      },
-    );
-  for (const { name, type, typmod, collation, isNotNull, generated } of parent.columns) {
-    const own = child.columns.find((it) => it.name === name);
-    if (own === undefined) throw new SqlError("42804", `child table is missing column "${name}"`);
-    if (own.type !== type || own.typmod !== typmod)
-      throw new SqlError("42804", `child table "${child.name}" has different type for column "${name}"`);
-    if (own.collation !== collation)
-      throw new SqlError("42P21", `child table "${child.name}" has different collation for column "${name}"`);
-    if (isNotNull && !own.isNotNull)
-      throw new SqlError("42804", `column "${name}" in child table must be marked NOT NULL`);
-    if (generated !== undefined && own.generated === undefined)
-      throw new SqlError("42804", `column "${name}" in child table must be a generated column`);
-    // The parent's foreign keys could not set it, and CASCADE could drop it from the partition alone.
-    if (generated === undefined && own.generated !== undefined)
-      throw notSupported(`attaching a table whose column "${name}" is generated, unlike the parent's`);
-    if (
-      generated !== undefined &&
-      own.generated !== undefined &&
-      !isSameExpression(ddl, parent, generated, own.generated)
-    )
-      throw new SqlError("42804", `column "${name}" in child table has a conflicting generation expression`);
-  }
 }
 
 /** partition/inherits-parts, for the child and its own partitions. */

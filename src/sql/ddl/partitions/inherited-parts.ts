@@ -23,7 +23,7 @@ import {
   type Table,
 } from "../../catalog/relation.ts";
 import { expressionText } from "../../definitions/expression-text.ts";
-import { SqlError } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { copyIndex, withoutComment, withoutTable } from "../like-table.ts";
 import { uniqueName } from "../object-names.ts";
@@ -38,6 +38,31 @@ export function inheritedColumn(parent: Table, column: Column, number: number): 
     ...(value === undefined ? {} : { default: value }),
     ...(generated === undefined ? {} : { generated: withoutTable(parent.columns, generated) }),
   };
+}
+
+/** The child must have the columns of its new parent. */
+export function checkColumns(ddl: DdlContext, parent: Table, child: Table): void {
+  for (const { name, type, typmod, collation, isNotNull, generated } of parent.columns) {
+    const own = child.columns.find((it) => it.name === name);
+    if (own === undefined) throw new SqlError("42804", `child table is missing column "${name}"`);
+    if (own.type !== type || own.typmod !== typmod)
+      throw new SqlError("42804", `child table "${child.name}" has different type for column "${name}"`);
+    if (own.collation !== collation)
+      throw new SqlError("42P21", `child table "${child.name}" has different collation for column "${name}"`);
+    if (isNotNull && !own.isNotNull)
+      throw new SqlError("42804", `column "${name}" in child table must be marked NOT NULL`);
+    if (generated !== undefined && own.generated === undefined)
+      throw new SqlError("42804", `column "${name}" in child table must be a generated column`);
+    // The parent's foreign keys could not set it, and CASCADE could drop it from the partition alone.
+    if (generated === undefined && own.generated !== undefined && parent.partitioning !== undefined)
+      throw notSupported(`attaching a table whose column "${name}" is generated, unlike the parent's`);
+    if (
+      generated !== undefined &&
+      own.generated !== undefined &&
+      !isSameExpression(ddl, parent, generated, own.generated)
+    )
+      throw new SqlError("42804", `column "${name}" in child table has a conflicting generation expression`);
+  }
 }
 
 export interface InheritedParts {
@@ -140,7 +165,7 @@ function existing(ddl: DdlContext, table: Table, copy: Constraint): Constraint |
       : "";
   const isSame = (it: Constraint): boolean =>
     it.type === "check" && copy.type === "check"
-      ? isSameExpression(ddl, table, it.expression, copy.expression)
+      ? it.isNoInherit !== true && isSameExpression(ddl, table, it.expression, copy.expression)
       : it.type === copy.type && shapeOf(it) === shapeOf(copy);
   const isEqual = (it: Constraint): boolean =>
     it.inheritedFrom === undefined && (it.isValidated || !copy.isValidated) && isSame(it);

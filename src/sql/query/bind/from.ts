@@ -7,6 +7,7 @@ import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } f
 import { nameKey } from "../../catalog/bindings.ts";
 import { withDeclaredCollation } from "../../catalog/collations.ts";
 import { extensionViews } from "../../catalog/extensions.ts";
+import { withHeirs } from "../../catalog/inheritance.ts";
 import type { Relation, Sequence, Table, View } from "../../catalog/relation.ts";
 import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -170,7 +171,8 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
   }
   // ONLY reads the storage of a partitioned table, which is empty.
   const isOnly = partitioning !== undefined && range.inh !== true && location !== undefined;
-  const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relation.name);
+  const scanned = range.inh === true ? withHeirs(binding.catalog, relation as Table) : (relation as Table);
+  const node = scanOf(binding, isOnly ? own : scanned, alias?.aliasname ?? relation.name);
   const rows = target === undefined ? readableRows(binding, node) : node;
   requireSelect();
   guardReads(binding, relation, idsInOrder([...node.columns, node.identity.key]), target);

@@ -247,7 +247,7 @@ class GroupedScope implements Grouping {
         presence?.id === variable.id ||
         columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
     );
-    const table = entry?.relation;
+    const table = entry?.relation?.members?.[0] ?? entry?.relation; // as in PostgreSQL, the key of a parent counts
     const primary = table?.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique);
     const siblings = entry?.columns.map(({ expression }) =>
       expression.type === "variable" ? expression.variable : undefined,

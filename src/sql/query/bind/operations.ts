@@ -172,7 +172,7 @@ function userOperator(
   return binding.at(location, () => findUserOperator(binding, name, types));
 }
 
-/** For NULLIF and IS DISTINCT FROM. `use` gets the operands and their comparison. Undefined: `=` is not user-defined. */
+/** For NULLIF and IS DISTINCT FROM. `use` gets the operands and their comparison. Undefined: `=` is built in. */
 function withUserEquality(
   binding: Binding,
   operands: Operands,

@@ -1,5 +1,6 @@
 /** The system columns `ctid` and `tableoid`, which derive from the key of the row, and `xmin`. */
-import { partitionOfStorage } from "../../catalog/partitions.ts";
+import { tableOfStorage } from "../../catalog/catalog-indexes.ts";
+import { spansTables } from "../../catalog/inheritance.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { storageOfKey } from "../../storage/row-keys.ts";
 import type { Expression } from "../bound/bound-tree.ts";
@@ -21,7 +22,7 @@ export function systemColumnsNamed(binding: Binding, table: ScopeTable, name: st
   const { catalog } = binding;
   const resultType = binding.type(name === "ctid" ? "tid" : "oid");
   const oidOf = (bytes: Uint8Array): number =>
-    ((relation.partitioning && partitionOfStorage(catalog, storageOfKey(bytes))) ?? relation).oid;
+    ((spansTables(relation) ? tableOfStorage(catalog, storageOfKey(bytes)) : undefined) ?? relation).oid;
   const call: ResolvedCall = {
     name,
     casts: [undefined],

@@ -1,10 +1,12 @@
 /**
- * Plans the scan of a partitioned table as the scans of its partitions. Until here the table is one scan node, so
+ * Plans the scan of a table as the scans of its partitions or heirs. Until here the table is one scan node, so
  * joins, row locks, privileges and policies treat it like any other table.
  */
+import { spansTables } from "../../catalog/inheritance.ts";
 import { type PartitionMap, partitionMapOf } from "../../catalog/partitions.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
+import { requireType } from "../../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { conjunction, isVolatile, keyOf, some, substitute, variableOf } from "../bound/expression.ts";
@@ -17,7 +19,7 @@ import { isRowIndependent, spanOf } from "./key-spans.ts";
 import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys, isComputable } from "./order-plans.ts";
 import { operandsOf, prunedPartitions } from "./partition-pruning.ts";
-import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
+import { hiddenVariable, type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 import { rowIdsOf, type Scan } from "./scan-plans.ts";
 
 /** Plans a table of any kind. */
@@ -27,8 +29,8 @@ export function planTable(
   conditions: readonly Expression[],
   required: RequiredProperties,
 ): Planned {
-  const { materialized, partitioning, name } = node.table;
-  if (partitioning !== undefined && !planner.isAnalysis) return planPartitions(planner, node, conditions, required);
+  const { materialized, name } = node.table;
+  if (spansTables(node.table) && !planner.isAnalysis) return planPartitions(planner, node, conditions, required);
   const planned = planFilteredScan(planner, node, conditions, required);
   if (materialized?.isPopulated !== false) return planned;
   const open = (): never => {
@@ -97,9 +99,10 @@ function planLeaf(
   required: RequiredProperties,
 ): Planned {
   const byName = new Map(outer.map((variable) => [variable.name, variable]));
-  const columns = table.columns.map(({ name, number }): Variable => {
-    const variable = byName.get(name) as Variable; // a partition has the columns of its parent
-    return { ...variable, tableOid: table.oid, columnNumber: number };
+  const columns = table.columns.map(({ name, number, type, typmod }): Variable => {
+    // An heir may have further columns.
+    const variable = byName.get(name) ?? hiddenVariable(planner, requireType(planner.catalog.types, type), typmod);
+    return { ...variable, name, tableOid: table.oid, columnNumber: number };
   });
   const own = new Map(columns.map((variable) => [variable.id, variableOf(variable)]));
   const mapped = conditions.map((e) => (isAsync(e) ? e : substitute(e, own)));
@@ -114,7 +117,8 @@ function select(
   required: RequiredProperties,
 ): Selection {
   const map = partitionMapOf(planner.catalog, table);
-  if (map === undefined) return { leaves: [table], choose: () => [table], isDynamic: false };
+  const leaves = table.members ?? [table];
+  if (map === undefined) return { leaves, choose: () => leaves, isDynamic: false };
   const tableIds = rowIdsOf(node);
   const key = (table.partitioning?.key ?? []).map(({ column, expression: stored, order }) => {
     const name = table.columns.find(({ number }) => number === column)?.name;
@@ -142,7 +146,7 @@ function select(
     }
   };
   return {
-    leaves: below.flatMap(({ leaves }) => leaves),
+    leaves: below.flatMap((it) => it.leaves),
     isDynamic: !isKnown || below.some(({ isDynamic }) => isDynamic),
     choose: (runtime) => {
       const kept = isKnown ? undefined : prune(runtime, map);

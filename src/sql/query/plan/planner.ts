@@ -12,6 +12,7 @@
  * If the scan chooses the primary key, it returns `isOrdered`, and the plan has no Sort operator.
  */
 import type { Catalog } from "../../catalog/catalog.ts";
+import { spansTables } from "../../catalog/inheritance.ts";
 import { leavesOf } from "../../catalog/partitions.ts";
 import type { Index, StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
 import { countersOf, type RelationCounters } from "../../catalog/relation-counters.ts";
@@ -135,7 +136,7 @@ export class Planner implements Planning {
   };
 
   statisticsOf(table: Table): TableStatistics | undefined {
-    if (table.partitioning !== undefined) {
+    if (spansTables(table)) {
       const all = leavesOf(this.catalog, table).flatMap((leaf) => this.statisticsOf(leaf) ?? []);
       const sum = (field: "rowCount" | "bytes"): number => all.reduce((total, it) => total + it[field], 0);
       return all.length === 0 ? undefined : { rowCount: sum("rowCount"), bytes: sum("bytes"), columns: [] };

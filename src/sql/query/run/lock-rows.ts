@@ -8,6 +8,7 @@
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { spansTables } from "../../catalog/inheritance.ts";
 import { leavesOf } from "../../catalog/partitions.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../../maybe-promise.ts";
 import type { Producer } from "../../producer.ts";
@@ -101,7 +102,7 @@ export function lockRows(
     }
   }
   // The rows of a partitioned table also need the locks of their partitions.
-  const source = locks.every(({ table }) => table.partitioning === undefined) ? input.point : undefined;
+  const source = locks.every(({ table }) => !spansTables(table)) ? input.point : undefined;
   const point: PointRows | undefined =
     source &&
     ((runtime, take) => {
