@@ -61,6 +61,9 @@ const EXCHANGES = [
   simple("set client_encoding = 'iso-8859-15'; select v, pg_client_encoding() from t"),
   simple("begin; set local client_encoding = 'UTF8'; table t; commit; table t"),
   simple("reset client_encoding; table t"),
+  // Without a Sync in between, the second statement is already in the new encoding.
+  call("select set_config('client_encoding', $1, false)", 0, "KOI8R").slice(0, -message("S").length) +
+    call("select ascii('é'), ascii($1)", 0, "é"),
 ];
 
 whenInstalled(postgresBinDirectory !== undefined, "client encodings (PostgreSQL, Debian: postgresql)", () => {

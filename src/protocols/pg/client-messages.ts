@@ -177,6 +177,10 @@ export class MessageReader {
     return this.#length;
   }
 
+  get isAtSync(): boolean {
+    return this.#length > 0 && (this.#huge ?? this.#chunks[0])?.[this.#from] === SYNC_BYTES[0];
+  }
+
   /** All buffered bytes, for the startup message, which has no type byte. */
   get head(): Buffer {
     return this.#joined().subarray(this.#from);

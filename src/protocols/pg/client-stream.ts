@@ -280,6 +280,11 @@ export class ClientStream implements Responder {
     return this.#lookahead[skipped];
   }
 
+  /** Unlike `peek`, it decodes no text: the statement that is about to run may change the client's encoding. */
+  get isSyncNext(): boolean {
+    return (this.#lookahead.length > 0 || this.reader.isAtSync) && this.peek()?.type === "sync";
+  }
+
   /** Makes these the next messages. */
   unshift(messages: readonly ClientMessage[]): void {
     this.#lookahead.unshift(...messages);

@@ -581,7 +581,7 @@ export class PgConnection {
   }
 
   #execute({ portal, rowsMax, limits }: Message<"execute">, session: SqlSession): MaybePromise<void> {
-    const isSyncNext = this.#stream.peek()?.type === "sync";
+    const { isSyncNext } = this.#stream;
     const formats = session.formatsOf(portal); // the statement may commit, which closes its portal
     return andThen(session.execute(portal, rowsMax, isSyncNext, { limits }), (result) =>
       this.#send(result, formats, true),
