@@ -362,6 +362,22 @@ describe("a client that leaves", () => {
 });
 
 describe("a client that is silent", () => {
+  test.each([
+    ["idle", "begin; insert into t values (1)"],
+    ["running", "begin; insert into t values (1); select pg_sleep(60)"],
+    ["implicit", "select pg_sleep(60)"],
+  ])("loses a transaction that is %s after transaction_timeout", async (kind, text) => {
+    await using port = new TestPort();
+    const [other, client] = [await port.login(), await port.login()];
+    await other.run(table);
+    await client.run("set transaction_timeout = 300");
+    await client.run("begin; set local transaction_timeout = 0; select pg_sleep(0.35); commit");
+    const first = await client.run(text);
+    const last = kind === "idle" ? await client.ready() : first;
+    expect(last.slice(-2)).toEqual(["FATAL 25P04 terminating connection due to transaction timeout", "closed"]);
+    expect(await other.run("insert into t values (1)")).toEqual(["INSERT 0 1", "Z I"]);
+  });
+
   test("in a transaction loses it after idle_in_transaction_session_timeout", async () => {
     await using port = new TestPort();
     const [other, client] = [await port.login(), await port.login()];

@@ -117,6 +117,7 @@ export class Session implements SqlSession, SessionContext {
   /** Set after a call of `#calls` that has left nothing for Sync. */
   #settled: SqlEnvironment | undefined;
   #idleTimer: Timer | undefined;
+  #transactionTimer: Timer | undefined;
   #isClosed = false;
   /** The reason for closing, if the client did not request it. */
   #terminated: SqlError | undefined;
@@ -255,8 +256,22 @@ export class Session implements SqlSession, SessionContext {
     });
   }
 
+  /** As in PostgreSQL, a change of `transaction_timeout` starts or stops the timer, but does not restart it. */
+  #watchTransaction(): void {
+    const limitMs = this.#block === undefined ? 0 : this.settings.timeouts.transactionMs;
+    if (limitMs > 0) {
+      this.#transactionTimer ??= this.services.clock.timer(limitMs, () =>
+        this.terminate(new SqlError("25P04", "terminating connection due to transaction timeout")),
+      );
+    } else {
+      this.#transactionTimer?.cancel();
+      this.#transactionTimer = undefined;
+    }
+  }
+
   report(): void {
     this.valueSettings.update();
+    this.#watchTransaction();
     if (this.#reportedSettings === this.settings) return;
     this.#reportedSettings = this.settings;
     for (const name of reportedSettings) {
@@ -279,6 +294,7 @@ export class Session implements SqlSession, SessionContext {
     }
     const settings = this.#settings;
     this.#block = this.runner.setup.newBlock(settings, isExplicit);
+    this.#watchTransaction();
     return this.#block;
   }
 

@@ -119,6 +119,7 @@ export class StatementCalls {
     const { action, statement } = ready;
     // Advisory locks have work at the end of a call, and the session is not idle until its client has read the rows.
     if (action === undefined || session.advisoryLocks.holdsAny || session.budget.isDue) return undefined;
+    if (session.settings.timeouts.transactionMs > 0) return undefined; // only a transaction block has that timer
     if (typeof action === "string") {
       if ((action === "BEGIN") !== (session.block === undefined)) return undefined; // it gets a warning
     } else if (action.columns !== undefined && this.#steps.hasIdleTimeout()) return undefined;

@@ -179,6 +179,12 @@ export const settingDefinitions: readonly Definition[] = [
   define("transaction_isolation", choice(...levels), "read committed", "The level of this transaction."),
   define("transaction_read_only", boolean, "off", "This transaction is read-only."),
   define(
+    "transaction_timeout",
+    integer(0, INT_MAX, "ms"),
+    "0",
+    "Ends the session of a longer transaction; 0: no limit.",
+  ),
+  define(
     "wal_level",
     choice("minimal", "replica", "logical"),
     "logical",

@@ -104,6 +104,7 @@ const PATH_LENGTH_MAX = 32 * 1024;
 /** In milliseconds. 0: none. */
 export interface Timeouts {
   readonly statementMs: number;
+  readonly transactionMs: number;
   readonly idleMs: number;
   readonly idleInTransactionMs: number;
 }
@@ -430,6 +431,7 @@ export class SessionSettings {
   get timeouts(): Timeouts {
     return (this.#timeouts ??= {
       statementMs: this.number("statement_timeout"),
+      transactionMs: this.number("transaction_timeout"),
       idleMs: this.number("idle_session_timeout"),
       idleInTransactionMs: this.number("idle_in_transaction_session_timeout"),
     });
