@@ -120,3 +120,7 @@ export const readOnly = (what: string): SqlError =>
 
 export const hasState = (error: unknown, ...sqlStates: readonly string[]): error is SqlError =>
   error instanceof SqlError && sqlStates.includes(error.sqlState);
+
+/** The error of a value that its type or domain rejects, as opposed to a limit or a cancellation. */
+export const isInputError = (error: unknown): error is SqlError =>
+  error instanceof SqlError && /^(22|23|3F|42(?!501))/.test(error.sqlState);

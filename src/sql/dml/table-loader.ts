@@ -7,7 +7,7 @@ import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { DEFAULT_VALUE, type PlanContext, type TableExpression } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import { planInputCheck, planTableExpression } from "../query/table-expressions.ts";
-import { SqlError } from "../sql-error.ts";
+import { hasState, SqlError } from "../sql-error.ts";
 import { involvesDomain } from "../values/domain-type.ts";
 import type { RowReader, StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -41,9 +41,10 @@ export interface TableLoaderOptions {
   readonly finish: () => Promise<void>;
 }
 
+type InputCheck = ReturnType<typeof planInputCheck> & { readonly at: number };
+
 /** domain/checked-on-entry */
-function withInputChecks(context: PlanContext, types: readonly SqlType[], complete: RowCompletion): RowCompletion {
-  const checks = types.flatMap((type, at) => (involvesDomain(type) ? { at, ...planInputCheck(context, type) } : []));
+function withInputChecks(checks: readonly InputCheck[], complete: RowCompletion): RowCompletion {
   if (checks.length === 0) return complete;
   return (input, execution) =>
     andThen(
@@ -111,6 +112,7 @@ export class TableLoader {
   readonly #defaults: KeptDefaults;
   readonly #isView: boolean;
   readonly #writer: TableWriter;
+  readonly #inputChecks: readonly InputCheck[];
   readonly #complete: RowCompletion;
   readonly #execution: ChangeExecution;
   readonly #end: () => Promise<void>;
@@ -137,7 +139,10 @@ export class TableLoader {
       where: condition,
       defaults: this.#defaults,
     });
-    this.#complete = withInputChecks(context, this.types, complete);
+    this.#inputChecks = this.types.flatMap((type, at) =>
+      involvesDomain(type) ? { at, ...planInputCheck(context, type) } : [],
+    );
+    this.#complete = withInputChecks(this.#inputChecks, complete);
     this.#execution = execution;
     this.#end = finish;
     this.#checks = planChecks(context, table, table.constraints).map(({ expression }) => expression);
@@ -264,6 +269,19 @@ export class TableLoader {
   async finish(): Promise<number> {
     await this.#end();
     return this.#count;
+  }
+
+  /** The first value of a row that its domain rejects. */
+  async domainViolation(row: SqlRow): Promise<{ readonly at: number; readonly error: SqlError } | undefined> {
+    for (const { at, evaluate } of this.#inputChecks) {
+      try {
+        await evaluate([row[at] ?? null], this.#execution);
+      } catch (error) {
+        if (hasState(error, "23502", "23514")) return { at, error };
+        throw error;
+      }
+    }
+    return undefined;
   }
 }
 

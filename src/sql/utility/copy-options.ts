@@ -18,6 +18,10 @@ export interface CopyOptions extends CopyFormat {
   /** Neither an option nor the suffix of the path has chosen the format. */
   readonly isDefault: boolean;
   readonly encoding: ClientEncoding | undefined;
+  /** ON_ERROR ignore: a row with an invalid value is skipped. */
+  readonly skipsErrors: boolean;
+  /** LOG_VERBOSITY */
+  readonly verbosity: string;
   readonly codec: ParquetWriterOptions["codec"];
 }
 
@@ -92,6 +96,8 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
     "force_not_null",
     "force_null",
     "encoding",
+    "on_error",
+    "log_verbosity",
   ];
   const hasCodec = records === "parquet" && !isFrom;
   for (const name of given.keys()) {
@@ -114,11 +120,21 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
   const starred = ["force_not_null", "force_null"].find((name) => as(given.get(name), "A_Star") !== undefined);
   if (starred !== undefined)
     throw new SqlError("22023", `argument to option "${starred}" must be a list of column names`);
+  const choice = (name: string, ...choices: readonly string[]): string => {
+    const value = text(name)?.toLowerCase() ?? choices[0] ?? "";
+    if (choices.includes(value)) return value;
+    throw new SqlError("22023", `COPY ${name.toUpperCase()} "${text(name)}" not recognized`);
+  };
+  if (given.has("on_error") && !isFrom) throw new SqlError("22023", "COPY ON_ERROR cannot be used with COPY TO");
+  const skipsErrors = choice("on_error", "stop", "ignore") === "ignore";
+  if (skipsErrors && isBinary) throw new SqlError("42601", "only ON_ERROR STOP is allowed in BINARY mode");
   const quote = single("quote", '"');
   const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
   return {
     records,
     encoding,
+    skipsErrors,
+    verbosity: choice("log_verbosity", "default", "verbose", "silent"),
     isDefault: kind === "text" && !given.has("format"),
     codec: parquetCodecOf(text("compression")),
     isCsv,

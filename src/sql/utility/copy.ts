@@ -11,6 +11,7 @@ import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { CopyInResult } from "../contract/sql-session.ts";
 import { copiedColumns, TableLoader, type TableLoaderOptions } from "../dml/table-loader.ts";
+import { warn } from "../execution/notices.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkWritable } from "../execution/statement-permissions.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
@@ -18,7 +19,7 @@ import { requireOnColumns } from "../query/bind/privileges.ts";
 import { isRestricted } from "../query/bind/row-security.ts";
 import { DEFAULT_VALUE } from "../query/query-plan.ts";
 import { hasInsteadTrigger, viewAsTable } from "../query/view-targets.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { isInputError, notSupported, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import { type ParsedStatement } from "../syntax/parse-statement.ts";
@@ -60,7 +61,7 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
   const where = node.whereClause && { node: node.whereClause, text: statement.text };
   const loader = await openLoader(session, node.relation, [...seen], where);
   // With a column list, the other members of a record are ignored.
-  const load = { session, loader, format, isStrict: seen.size === 0 };
+  const load = { session, loader, format, isStrict: seen.size === 0, skipped: { count: 0 } };
   if (files === undefined) return format.isBinary === true ? binaryCopyIn(session, loader) : copyIn(load);
   await loadFiles(load, { ...files, environment: session.environment });
   return { type: "done", tag: await finishLoad(load) };
@@ -72,6 +73,8 @@ interface Load {
   readonly format: CopyOptions;
   /** Whether a member of a record that has no column is an error. */
   readonly isStrict: boolean;
+  /** The rows that ON_ERROR has skipped. */
+  readonly skipped: { count: number };
 }
 
 /** The bytes of one file, or of the client. */
@@ -102,11 +105,18 @@ function copyIn(load: Load): CopyInResult {
   };
 }
 
-async function finishLoad({ session, loader }: Load): Promise<string> {
+async function finishLoad({ session, loader, format, skipped }: Load): Promise<string> {
   const count = await loader.finish();
+  if (skipped.count > 0 && format.verbosity !== "silent")
+    notify(
+      session,
+      `${skipped.count} ${skipped.count === 1 ? "row was" : "rows were"} skipped due to data type incompatibility`,
+    );
   session.block?.countChanges(loader.table.rows.storage, count, count);
   return `COPY ${count}`;
 }
+
+const notify = (session: SessionContext, message: string): void => warn(session, "00000", message, "NOTICE");
 
 const fieldsOf = ({ columns, types }: TableLoader): readonly FileField[] =>
   types.map((type, i) => ({ name: columns[i]?.name ?? "", type, typmod: columns[i]?.typmod ?? -1 }));
@@ -168,7 +178,7 @@ function jsonInput({ session, loader, isStrict }: Load, label: string): CopyInpu
 }
 
 /** `isCsvFile`: it may begin with a byte order mark, as those of Excel do. */
-function textInput({ session, loader, format }: Load, label: string, isCsvFile = false): CopyInput {
+function textInput({ session, loader, format, skipped }: Load, label: string, isCsvFile = false): CopyInput {
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
@@ -196,15 +206,27 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
     const first = parser.line - lines.length;
     const whereIn = (error: unknown, r: number, i: number, shown: string): unknown =>
       located(error, `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}${shown}`);
+    const invalid = new Set<number>();
+    const reject = (error: unknown, r: number, i: number): null => {
+      const field = lines[r]?.[i];
+      const shown = typeof field === "string" ? `: "${field.slice(0, 100)}"` : "";
+      if (!format.skipsErrors || !isInputError(error)) throw whereIn(error, r, i, shown);
+      if (format.verbosity === "verbose" && !invalid.has(r)) {
+        const place = `line ${first + r + 1} for column "${names[i]}"${field === null ? ": null input" : shown}`;
+        notify(session, `skipping row due to data type incompatibility at ${place}`);
+      }
+      invalid.add(r);
+      return null;
+    };
     // Only the first line can have begun in an earlier call.
     const long: SqlValue[] = [];
     for (const [i, field] of lines[0]?.length === columns.length ? lines[0].entries() : []) {
       if (!(field instanceof LongInput)) continue;
       pending.charge(pending.bytes + field.bytes);
       const steps = field.finish(columns[i]?.typmod ?? -1, environment, PIECE_LENGTH);
-      long[i] = await runSteps(steps, { environment, check: () => session.check() }).catch((error: unknown) => {
-        throw whereIn(error, 0, i, "");
-      });
+      long[i] = await runSteps(steps, { environment, check: () => session.check() }).catch((error: unknown) =>
+        reject(error, 0, i),
+      );
     }
     const rows = lines.map((fields, r): SqlRow => {
       if (fields.length !== columns.length) {
@@ -218,14 +240,23 @@ function textInput({ session, loader, format }: Load, label: string, isCsvFile =
         try {
           return types[i]?.parse(field, columns[i]?.typmod ?? -1, environment) ?? null;
         } catch (error) {
-          throw whereIn(error, r, i, `: "${field.slice(0, 100)}"`);
+          return reject(error, r, i);
         }
       });
     });
-    await loader.add(rows, (r) => whereOf(first + r));
+    if (format.skipsErrors) {
+      for (const [r, row] of rows.entries()) {
+        const violation = invalid.has(r) ? undefined : await loader.domainViolation(row);
+        if (violation !== undefined) reject(violation.error, r, violation.at);
+      }
+      skipped.count += invalid.size;
+    }
+    const kept = invalid.size === 0 ? undefined : [...rows.keys()].filter((r) => !invalid.has(r));
+    const valid = kept === undefined ? rows : rows.filter((_, r) => !invalid.has(r));
+    await loader.add(valid, (r) => whereOf(first + (kept?.[r] ?? r)));
     pending.charge(parser.pendingBytes);
   };
-  const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
+  const lines = !format.skipsErrors && CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
   const write = async (bytes: Uint8Array): Promise<void> => {
     // The general path is slow and cold, so a large input leaves it after its first rows.
     const lineCount =
