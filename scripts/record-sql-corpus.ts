@@ -1,6 +1,7 @@
 /**
  * Records PostgreSQL's results in the files of `test/sql/`. Add new queries without results, run `node
- * scripts/record-sql-corpus.ts [name …]`, and review the result.
+ * scripts/record-sql-corpus.ts [name …]`, and review the result. The files named `pg17-…` need PostgreSQL 17, and are
+ * recorded only if `POSTGRES_17_URL` names a scratch database of such a server, with the locale C.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -39,11 +40,14 @@ async function record(client: pg.Client, text: string): Promise<string> {
 
 if (import.meta.main) {
   const wanted = process.argv.slice(2);
-  const { url } = await sharedPostgres();
+  const newer = process.env["POSTGRES_17_URL"];
+  const url = newer ?? (await sharedPostgres()).url;
   const client = new pg.Client({ connectionString: url, types: { getTypeParser: () => (value: string) => value } });
   await client.connect();
   await client.query("SET timezone = 'UTC'");
-  const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".slt"));
+  const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
+    (file) => file.endsWith(".slt") && file.includes("pg17-") === (newer !== undefined),
+  );
   for (const name of files.filter((file) => wanted.length === 0 || wanted.some((part) => file.includes(part)))) {
     const path = join(folder, name);
     writeFileSync(path, await record(client, readFileSync(path, "utf8")));

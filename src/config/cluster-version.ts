@@ -18,7 +18,7 @@ export const featureVersions = {
   branches: 3,
   /** Locales of databases and of the C library, nondeterministic collations, keys in their order, and hashed keys. */
   collations: 3,
-  /** `xid8` and the rows of its ids, the extensions `ltree` and `fuzzystrmatch`, and statistics targets of indexes. */
+  /** `xid8` and the rows of its ids, the extensions `ltree` and `fuzzystrmatch`, statistics targets of indexes, and newer SQL. */
   builtins: 3,
   /** The rows and the call of imports and subscriptions. */
   imports: 3,

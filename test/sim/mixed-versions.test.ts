@@ -297,6 +297,22 @@ testSeeds(
   },
 );
 
+test("stored SQL with the additions of PostgreSQL 16 to 18 waits for the finalized upgrade", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
+    const statements = [
+      "create table events (id uuid default uuidv7())",
+      "create view ones as select * from (select 1 as n)",
+      "create view items as select * from json_table('[2]', '$[*]' columns (n int path '$'))",
+    ];
+    for (const text of statements) await expect(query(cluster, 3, text)).rejects.toThrow("requires cluster version 3");
+    for (const node of [1, 2]) await cluster.restart(node, "new");
+    await allRespond(cluster);
+    await finalize(cluster, 3);
+    for (const text of statements) await query(cluster, 3, text);
+    expect(await query(cluster, 1, "select ones.n + items.n from ones, items")).toBe(3);
+  });
+});
+
 test("xid8 and the extensions of version 3 wait for the finalized upgrade", async () => {
   await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
     const statements = ["create extension ltree", "create table outbox (tx xid8)", "select pg_current_xact_id()"];

@@ -88,6 +88,8 @@ export class BindingsRecorder {
   readonly trail: (number | string)[] = [];
   /** A routine that the search path puts before a built-in function, which stored SQL calls all the same. */
   hidingRoutine: string | undefined;
+  /** The first feature of PostgreSQL 16 or later that the text uses. */
+  newerSql: string | undefined;
   readonly #uses = new Map<string, Use>();
   readonly #rowColumns = new Map<string, string>();
   #rowTable: BoundRow["table"];

@@ -7,6 +7,8 @@
  *     `ROW(1, 2)::pair` needs two attributes.
  * bindings/not-for-older-nodes. Below cluster version 3 they last only for the statement, because an older node would
  *     ignore them. Text that would mean something else without them is printed with the current names.
+ * bindings/no-newer-sql. Below cluster version 3, stored SQL cannot use what PostgreSQL 16 and later have added,
+ *     because an older node could not run it.
  * bindings/fixed-literals. A literal means the same in every session: `'2020-01-01'` as a timestamptz is stored as
  *     `'2020-01-01 00:00:00+00'`, and `'now'` as the time of the statement. Otherwise sessions in different time zones
  *     would disagree on which rows a partial index contains.
@@ -16,6 +18,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Catalog, CatalogIndex } from "../catalog/catalog.ts";
 import { partsOf } from "../catalog/descriptor-parts.ts";
 import { affectedSince, namesOf } from "../catalog/name-mentions.ts";
+import { checkNewerBuiltins } from "../catalog/newer-builtins.ts";
 import type { CatalogObject, Column, StoredExpression, UserType } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { qualifiedName } from "../definitions/sql-names.ts";
@@ -237,6 +240,7 @@ export function withNewBindings(
         hint: "Qualify the function with its schema, or with pg_catalog.",
       });
     }
+    checkNewerBuiltins(change.store, recorder.newerSql); // bindings/no-newer-sql
     const sql = withFixedLiterals(plan, given.sql, owner, literals);
     if (sql !== given.sql) return withBindings(context, { ...given, sql }, owner);
     return { ...given, bindings: bindingsOf(context, given, owner, recording) };

@@ -13,6 +13,7 @@ import type { Term } from "./term.ts";
 
 /** Calls that SQL writes with keywords, by function name and argument count. `$n`: an argument; `%n`: an operand. */
 const keywordForms: Readonly<Record<string, string>> = {
+  "timezone/1": "(%1 AT LOCAL)",
   "timezone/2": "(%2 AT TIME ZONE %1)",
   "overlaps/4": "(($1, $2) OVERLAPS ($3, $4))",
   "position/2": "POSITION(($2) IN ($1))",
@@ -56,7 +57,7 @@ export function callTerm(p: Printer, call: FuncCall, node: Node): Term {
 }
 
 function writeCall(p: Printer, call: FuncCall, node: Node): void {
-  const { args = [], agg_order: order, agg_filter: filter, over } = call;
+  const { args = [], agg_order: order } = call;
   const e = p.trace.expressions.get(node);
   const own = e?.type === "session-call" && e.call.parameters !== undefined ? e.call.name : undefined;
   p.write(`${own ?? p.functionName(node, namesOf(call.funcname))}(`);
@@ -73,11 +74,17 @@ function writeCall(p: Printer, call: FuncCall, node: Node): void {
     p.write(call.agg_within_group === true ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ");
     writeOrder(p, order, (key) => writeKey(p, call.agg_distinct === true ? argumentFor(p, key, args) : key));
   }
-  if (filter !== undefined) {
-    p.write(") FILTER (WHERE ");
-    p.expression(filter, false);
-  }
   p.write(")");
+  writeAggregateClauses(p, call);
+}
+
+export function writeAggregateClauses(p: Printer, clauses: Pick<FuncCall, "agg_filter" | "over">): void {
+  const { agg_filter: filter, over } = clauses;
+  if (filter !== undefined) {
+    p.write(" FILTER (WHERE ");
+    p.expression(filter, false);
+    p.write(")");
+  }
   if (over === undefined) return;
   p.write(" OVER ");
   if (over.name === undefined) writeWindow(p, over);

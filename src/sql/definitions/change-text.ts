@@ -42,7 +42,7 @@ export function writeChange(p: Printer, node: Node): void {
   }
   writeCondition(p, " ON ", statement.joinCondition);
   for (const when of nodesOf(statement.mergeWhenClauses, "MergeWhenClause")) {
-    p.clause(when.matchKind === "MERGE_WHEN_MATCHED" ? " WHEN MATCHED" : " WHEN NOT MATCHED", 2);
+    p.clause(` ${(when.matchKind ?? "").replace(/^MERGE_|_BY_TARGET$/g, "").replaceAll("_", " ")}`, 2);
     writeCondition(p, " AND ", when.condition);
     const command = (when.commandType ?? "").slice("CMD_".length);
     p.clause(` THEN ${command === "NOTHING" ? "DO NOTHING" : command}`, 3);

@@ -15,6 +15,7 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { as, type NodeOf, type NodeTag, nameOf, namesOf, nodesOf, tagOf, visit } from "../syntax/node-tag.ts";
 import { isUnknownType, type SqlType } from "../values/sql-type.ts";
 import { callTerm } from "./call-terms.ts";
+import { jsonTerm } from "./json-terms.ts";
 import type { Printer } from "./printer.ts";
 import { collationName, qualifiedName, stringLiteral, typeName } from "./sql-names.ts";
 import type { Parent, Term } from "./term.ts";
@@ -46,6 +47,7 @@ const call = (p: Printer, name: string, args: readonly Node[] | undefined): Term
 const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: Node) => Term } = {
   A_Const: (p, _, node) => literal(p, node, p.trace.expressions.get(node)?.dataType),
   ColumnRef: column,
+  MergeSupportFunc: (p) => word(p, "MERGE_ACTION()"),
   SetToDefault: (p) => word(p, "DEFAULT"),
   ParamRef: (p, { number = 0 }) => word(p, `$${number}`),
   TypeCast: (p, { arg, typeName: name }) => explicitCast(p, arg as Node, typeOf(p.binding, name)),
@@ -84,7 +86,7 @@ function plainTerm(p: Printer, node: Node): Term {
   const tag = tagOf(node);
   // The entry of a tag takes the fields of that tag.
   const build = terms[tag] as ((p: Printer, fields: unknown, node: Node) => Term) | undefined;
-  return build?.(p, as(node, tag), node) ?? word(p, textOfNode(node));
+  return build?.(p, as(node, tag), node) ?? jsonTerm(p, node) ?? word(p, textOfNode(node));
 }
 
 // Literals and casts

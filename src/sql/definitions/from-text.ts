@@ -6,12 +6,14 @@ import type { JoinExpr, Node, RangeFunction, RangeVar } from "@pgsql/types";
 import { namesOfColumns, type Relation, type Table, type View } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { collationNamed } from "../query/bind/collations.ts";
+import { UNNAMED_SUBQUERY } from "../query/bind/from.ts";
 import type { ScopeColumn, ScopeTable } from "../query/bind/scope.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { callTerm } from "./call-terms.ts";
 import { hasColumns } from "./expression-terms.ts";
+import { writeJsonTable } from "./json-terms.ts";
 import type { Printer } from "./printer.ts";
 import { collationName, fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
@@ -99,7 +101,7 @@ export class FromClause {
     if (join !== undefined && join.alias === undefined) return;
     const range = as(item, "RangeVar");
     const relation = range?.alias === undefined ? this.#relationOf(item) : undefined;
-    this.#names.set(item, newTableName(this.#p, relation?.name ?? this.#tableOf(item)?.name ?? ""));
+    this.#names.set(item, newTableName(this.#p, relation?.name ?? this.#tableOf(item)?.name ?? UNNAMED_SUBQUERY));
   }
 
   #relationOf(item: Node): Relation | undefined {
@@ -174,6 +176,11 @@ export class FromClause {
       const definitions = nodesOf(item.RangeFunction.coldeflist, "ColumnDef");
       writeAlias(definitions.length === 0);
       if (definitions.length > 0) this.#writeDefinitions(item.RangeFunction.coldeflist);
+    } else if ("JsonTable" in item) {
+      const { alias, lateral, context_item: document } = item.JsonTable;
+      if (lateral === true || hasColumns({ JsonValueExpr: document ?? {} })) p.write("LATERAL ");
+      writeJsonTable(p, item.JsonTable);
+      if (alias !== undefined || name !== "json_table") writeAlias(alias?.colnames !== undefined);
     } else if ("JoinExpr" in item) {
       this.#declareSides(item.JoinExpr);
       p.parenthesized(() => this.#writeJoin(item.JoinExpr), !p.isPretty || name !== undefined);

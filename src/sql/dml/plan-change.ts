@@ -11,7 +11,6 @@ import { withinChargedSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
 import type { ChangePlan, ChangePlanner, PlanContext, PointProgram, QueryPlan } from "../query/query-plan.ts";
-import { SqlError } from "../sql-error.ts";
 import { stopProgram } from "../storage/point-reads.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
@@ -162,7 +161,6 @@ export function changesInWith(text: string): ChangePlanner {
   return {
     plan: (statement, binding): ChangePlan => {
       const node = statement as Node; // a parser node, by contract
-      if ("MergeStmt" in node) throw new SqlError("0A000", "MERGE not supported in WITH query");
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
       const { columns, description, run, table, point } = planNode(node, change, inner.context);

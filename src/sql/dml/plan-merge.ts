@@ -1,7 +1,7 @@
 /**
  * MERGE. Like UPDATE, it locks the rows that it changes, and is retried if one has changed since its snapshot. So its
  * join and its WHEN conditions always see the version of a row that it replaces.
- * Source  PostgreSQL 15, the page on MERGE.
+ * Source  PostgreSQL 17, the page on MERGE.
  */
 
 import type { MergeStmt } from "@pgsql/types";
@@ -17,7 +17,7 @@ import { spillWrites } from "./large-writes.ts";
 import { checkNotNested } from "./nested-changes.ts";
 import { rowCompletion } from "./plan-insert.ts";
 import { assignedKeys, assignedNames, assignments } from "./plan-update.ts";
-import type { PlannedChange } from "./planned-change.ts";
+import type { ChangeRun, PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
 import { TableWriter } from "./table-writer.ts";
 import { keyOfTarget, storedOfTarget } from "./target-change.ts";
@@ -25,11 +25,11 @@ import { keyOfTarget, storedOfTarget } from "./target-change.ts";
 /** The approximate memory of a changed row's key, besides its bytes. */
 const KEY_BYTES = 60;
 
-interface PlannedClause extends Pick<MergeClause, "isMatched" | "condition"> {
+interface PlannedClause extends Pick<MergeClause, "match" | "condition" | "operation"> {
   /** The lock that the target row needs. */
   readonly strength?: "update" | "no-key-update";
-  /** Returns whether it has changed a row. Absent for DO NOTHING. */
-  readonly apply?: (row: SqlRow, execution: ChangeExecution) => Promise<boolean>;
+  /** Returns the row that it has written or deleted, unless a trigger has skipped it. Absent for DO NOTHING. */
+  readonly apply?: (row: SqlRow, execution: ChangeExecution) => Promise<SqlRow | undefined>;
 }
 
 export function planMerge(statement: MergeStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
@@ -43,10 +43,10 @@ export function planMerge(statement: MergeStmt, change: ChangeBinding, context: 
   );
   return {
     table,
-    columns: undefined,
+    columns: source.returning?.columns,
     description: { title: `Merge on ${table.name}`, source: source.operator },
-    run: withStatementTriggers(writer.triggers, operations, (execution) =>
-      new Merge(writer, clauses, changing(execution)).run(source),
+    run: withStatementTriggers(writer.triggers, operations, (execution, emit) =>
+      new Merge(writer, clauses, source, changing(execution)).run(emit),
     ),
   };
 }
@@ -69,7 +69,7 @@ function planAction(
         async apply(row, execution) {
           const values = await complete((await clause.evaluate(row, execution)) ?? [], execution);
           if (values !== undefined) await writer.insert(values, execution);
-          return values !== undefined;
+          return values;
         },
       };
     }
@@ -86,10 +86,10 @@ function planAction(
             (await clause.evaluate(row, execution)) ?? [],
             execution,
           );
-          if (after === undefined) return false;
+          if (after === undefined) return undefined;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
           await writer.update(keyOfTarget(row), storedOfTarget(row), before, after, execution);
-          return true;
+          return after;
         },
       };
     }
@@ -98,10 +98,10 @@ function planAction(
         strength: "update",
         async apply(row, execution) {
           await clause.checkStored?.(oldRow(row), execution);
-          if ((await writer.beforeDelete(keyOfTarget(row), oldRow(row), execution)) === undefined) return false;
+          if ((await writer.beforeDelete(keyOfTarget(row), oldRow(row), execution)) === undefined) return undefined;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
           await writer.remove(keyOfTarget(row), storedOfTarget(row), oldRow(row), execution);
-          return true;
+          return oldRow(row);
         },
       };
   }
@@ -110,21 +110,23 @@ function planAction(
 class Merge {
   readonly #writer: TableWriter;
   readonly #clauses: readonly PlannedClause[];
+  readonly #source: MergeRows;
   readonly #execution: ChangeExecution;
   /** The keys of the rows that it has updated or deleted. */
   readonly #changed = new Set<string>();
   #changedBytes = 0;
   #count = 0;
 
-  constructor(writer: TableWriter, clauses: readonly PlannedClause[], execution: ChangeExecution) {
+  constructor(writer: TableWriter, clauses: readonly PlannedClause[], source: MergeRows, execution: ChangeExecution) {
+    this.#source = source;
     this.#writer = writer;
     this.#clauses = clauses;
     this.#execution = execution;
   }
 
   /** After a changed row it only locks the remaining ones, so that none of them can cause another retry. */
-  async run(source: MergeRows): Promise<number> {
-    const execution = this.#execution;
+  async run(emit: Parameters<ChangeRun>[1]): Promise<number> {
+    const [source, execution] = [this.#source, this.#execution];
     await execution.session.lockForWrites(source.table);
     const input = source.run(execution);
     let isOutdated = false;
@@ -137,7 +139,10 @@ class Merge {
           const states = await execution.session.lockRows(source.table, distinct(keys), strength);
           isOutdated ||= states.includes("changed");
         }
-        for (const [i, row] of isOutdated ? [] : rows.entries()) await this.#apply(chosen[i], row);
+        for (const [i, row] of isOutdated ? [] : rows.entries()) {
+          const result = await this.#apply(chosen[i], row);
+          if (result !== undefined) await emit([result]);
+        }
         execution.check?.();
         await execution.session.spend(rows.length);
       }
@@ -149,18 +154,20 @@ class Merge {
   }
 
   async #choose(row: SqlRow): Promise<PlannedClause | undefined> {
+    const match = this.#source.matchOf(row);
     for (const clause of this.#clauses) {
-      if (clause.isMatched !== (row[0] !== null)) continue;
+      if (clause.match !== match) continue;
       if (clause.condition === undefined || (await clause.condition.evaluate(row, this.#execution)) === true)
         return clause;
     }
     return undefined;
   }
 
-  async #apply(clause: PlannedClause | undefined, row: SqlRow): Promise<void> {
-    if (clause?.apply === undefined) return;
+  /** Returns the row of RETURNING. */
+  async #apply(clause: PlannedClause | undefined, row: SqlRow): Promise<SqlRow | undefined> {
+    if (clause?.apply === undefined) return undefined;
     const execution = this.#execution;
-    const name = clause.isMatched ? keyName(keyOfTarget(row)) : undefined;
+    const name = clause.operation === "INSERT" ? undefined : keyName(keyOfTarget(row));
     if (
       name !== undefined &&
       (this.#changed.has(name) || (await execution.work.changedRows?.has(keyOfTarget(row))) === true)
@@ -169,13 +176,19 @@ class Merge {
         hint: "Ensure that not more than one source row matches any one target row.",
       });
     }
-    if (!(await clause.apply(row, execution))) return;
+    const values = await clause.apply(row, execution);
+    if (values === undefined) return undefined;
+    const key = clause.operation === "DELETE" ? keyOfTarget(row) : execution.work.lastKey;
     this.#count++;
     if (name !== undefined) {
       this.#changed.add(name);
       execution.environment.budget.checkCapacity((this.#changedBytes += KEY_BYTES + name.length));
     }
     await spillWrites(this.#writer, execution);
+    return await this.#source.returning?.evaluate(
+      [key, row[1] ?? null, ...values, ...row.slice(2 + values.length), clause.operation],
+      execution,
+    );
   }
 }
 

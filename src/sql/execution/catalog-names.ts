@@ -23,8 +23,8 @@ import { checkName } from "../query/bind/qualified-names.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/setting-values.ts";
-import { as, namesOf } from "../syntax/node-tag.ts";
-import { parseStatements } from "../syntax/parse-statement.ts";
+import { namesOf } from "../syntax/node-tag.ts";
+import { parseTypeName } from "../syntax/stored-text.ts";
 import type { CatalogNames, NamedKind, PartitionMember } from "../values/value-environment.ts";
 
 const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
@@ -217,11 +217,7 @@ export class SessionNames implements CatalogNames {
 
   /** Uses the SQL parser, so names such as `character varying(3)[]` work too. */
   #typeOid(text: string): number | undefined {
-    const [statement, other] = parseStatements(`PREPARE p (${text}) AS SELECT`);
-    const [first, second] = as(statement?.node, "PrepareStmt")?.argtypes ?? [];
-    const typeName = as(first, "TypeName");
-    if (typeName === undefined || second !== undefined || other !== undefined)
-      throw new SqlError("42601", `invalid type name "${text}"`);
+    const typeName = parseTypeName(text);
     checkName({ parts: namesOf(typeName.names), kind: "other" }, this.#database);
     const [name = "", schema] = namesOf(typeName.names).toReversed();
     const isArray = typeName.arrayBounds !== undefined;

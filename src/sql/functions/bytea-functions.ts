@@ -97,7 +97,7 @@ function encodingFor(given: string, role: "source" | "destination"): ClientEncod
 }
 
 /** Version 4: random except for six bits. */
-function randomUuid(bytes: Uint8Array): string {
+export function randomUuid(bytes: Uint8Array): string {
   const uuid = bytes.slice();
   uuid[6] = ((uuid[6] ?? 0) & 0x0f) | 0x40;
   uuid[8] = ((uuid[8] ?? 0) & 0x3f) | 0x80;

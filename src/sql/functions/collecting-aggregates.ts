@@ -18,6 +18,7 @@ import {
   lax,
   laxStable,
 } from "./define-function.ts";
+import { type ConstructorOptions, keptMembers } from "./sql-json.ts";
 import { isStructured, toJsonKey, toJsonNode, toJsonText } from "./to-json.ts";
 
 interface Collected<T> {
@@ -116,35 +117,64 @@ function joiningText(): AggregateBody {
 const joinBytes = (pieces: readonly Piece<Uint8Array>[]): Uint8Array =>
   concatBytes(pieces.flatMap(({ text, separator }, i) => (i === 0 || separator === null ? [text] : [separator, text])));
 
-function jsonList({ typeOf }: CallTypes): AggregateBody {
+type Variant = Omit<ConstructorOptions, "isBinary">;
+const PLAIN: Variant = { skipsNulls: false };
+
+/** A skipped NULL is collected as null, because only an aggregate of no rows is NULL. */
+function jsonList({ typeOf }: CallTypes, { skipsNulls } = PLAIN): AggregateBody {
   // A newline before arrays and objects, as in PostgreSQL.
   const separator = isStructured(typeOf(0)) ? ", \n " : ", ";
   return collecting(
-    (environment, [value = null]) => toJsonText(value, typeOf(0), environment),
-    (items) => `[${items.map((text, i) => (i === 0 ? text : (text === "null" ? ", " : separator) + text)).join("")}]`,
+    (environment, [value = null]) => (skipsNulls && value === null ? null : toJsonText(value, typeOf(0), environment)),
+    (all) => {
+      const items = skipsNulls ? all.filter((text) => text !== null) : all;
+      return `[${items.map((text, i) => (i === 0 ? text : (text === "null" ? ", " : separator) + text)).join("")}]`;
+    },
   );
 }
 
-const jsonbList = ({ typeOf }: CallTypes): AggregateBody =>
-  collecting<{ readonly node: JsonNode }>(
-    (environment, [value = null]) => ({ node: toJsonNode(value, typeOf(0), environment) }),
-    (items) => new Jsonb(items.map(({ node }) => node)),
+const jsonbList = ({ typeOf }: CallTypes, { skipsNulls } = PLAIN): AggregateBody =>
+  collecting<readonly JsonNode[]>(
+    (environment, [value = null]) => (skipsNulls && value === null ? [] : [toJsonNode(value, typeOf(0), environment)]),
+    (items) => new Jsonb(items.flat()),
   );
 
-function jsonMembers({ typeOf }: CallTypes): AggregateBody {
-  return collecting(
-    (environment, [key = null, value = null]) =>
-      `${jsonString(toJsonKey(key, typeOf(0), environment))} : ${toJsonText(value, typeOf(1), environment)}`,
-    (members) => `{ ${members.join(", ")} }`,
+function jsonMembers({ typeOf }: CallTypes, variant = PLAIN): AggregateBody {
+  return collecting<readonly [string, string | null]>(
+    (env, [key = null, value = null]) => [
+      toJsonKey(key, typeOf(0), env),
+      value === null ? null : toJsonText(value, typeOf(1), env),
+    ],
+    (all) => {
+      const members = keptMembers(all, { ...variant, isBinary: false });
+      return `{ ${members.map(([key, text]) => `${jsonString(key)} : ${text ?? "null"}`).join(", ")} }`;
+    },
   );
 }
 
-function jsonbMembers({ typeOf }: CallTypes): AggregateBody {
-  return collecting<readonly [string, JsonNode]>(
-    (env, [key = null, value = null]) => [toJsonKey(key, typeOf(0), env), toJsonNode(value, typeOf(1), env)],
-    (members) => new Jsonb(jsonObject(members)),
+function jsonbMembers({ typeOf }: CallTypes, variant = PLAIN): AggregateBody {
+  return collecting<readonly [string, isPresent: true | null, JsonNode]>(
+    (env, [key = null, value = null]) => [
+      toJsonKey(key, typeOf(0), env),
+      value === null ? null : true,
+      toJsonNode(value, typeOf(1), env),
+    ],
+    (all) =>
+      new Jsonb(jsonObject(keptMembers(all, { ...variant, isBinary: true }).map(([key, , node]) => [key, node]))),
   );
 }
+
+export const jsonAggregateVariants: readonly FunctionDefinition[] = [
+  aggregate("json_agg_strict(anyelement) json", (call) => jsonList(call, { skipsNulls: true }), laxStable),
+  aggregate("jsonb_agg_strict(anyelement) jsonb", (call) => jsonbList(call, { skipsNulls: true }), laxStable),
+  ...["strict", "unique", "unique_strict"].flatMap((suffix) => {
+    const variant = { skipsNulls: suffix.includes("strict"), isUnique: suffix.includes("unique") };
+    return [
+      aggregate(`json_object_agg_${suffix}(any, any) json`, (call) => jsonMembers(call, variant), laxStable),
+      aggregate(`jsonb_object_agg_${suffix}(any, any) jsonb`, (call) => jsonbMembers(call, variant), laxStable),
+    ];
+  }),
+];
 
 export const collectingAggregates: readonly FunctionDefinition[] = [
   aggregate("string_agg(text, text) text", joiningText, lax),

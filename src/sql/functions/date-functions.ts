@@ -385,3 +385,14 @@ export const dateFunctions: readonly FunctionDefinition[] = [
   ...overlaps("timestamptz", addToInstant, "stable"),
   ...overlaps("time", (at, by) => BigInt(addToTime(Number(at), by)), "immutable"),
 ];
+
+/** `AT LOCAL` */
+export const localTimeFunctions = (): readonly FunctionDefinition[] => [
+  fn("timezone(timestamptz) timestamp", (env, at: bigint) => checkedOrInfinite(localOf(at, env)), stable),
+  fn("timezone(timestamp) timestamptz", (env, at: bigint) => checkedOrInfinite(instantOf(at, env)), stable),
+  fn(
+    "timezone(timetz) timetz",
+    (env, time: TimeWithZone) => inZone(time, localOf(env.transactionTimestamp, env) - env.transactionTimestamp),
+    stable,
+  ),
+];

@@ -34,6 +34,8 @@ export interface Signature {
   readonly isLinear?: boolean | undefined;
   /** As in `ResolvedCall`. */
   readonly readsSettings?: boolean | undefined;
+  /** PostgreSQL 15 lacks it (`newer-functions.ts`), and so does a node of cluster version 2. */
+  readonly isNewer?: boolean;
 }
 
 /** The types that a generic function is instantiated with. */

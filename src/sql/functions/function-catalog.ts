@@ -17,6 +17,7 @@ import { jsonpathFunctions } from "./jsonpath-functions.ts";
 import { lsnFunctions } from "./lsn-functions.ts";
 import { moneyFunctions } from "./money-functions.ts";
 import { networkFunctions } from "./network-functions.ts";
+import { newerFunctions } from "./newer-functions.ts";
 import { numberFunctions } from "./number-functions.ts";
 import { patternFunctions } from "./pattern-functions.ts";
 import { rangeFunctions } from "./range-functions.ts";
@@ -68,6 +69,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   xidFunctions,
   unicodeEscapeFunctions,
   supportFunctions,
+  newerFunctions,
   () => operatorFunctions(all.flat()),
 ];
 

@@ -202,6 +202,7 @@ function finish(
     return from.oid === to.oid ? undefined : findCast(from, to, "implicit");
   });
   const { oid, name, isStrict, volatility, isLinear, readsSettings } = definition;
+  if (definition.isNewer === true) origin = undefined; // the node of a tablet may lack it
   if (oid !== undefined) origin &&= { ...origin, oid };
   const takesAny = declared.map((type) => type === "any");
   const order = hasNames(form) ? positionsOf(definition, form.argumentNames ?? []) : undefined;
@@ -218,6 +219,7 @@ function finish(
     volatility,
     isLinear,
     readsSettings,
+    isNewer: definition.isNewer,
     origin,
     passing,
   };

@@ -74,7 +74,7 @@ whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL, Debian
       const oidOf = (name: string): number => typeOf(name).oid;
       const wrong = allFunctions().filter((definition: FunctionDefinition) => {
         const { name, optionalCount } = definition;
-        if (notInPgProc.test(name)) return false;
+        if (notInPgProc.test(name) || definition.isNewer === true) return false;
         const oids = definition.arguments.map((type, i) =>
           definition.isVariadic && i === definition.arguments.length - 1 && type !== "any"
             ? typeOf(type).arrayOid

@@ -23,7 +23,8 @@ import type { JsonNode, JsonObject } from "../values/sql-value.ts";
 import { compareText } from "../values/text-order.ts";
 import { sizeOf } from "../values/value-size.ts";
 import { kindOfNode } from "./jsonb-updates.ts";
-import { checkTemplate, comparePathTimes, PathTime, parsePathTime, templateOf } from "./jsonpath-times.ts";
+import { convertItem } from "./jsonpath-conversions.ts";
+import { checkTemplate, comparePathTimes, convertTime, PathTime, parsePathTime, templateOf } from "./jsonpath-times.ts";
 import { compilePattern, type Pattern } from "./regular-expression.ts";
 
 export type Item = JsonNode | PathTime;
@@ -51,7 +52,7 @@ interface Scope {
 
 export interface PathOptions {
   /** undefined: every variable is null. */
-  readonly variables: JsonObject | undefined;
+  readonly variables: ReadonlyMap<string, Item> | undefined;
   readonly usesTimeZone: boolean;
 }
 
@@ -325,7 +326,8 @@ export class PathEvaluation {
     return undefined;
   }
 
-  #method({ name, template }: Step & { readonly type: "method" }, item: Item, scope: Scope, next: Consumer): Outcome {
+  #method(step: Step & { readonly type: "method" }, item: Item, scope: Scope, next: Consumer): Outcome {
+    const { name, template, modifiers } = step;
     const title = `item method .${name}()`;
     if (typeof item === "string" || item instanceof Numeric) this.#environment.budget.spend(sizeOf(item) * ITEM_WORK);
     switch (name) {
@@ -346,6 +348,18 @@ export class PathEvaluation {
         return isObject(item) ? this.#members(item, next) : onlyFor("2203C", title, "an object");
       case "datetime":
         return typeof item === "string" ? this.#time(item, template, next) : onlyFor("22031", title, "a string");
+      case "date":
+      case "time":
+      case "time_tz":
+      case "timestamp":
+      case "timestamp_tz": {
+        if (typeof item !== "string") return onlyFor("22031", title, "a string");
+        this.#environment.budget.spend(200 * ITEM_WORK);
+        const { usesTimeZone } = this.#options;
+        return attempt(() => convertTime(name, modifiers[0], item, usesTimeZone, this.#environment), next);
+      }
+      default:
+        return attempt(() => convertItem(name, modifiers, item, this.#environment), next);
     }
   }
 

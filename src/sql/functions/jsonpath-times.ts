@@ -1,11 +1,21 @@
-/** The items that the jsonpath method `.datetime()` produces. */
-import { SqlError } from "../sql-error.ts";
+/** The items that the jsonpath method `.datetime()` and its typed variants produce. */
+import { isInputError, SqlError } from "../sql-error.ts";
 import { orders } from "../values/comparison.ts";
-import { checkedDate, checkedTimestamp, joinTimestamp, roundMicros } from "../values/date-time.ts";
-import { dateText, timestampText, timeText } from "../values/date-time-text.ts";
+import {
+  checkedDate,
+  checkedTimestamp,
+  isFiniteDate,
+  isFiniteTimestamp,
+  joinTimestamp,
+  roundMicros,
+  splitTimestamp,
+} from "../values/date-time.ts";
+import { dateText, timestampText, timestamptzText, timeText } from "../values/date-time-text.ts";
 import { instantOf, localOf } from "../values/date-types.ts";
+import type { TimeMethod } from "../values/jsonpath-tree.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { TimeWithZone } from "../values/sql-value.ts";
+import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
+import { type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { formatTokens } from "./format-tokens.ts";
 import { parseFormattedTime } from "./time-format-parser.ts";
@@ -93,11 +103,7 @@ export function comparePathTimes(
   if (zoned === undefined) return orders.bigint.compare(a.local, b.local);
   const eastOf = ({ type, local, eastSeconds }: PathTime): bigint => {
     if (type === zoned.type) return BigInt(eastSeconds) * 1_000_000n;
-    if (environment === undefined) {
-      throw new SqlError("0A000", `cannot convert value from ${type} to ${zoned.type} without time zone usage`, {
-        hint: "Use *_tz() function for time zone support.",
-      });
-    }
+    if (environment === undefined) throw needsTimeZone(type, zoned.type);
     const now = environment.transactionTimestamp;
     if (type === "time") return localOf(now, environment) - now;
     // The offset of a date beyond all timestamps does not change its order.
@@ -107,4 +113,69 @@ export function comparePathTimes(
   const withZone = (time: PathTime): TimeWithZone =>
     new TimeWithZone(Number(time.local), -Number(eastOf(time) / 1_000_000n));
   return orders["time-with-zone"].compare(withZone(a), withZone(b));
+}
+
+const needsTimeZone = (from: string, to: string): SqlError =>
+  new SqlError("0A000", `cannot convert value from ${from} to ${to} without time zone usage`, {
+    hint: "Use *_tz() function for time zone support.",
+  });
+
+const inSessionZone = (at: bigint, environment: SqlEnvironment): PathTime => {
+  const local = localOf(at, environment);
+  return new PathTime("timestamptz", local, Number((local - at) / 1_000_000n));
+};
+
+const instantOfItem = ({ local, eastSeconds }: PathTime): bigint => local - BigInt(eastSeconds) * 1_000_000n;
+
+/** `.date()`, `.time_tz(3)` and so on. */
+export function convertTime(
+  method: TimeMethod,
+  precision: number | undefined,
+  text: string,
+  usesTimeZone: boolean,
+  environment: SqlEnvironment,
+): PathTime {
+  const unrecognized = (): SqlError => new SqlError("22031", `${method} format is not recognized: "${text}"`);
+  let given: PathTime;
+  try {
+    given = parsePathTime(text, templateOf(text));
+  } catch (error) {
+    throw isInputError(error) ? unrecognized() : error;
+  }
+  const [from, to] = [given.type, method.replace("_", "") as PathTime["type"]]; // the names differ only by that
+  const [isClock, wantsClock] = [from, to].map((type) => type === "time" || type === "timetz");
+  if (isClock ? !wantsClock : (wantsClock && from === "date") || (from === "timestamp" && to === "timetz"))
+    throw unrecognized();
+  if (from.endsWith("tz") !== to.endsWith("tz") && !usesTimeZone) throw needsTimeZone(from, to);
+  if (from === "timestamptz" && to !== from) given = inSessionZone(instantOfItem(given), environment);
+  let { local, eastSeconds } = given;
+  if (!from.endsWith("tz") && to.endsWith("tz")) {
+    const at = isClock ? environment.transactionTimestamp : instantOf(local, environment);
+    const zoned = inSessionZone(at, environment);
+    [local, eastSeconds] = [isClock ? local : zoned.local, zoned.eastSeconds];
+  }
+  const { days, micros } = splitTimestamp(local);
+  if (to === "date") return new PathTime(to, joinTimestamp(days, 0), 0);
+  if (wantsClock && !isClock) local = BigInt(micros);
+  return new PathTime(to, roundMicros(local, Math.min(precision ?? 6, 6)), to.endsWith("tz") ? eastSeconds : 0);
+}
+
+/** Undefined unless it is a finite date or time. */
+export function pathTimeOf(value: SqlValue, type: SqlType): PathTime | undefined {
+  const name = builtinNameOf(type.base ?? type);
+  if (value instanceof TimeWithZone) return new PathTime("timetz", BigInt(value.micros), -value.zoneWest);
+  if (typeof value === "number" && name === "time") return new PathTime(name, BigInt(value), 0);
+  if (typeof value === "number" && name === "date" && isFiniteDate(value))
+    return new PathTime(name, joinTimestamp(value, 0), 0);
+  if (typeof value !== "bigint" || !isFiniteTimestamp(value)) return undefined;
+  return name === "timestamp" || name === "timestamptz" ? new PathTime(name, value, 0) : undefined;
+}
+
+/** The text of the item as a value of its SQL type. */
+export function sqlTextOf(item: PathTime, environment: SqlEnvironment): string {
+  const { type, local } = item;
+  if (type === "timestamptz") return timestamptzText(instantOfItem(item), environment);
+  if (type === "timestamp") return timestampText(local, environment.settings);
+  if (type === "date") return dateText(splitTimestamp(local).days, environment.settings);
+  return type === "time" ? item.text : item.text.replace(/:00$/, "");
 }

@@ -45,6 +45,8 @@ export interface ResolvedCall {
   readonly volatility: Volatility;
   /** The result depends on a setting such as `TimeZone`, although PostgreSQL declares the function immutable. */
   readonly readsSettings?: boolean | undefined;
+  /** As in `Signature`. */
+  readonly isNewer?: boolean | undefined;
   readonly evaluate: Evaluate;
   /** Absent if the name and types do not identify the call, as with named arguments. */
   readonly origin?: CallOrigin | undefined;

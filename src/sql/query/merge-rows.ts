@@ -1,23 +1,30 @@
 /**
  * Plans the read side of MERGE: the join of source and target, and the expressions of the WHEN clauses.
- * Source  PostgreSQL 15, the page on MERGE; src/backend/parser/parse_merge.c for the messages.
+ * Source  PostgreSQL 17, the page on MERGE; src/backend/parser/parse_merge.c for the messages.
  */
 
 import type { MergeStmt, MergeWhenClause, Node } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import type { Binding } from "./bind/binding.ts";
 import { bindCondition, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
-import { bindFrom, findRelation, join } from "./bind/from.ts";
+import { bindFrom, findRelation, join, withPresence } from "./bind/from.ts";
 import { requireOnColumns } from "./bind/privileges.ts";
 import { visibleRows } from "./bind/row-security.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { type ChangeBinding, columnsOf, insertedValues } from "./change-rows.ts";
 import { type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
-import { type ConflictUpdate, DEFAULT_VALUE, type InsertRows, type RowExpression } from "./query-plan.ts";
-import { rowExpression } from "./row-expressions.ts";
+import {
+  type ConflictUpdate,
+  DEFAULT_VALUE,
+  type InsertRows,
+  type ReturningRows,
+  type RowExpression,
+} from "./query-plan.ts";
+import { returningRows, rowExpression } from "./row-expressions.ts";
 import { mapInOrder } from "./run/operator.ts";
 import { bindTarget } from "./view-targets.ts";
 
@@ -25,9 +32,14 @@ import { bindTarget } from "./view-targets.ts";
 export interface MergeRows extends InsertRows {
   readonly table: Table;
   readonly clauses: readonly MergeClause[];
+  readonly matchOf: (row: SqlRow) => Match;
+  /** It takes a row with the new values of the target, followed by the name of the action. */
+  readonly returning: ReturningRows | undefined;
 }
 
-export type MergeClause = { readonly isMatched: boolean; readonly condition: RowExpression | undefined } & MergeAction &
+type Match = MergeWhenClause["matchKind"];
+
+export type MergeClause = { readonly match: Match; readonly condition: RowExpression | undefined } & MergeAction &
   MergeChecks;
 
 /** The policies for the matched row, and for the row that is written. */
@@ -44,7 +56,7 @@ type MergeAction =
 
 export function planMergeRows(statement: MergeStmt, change: ChangeBinding): MergeRows {
   const { binding, scope } = change;
-  const { relation: range = {}, sourceRelation, joinCondition } = statement;
+  const { relation: range = {}, sourceRelation, joinCondition, returningClause } = statement;
   const whens = nodesOf(statement.mergeWhenClauses, "MergeWhenClause");
   checkSyntax(statement, whens);
   const relation = findRelation(binding, range.schemaname, range.relname ?? "", range.location);
@@ -58,8 +70,15 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
   if (target.node.type !== "scan") throw new TypeError("the target of MERGE must be a table");
   if (target.node.table.members !== undefined)
     throw notSupported("MERGE into a table that others inherit from", { hint: "Use ONLY, or UPDATE and INSERT." });
-  const source = bindFrom(binding, scope, sourceRelation === undefined ? [] : [sourceRelation]);
-  const sourceTables = scope.tables;
+  const from = bindFrom(binding, scope, sourceRelation === undefined ? [] : [sourceRelation]);
+  const keepsTargets = whens.some(({ matchKind }) => matchKind === "MERGE_WHEN_NOT_MATCHED_BY_SOURCE");
+  // The presence of its tables does not show whether the source has a row, because it may be an outer join.
+  const marked = keepsTargets
+    ? withPresence(binding, from, [{ name: undefined, columns: [], hasPlainColumns: false }])
+    : undefined;
+  const [source, hasSource] = [marked?.node ?? from, marked?.tables[0]?.presence];
+  const sourceTables = keepsTargets ? scope.tables.map((it) => ({ ...it, isNullable: true })) : scope.tables;
+  if (keepsTargets || returningClause !== undefined) binding.recordNewer("MERGE with RETURNING or BY SOURCE");
   const name = target.tables[0]?.name ?? "";
   if (sourceTables.some((it) => it.name === name)) {
     const detail = "The name is used both as MERGE target table and data source.";
@@ -72,9 +91,12 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
   const { key, stored } = target.node.identity;
   const presences = sourceTables.flatMap(({ presence }) => presence ?? []);
   const row = [key, stored, ...target.variables, ...new Set([...columnsOf(sourceTables), ...presences])];
+  if (hasSource !== undefined) row.push(hasSource);
   const clauses = whens.map((when): MergeClause => {
-    const isMatched = when.matchKind === "MERGE_WHEN_MATCHED";
-    [scope.tables, scope.hidden] = isMatched ? [both, []] : [sourceTables, target.tables];
+    const match = when.matchKind;
+    if (match === "MERGE_WHEN_MATCHED") [scope.tables, scope.hidden] = [both, []];
+    else if (match === "MERGE_WHEN_NOT_MATCHED_BY_SOURCE") [scope.tables, scope.hidden] = [target.tables, sourceTables];
+    else [scope.tables, scope.hidden] = [sourceTables, target.tables];
     scope.clause = "MERGE WHEN conditions";
     const own =
       when.condition && toBoolean(binding, binding.binders.expression(binding, scope, when.condition), "WHEN");
@@ -82,17 +104,27 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
     if (action.operation === "INSERT") change.requireWrite(table, "a", action.columns);
     if (action.operation === "DELETE") change.requireWrite(table, "d", []);
     if (action.operation === "NOTHING") requireOnColumns(binding.authority, table, "r");
-    const checks = checksOf(binding, table, action);
-    return { isMatched, condition: own && rowExpression(binding, own, row), ...action, ...checks };
+    const checks = checksOf(binding, table, action, returningClause !== undefined);
+    return { match, condition: own && rowExpression(binding, own, row), ...action, ...checks };
   });
-  const kind = clauses.some(({ operation }) => operation === "INSERT") ? "left" : "inner";
+  const keepsSources = clauses.some(({ operation }) => operation === "INSERT");
+  const kind = keepsTargets ? (keepsSources ? "full" : "right") : keepsSources ? "left" : "inner";
   const visible = visibleRows(binding, target.node, table, ["select"]);
-  return { table, clauses, ...change.planRows(join(kind, source, visible, condition), row) };
+  const rows = change.planRows(join(kind, source, visible, condition), row);
+  [scope.tables, scope.hidden] = [[...sourceTables, ...target.tables], []];
+  const action = (scope.mergeAction = binding.variable("merge_action", binding.type("text")));
+  const returning = returningClause?.exprs && returningRows(binding, scope, returningClause.exprs, [...row, action]);
+  const matchOf = (values: SqlRow): Match => {
+    if (values[0] === null) return "MERGE_WHEN_NOT_MATCHED_BY_TARGET";
+    return keepsTargets && values[row.length - 1] === null ? "MERGE_WHEN_NOT_MATCHED_BY_SOURCE" : "MERGE_WHEN_MATCHED";
+  };
+  return { table, clauses, matchOf, returning, ...rows };
 }
 
-function checksOf(binding: Binding, table: Table, { operation }: MergeAction): MergeChecks {
+function checksOf(binding: Binding, table: Table, { operation }: MergeAction, isReturned: boolean): MergeChecks {
   if (operation === "NOTHING") return {};
-  if (operation === "INSERT") return { checkNew: planPolicyCheck(binding, table, ["insert"], "new") };
+  if (operation === "INSERT")
+    return { checkNew: planPolicyCheck(binding, table, isReturned ? ["insert", "select"] : ["insert"], "new") };
   if (operation === "DELETE") return { checkStored: planPolicyCheck(binding, table, ["delete"], "merge") };
   return {
     checkStored: planPolicyCheck(binding, table, ["update"], "merge"),
@@ -100,13 +132,11 @@ function checksOf(binding: Binding, table: Table, { operation }: MergeAction): M
   };
 }
 
-function checkSyntax({ returningClause, withClause }: MergeStmt, whens: readonly MergeWhenClause[]): void {
-  if (returningClause !== undefined) throw notSupported("MERGE with RETURNING");
+function checkSyntax({ withClause }: MergeStmt, whens: readonly MergeWhenClause[]): void {
   if (withClause?.recursive === true)
     throw new SqlError("42601", "WITH RECURSIVE is not supported for MERGE statement");
-  const ended = new Set<MergeWhenClause["matchKind"]>();
+  const ended = new Set<Match>();
   for (const { matchKind, condition } of whens) {
-    if (matchKind === "MERGE_WHEN_NOT_MATCHED_BY_SOURCE") throw notSupported("WHEN NOT MATCHED BY SOURCE");
     if (ended.has(matchKind))
       throw new SqlError("42601", "unreachable WHEN clause specified after unconditional WHEN clause");
     if (condition === undefined) ended.add(matchKind);

@@ -133,6 +133,8 @@ export interface SessionFunction {
   readonly routine?: { readonly oid: Oid; readonly volatility: Volatility };
   /** Users can observe how often it is called, as with `nextval` and advisory locks. */
   readonly hasSideEffects?: boolean;
+  /** As in `Signature`. */
+  readonly isNewer?: boolean | undefined;
   /** Its result changes with each `nextval`, also within a statement. */
   readonly readsSequence?: boolean;
   /** Set for a function that returns a set of records. `evaluate` returns them as an array, without their types. */

@@ -288,4 +288,4 @@ const BOUND_BYTES = 4_096;
 
 const valueOf = ({ value }: TypedValue): SqlValue => value;
 
-const hasSubquery = (node: Node): boolean => JSON.stringify(node).includes('"SubLink":');
+const hasSubquery = (node: Node): boolean => JSON.stringify(node).includes('"SelectStmt":');

@@ -100,6 +100,7 @@ const comparisons: ReadonlySet<string> = new Set(["=", "<>", "<", ">", "<=", ">=
 function precedenceOf(node: Node): Precedence | undefined {
   if ("BoolExpr" in node) return "logic";
   if ("NullTest" in node || "BooleanTest" in node || as(node, "SubLink")?.testexpr !== undefined) return "test";
+  if ("JsonIsPredicate" in node) return "test";
   if ("CollateClause" in node) return "affix";
   const call = as(node, "FuncCall");
   if (call?.funcformat === "COERCE_SQL_SYNTAX") {
@@ -129,6 +130,12 @@ class FixedDeparser extends Deparser {
     if (select.groupDistinct === true) this.#afterDistinct.add(select.groupClause?.[0]);
     // Within SET, the package would write `a AS b` as `b = a`.
     return super.SelectStmt(select, context.update === true ? context.spawn("SelectStmt", { update: false }) : context);
+  }
+
+  override FuncCall(...[call, context]: Parameters<Deparser["FuncCall"]>): string {
+    const [operand, other] = call.funcformat === "COERCE_SQL_SYNTAX" ? (call.args ?? []) : [];
+    const isAtLocal = operand !== undefined && other === undefined && namesOf(call.funcname).at(-1) === "timezone";
+    return isAtLocal ? `(${this.visit(operand, context)} AT LOCAL)` : super.FuncCall(call, context);
   }
 
   /** `pg_dump` writes the default of a bit column as `'101'::"bit"`. Without the quotes, the type is `bit(1)`. */

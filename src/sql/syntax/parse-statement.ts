@@ -10,6 +10,7 @@ import { loadModule, SqlError as ParserError, parseSync } from "libpg-query";
 import { SqlError } from "../sql-error.ts";
 import { parseWithAsOf, type RawStatement } from "./as-of-clause.ts";
 import { parseWithJsonCopy } from "./copy-json.ts";
+import { parseWithOlderNames } from "./newer-keywords.ts";
 import { startOfNode, tagOf } from "./node-tag.ts";
 
 /** Longer SQL text is rejected before the parser copies it. PostgreSQL's own limit is 1 GB. */
@@ -57,7 +58,8 @@ export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   checkStatementLength(text);
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-  const parse = (part: string): readonly RawStatement[] => parseWithJsonCopy(part, parseRaw);
+  const parse = (part: string): readonly RawStatement[] =>
+    parseWithJsonCopy(part, (rest) => parseWithOlderNames(rest, parseRaw));
   return parseWithAsOf(text, parse).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
 }
 

@@ -1,8 +1,8 @@
 /** Parses and edits the SQL text that the catalog stores. */
-import type { Node } from "@pgsql/types";
+import type { Node, TypeName } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "./deparse.ts";
-import { firstTarget, visit } from "./node-tag.ts";
+import { as, firstTarget, visit } from "./node-tag.ts";
 import { parseStatements } from "./parse-statement.ts";
 
 /** Parses an expression. The locations in `node` refer to `text`. */
@@ -21,4 +21,13 @@ export function rewrittenText(sql: string, kind: "expression" | "statement", cha
     if (change(inner)) changes++;
   });
   return node === undefined || changes === 0 ? sql : textOfNode(node);
+}
+
+/** Fails with 42601. */
+export function parseTypeName(text: string): TypeName {
+  const [statement, other] = parseStatements(`PREPARE p (${text}) AS SELECT`);
+  const [first, second] = as(statement?.node, "PrepareStmt")?.argtypes ?? [];
+  const typeName = as(first, "TypeName");
+  if (typeName !== undefined && second === undefined && other === undefined) return typeName;
+  throw new SqlError("42601", `invalid type name "${text}"`);
 }

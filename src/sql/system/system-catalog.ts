@@ -169,6 +169,7 @@ function sessionFunctionOf(definition: SystemFunction): SessionFunction {
     resultType: typeOfColumn(result),
     extension: definition.extension,
     isStrict: definition.isStrict ?? true,
+    isNewer: definition.isNewer,
     hasSideEffects: definition.hasSideEffects ?? false,
     fields: definition.columns?.split(", ").map((column) => {
       const [field = "", type = ""] = column.split(" ");

@@ -44,6 +44,8 @@ export interface SystemFunction {
   /** Default: true. */
   readonly isStrict?: boolean;
   readonly hasSideEffects?: boolean;
+  /** As in `Signature`. */
+  readonly isNewer?: boolean;
   /** For a set-returning function: `a int4, b text`. `evaluate` then returns an array of records. */
   readonly columns?: string;
   /** The catalog has been verified for the statement's snapshot. Arguments may be declared with their exact types. */

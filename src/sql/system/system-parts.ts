@@ -13,6 +13,7 @@ import { domainPart } from "./domain-rows.ts";
 import { eventTriggerPart } from "./event-trigger-rows.ts";
 import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
+import { inputPart } from "./input-functions.ts";
 import { objectPart } from "./object-functions.ts";
 import { operatorPart } from "./operator-rows.ts";
 import { partitionPart } from "./partition-rows.ts";
@@ -52,6 +53,7 @@ export const parts: readonly SystemPart[] = [
   domainPart,
   eventTriggerPart,
   extensionPart,
+  inputPart,
   partitionPart,
   objectPart,
   operatorPart,

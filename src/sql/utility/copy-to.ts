@@ -51,7 +51,8 @@ async function runQuery(session: SessionContext, node: CopyStmt, enclosing: Pars
   const text = relation === undefined ? "" : await selectText(session, relation, namesOf(attlist));
   const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, enclosing);
   if (parsed === undefined) throw notSupported("an empty COPY");
-  const change = as(query, "InsertStmt") ?? as(query, "UpdateStmt") ?? as(query, "DeleteStmt");
+  const change =
+    as(query, "InsertStmt") ?? as(query, "UpdateStmt") ?? as(query, "DeleteStmt") ?? as(query, "MergeStmt");
   const withoutRows = (): SqlError => new SqlError("0A000", "COPY query must have a RETURNING clause");
   if (change !== undefined && change.returningClause === undefined) throw withoutRows(); // before any side effect
   const run = await session.runner.run(parsed, { index: 0, parameters: [], parameterTypes: [], mayCommit: false });

@@ -8,7 +8,13 @@ import type { CustomValue } from "./sql-value.ts";
 
 export type Arithmetic = "+" | "-" | "*" | "/" | "%";
 export type Comparison = "==" | "!=" | "<" | "<=" | ">" | ">=";
-export type Method = "abs" | "size" | "type" | "floor" | "double" | "ceiling" | "keyvalue" | "datetime";
+const SCALAR_METHODS = ["bigint", "boolean", "decimal", "integer", "number", "string"] as const;
+const TIME_METHODS = ["date", "time", "time_tz", "timestamp", "timestamp_tz"] as const;
+const OTHER_METHODS = ["abs", "size", "type", "floor", "double", "ceiling", "keyvalue", "datetime"] as const;
+export type ScalarMethod = (typeof SCALAR_METHODS)[number];
+export type TimeMethod = (typeof TIME_METHODS)[number];
+export type Method = ScalarMethod | TimeMethod | (typeof OTHER_METHODS)[number];
+export const METHODS: readonly Method[] = [...OTHER_METHODS, ...SCALAR_METHODS, ...TIME_METHODS];
 
 interface Binary<Type, Operator> {
   readonly type: Type;
@@ -42,7 +48,13 @@ export type Step =
   /** `.**{first to last}`. Infinity is written as `last`. */
   | { readonly type: "descendants"; readonly first: number; readonly last: number }
   | { readonly type: "filter"; readonly predicate: Predicate }
-  | { readonly type: "method"; readonly name: Method; readonly template?: string | undefined };
+  | {
+      readonly type: "method";
+      readonly name: Method;
+      readonly template?: string | undefined;
+      /** A precision, and for `.decimal()` a scale. */
+      readonly modifiers: readonly number[];
+    };
 
 export const isPredicate = (node: PathNode): node is Predicate =>
   ["junction", "comparison", "not", "is-unknown", "exists", "like-regex"].includes(node.type);
@@ -122,6 +134,6 @@ function stepText(step: Step): string {
     case "filter":
       return `?(${textOf(step.predicate, NONE)})`;
     case "method":
-      return `.${step.name}(${step.template === undefined ? "" : jsonString(step.template)})`;
+      return `.${step.name}(${step.template === undefined ? step.modifiers.join() : jsonString(step.template)})`;
   }
 }

@@ -9,7 +9,8 @@ import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "./ascii.ts";
 import { defineType } from "./define-type.ts";
 import { PathScanner, type PathToken, pathSyntaxError } from "./jsonpath-tokens.ts";
-import { isPredicate, JsonPath, type Method, type PathNode, type Predicate, type Step } from "./jsonpath-tree.ts";
+import { isPredicate, JsonPath, METHODS, type PathNode, type Predicate, type Step } from "./jsonpath-tree.ts";
+import { parseInteger } from "./number-types.ts";
 import { Numeric } from "./numeric.ts";
 import { negateNumeric } from "./numeric-arithmetic.ts";
 import { parseNumeric } from "./numeric-text.ts";
@@ -17,7 +18,6 @@ import type { SqlType } from "./sql-type.ts";
 import { textOfBytes } from "./text-types.ts";
 
 const DEPTH_MAX = 400;
-const METHODS: readonly Method[] = ["abs", "size", "type", "floor", "double", "ceiling", "keyvalue", "datetime"];
 const CONSTANTS: ReadonlyMap<string, boolean | null> = new Map(
   Object.entries({ true: true, false: false, null: null }),
 );
@@ -60,7 +60,12 @@ class PathParser {
   /** The symbol or key word that comes next, if it is one of these. */
   #next<T extends string>(...names: readonly T[]): T | undefined {
     const { type, value } = this.#token;
-    const name = type === "symbol" ? value : type === "word" && value.length <= 10 ? asciiLower(value) : undefined;
+    const name =
+      type === "symbol"
+        ? value
+        : type === "word" && value.length <= "timestamp_tz".length
+          ? asciiLower(value)
+          : undefined;
     // An escape can make a word look like a symbol.
     return names.find((it) => it === name && (type === "word") === /^[a-z]/.test(it));
   }
@@ -215,8 +220,20 @@ class PathParser {
     const key = this.#take("word", "string");
     if (name === undefined || this.#accept("(") === undefined) return { type: "key", key };
     const template = name === "datetime" && this.#token.type === "string" ? this.#take("string") : undefined;
+    const modifiers = this.#modifiers(name === "decimal" ? 2 : name.startsWith("time") ? 1 : 0);
     this.#expect(")");
-    return { type: "method", name, template };
+    return { type: "method", name, template, modifiers };
+  }
+
+  /** Only those of `.decimal()` have a sign. */
+  #modifiers(countMax: number): readonly number[] {
+    const numbers: number[] = [];
+    if (this.#next(")") !== undefined || countMax === 0) return numbers;
+    do {
+      const sign = countMax > 1 ? this.#accept("+", "-") : undefined;
+      numbers.push(parseInteger((sign ?? "") + this.#take("integer"), "integer"));
+    } while (numbers.length < countMax && this.#accept(",") !== undefined);
+    return numbers;
   }
 
   #subscript(): Step {

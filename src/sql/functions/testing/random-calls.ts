@@ -237,6 +237,7 @@ const castTypes = [...scalarTypes, ...searchTexts.keys(), "text[]", "int4[]", "n
 export const callSources: readonly CallSource[] = [
   ...allFunctions()
     .filter((it) => it.type !== "window" && it.volatility !== "volatile" && it.arguments.length > 0)
+    .filter((it) => it.isNewer !== true)
     .map((definition) => functionSource(definition))
     .filter(({ name }) => !notComparable.test(name)),
   ...forms.map(formSource),

@@ -89,6 +89,8 @@ export class Binding {
   readonly targets: Set<Table | View> = new Set();
   /** The column name of each subquery that returns one value. */
   readonly subqueryNames: Map<SubLink, string> = new Map();
+  /** The number of columns of each subquery in FROM. */
+  readonly derivedWidths: Map<object | undefined, number> = new Map();
   isWriting = false;
   usesSession = false;
   /** Some type has a collation, so results must derive theirs (`collations.ts`). */
@@ -187,6 +189,11 @@ export class Binding {
   }
 
   /** Records that a name has resolved to an object other than a relation. */
+  /** For SQL that a node of cluster version 2 cannot run (bindings/no-newer-sql). */
+  recordNewer(what: string): void {
+    if (this.recorder !== undefined) this.recorder.newerSql ??= what;
+  }
+
   recordObject(oid: Oid): void {
     this.context.onObject?.(oid);
     this.use(oid);

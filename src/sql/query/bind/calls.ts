@@ -7,6 +7,7 @@ import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
 import type { CallForm } from "../../functions/function-resolution.ts";
 import type { ResolvedAggregate, ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
+import { olderCallOf } from "../../syntax/newer-keywords.ts";
 import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
 import { collatedType, isCollatable } from "../../values/collation.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey, WindowCall } from "../bound/bound-tree.ts";
@@ -27,7 +28,7 @@ import { hypotheticalAggregate, isHypothetical } from "./hypothetical-sets.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { type FoundRoutine, findFunction } from "./resolution.ts";
 import { routineExpression, routineSet } from "./routine-calls.ts";
-import { type ResolvedRoutine, resolveRoutine } from "./routine-resolution.ts";
+import { type ResolvedRoutine, resolveRoutine, visibleRoutines } from "./routine-resolution.ts";
 import type { Clause, NameScope } from "./scope.ts";
 import { sessionSet } from "./session-sets.ts";
 import { ascendingKey, checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
@@ -44,7 +45,7 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
   return withCollation(bindRoutine(binding, scope, node, args, sorted), mergedCollation(binding, all));
 }
 
-function bindRoutine(
+export function bindRoutine(
   binding: Binding,
   scope: NameScope,
   node: FuncCall,
@@ -120,6 +121,12 @@ export function userRoutineOf(
 ): ResolvedRoutine | undefined {
   checkArgumentNames(binding, node.args ?? []);
   return binding.at(node.location, () => resolveRoutine(binding, namesOf(node.funcname), args, formOf(node)));
+}
+
+/** newer-functions/yield-to-routines, for the syntax of SQL/JSON. */
+export function routineCallOf(binding: Binding, node: Node): FuncCall | undefined {
+  const call = olderCallOf(node);
+  return call !== undefined && visibleRoutines(binding, namesOf(call.funcname)).length > 0 ? call : undefined;
 }
 
 export function checkArgumentNames(binding: Binding, args: readonly Node[]): void {
@@ -227,6 +234,8 @@ function findRoutine(
   const name = names.at(-1) ?? "";
   return binding.at(node.location, () => {
     const found = findUnlessCast(binding, names, args, node);
+    if (found.type !== "missing" && "isNewer" in found.call && found.call.isNewer === true)
+      binding.recordNewer(`the function ${name}`);
     if (found.type === "aggregate") return { ...found, call: collatedAggregate(binding, found.call, args) };
     if (
       found.type === "scalar" &&

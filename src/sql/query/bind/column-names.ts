@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, FigureColnameInternal().
  */
 import type { Node, SubLink } from "@pgsql/types";
-import { nameOf, namesOf } from "../../syntax/node-tag.ts";
+import { type NodeTag, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
 
 type SubqueryNames = ReadonlyMap<SubLink, string> | undefined;
 
@@ -62,5 +62,19 @@ function guess(
       (node.SQLValueFunction.op ?? "SVFOP_CURRENT_DATE").replace("SVFOP_", "").replace(/_N$/, "").toLowerCase(),
     );
   }
-  return undefined;
+  if ("JsonFuncExpr" in node) return strong((node.JsonFuncExpr.op ?? "").slice(0, -"_OP".length).toLowerCase());
+  const name = KEYWORD_CALLS[tagOf(node)];
+  return name === undefined ? undefined : strong(name);
 }
+
+const KEYWORD_CALLS: Readonly<Partial<Record<NodeTag, string>>> = {
+  JsonArrayAgg: "json_arrayagg",
+  JsonArrayConstructor: "json_array",
+  JsonArrayQueryConstructor: "json_array",
+  JsonObjectAgg: "json_objectagg",
+  JsonObjectConstructor: "json_object",
+  JsonParseExpr: "json",
+  JsonScalarExpr: "json_scalar",
+  JsonSerializeExpr: "json_serialize",
+  MergeSupportFunc: "merge_action",
+};

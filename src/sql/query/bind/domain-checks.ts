@@ -14,7 +14,8 @@ import type { StoredExpression } from "../../catalog/relation.ts";
 import { quoteIdentifier } from "../../functions/quote.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { awaited, type Coroutine, runCoroutine } from "../../maybe-promise.ts";
-import { SqlError } from "../../sql-error.ts";
+import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { hasState, SqlError } from "../../sql-error.ts";
 import { parseStored } from "../../syntax/stored-text.ts";
 import { hasDomainParts, involvesDomain, partTypesOf } from "../../values/domain-type.ts";
 import { Multirange, Range } from "../../values/range.ts";
@@ -147,25 +148,56 @@ function valueCheck(binding: Binding, type: SqlType): ValueCheck | undefined {
   };
 }
 
+export type InputCheck = (execution: Execution, value: SqlValue) => MaybePromise<SqlError | undefined>;
+
+/** Finds the violation of a domain in a value of this type. Undefined: the type involves no domain. */
+export function inputCheck(binding: Binding, type: SqlType): InputCheck | undefined {
+  const check = valueCheck(binding, type);
+  if (check === undefined) return undefined;
+  // The checks have their own slots, so they cannot share the runtime of the enclosing expression.
+  const runtimes = new WeakMap<Execution, Runtime>();
+  function* violationIn(execution: Execution, value: SqlValue, run: ValueCheck): Coroutine<SqlError | undefined> {
+    const runtime = runtimes.getOrInsertComputed(execution, () => new Runtime(execution));
+    try {
+      yield* run(value, runtime);
+      return undefined;
+    } catch (error) {
+      if (hasState(error, "23502", "23514")) return error;
+      throw error;
+    }
+  }
+  return (execution, value) => runCoroutine(violationIn(execution, value, check));
+}
+
+/** Whether a value that an input function has produced satisfies the domains in its type. */
+export function satisfiesDomains(binding: Binding, e: Expression): Expression {
+  const [check, bool] = [inputCheck(binding, e.dataType), binding.type("bool")];
+  const call: SessionFunction = {
+    name: `domain_test_${e.dataType.oid}`,
+    argumentTypes: [e.dataType],
+    resultType: bool,
+    isStrict: false,
+    evaluate: (execution, value) => andThen(check?.(execution, value ?? null), (error) => error === undefined),
+  };
+  binding.usesSession = true;
+  return { type: "session-call", call, args: [e], dataType: bool, typmod: -1 };
+}
+
 /** domain/checked-on-entry: checks the elements, fields or bounds of `e`, whose type is no domain. */
 export function withPartChecks(binding: Binding, e: Expression): Expression {
   const { dataType, typmod, location } = e;
-  const check = e.type === "constant" && e.value === null ? undefined : valueCheck(binding, dataType);
+  const check = e.type === "constant" && e.value === null ? undefined : inputCheck(binding, dataType);
   if (check === undefined) return e;
-  // The checks have their own slots, so they cannot share the runtime of the enclosing expression.
-  const runtimes = new WeakMap<Execution, Runtime>();
-  function* checked(execution: Execution, value: SqlValue, run: ValueCheck): Coroutine<SqlValue> {
-    const runtime = runtimes.get(execution) ?? new Runtime(execution);
-    runtimes.set(execution, runtime);
-    yield* run(value, runtime);
-    return value;
-  }
   const call: SessionFunction = {
     name: `domain_check_${dataType.oid}`,
     argumentTypes: [dataType],
     resultType: dataType,
     isStrict: true,
-    evaluate: (execution, value) => runCoroutine(checked(execution, value, check)),
+    evaluate: (execution, value) =>
+      andThen(check(execution, value), (error) => {
+        if (error !== undefined) throw error;
+        return value;
+      }),
   };
   binding.usesSession = true;
   return { type: "session-call", call, args: [e], dataType, typmod, location };

@@ -20,7 +20,7 @@ import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tr
 import { constantOf, isVolatile, nullTest, some, startOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
-import { bindCall, bindGrouping, namedCall } from "./calls.ts";
+import { bindCall, bindGrouping, namedCall, routineCallOf } from "./calls.ts";
 import {
   coerce,
   coerceTo,
@@ -34,6 +34,8 @@ import {
 import { bindCollate, collatedExtreme, mergedCollation, withCollation } from "./collations.ts";
 import { bindCurrentOf } from "./current-of.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
+import { bindJsonConstructor } from "./json-constructors.ts";
+import { bindJsonQuery } from "./json-queries.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
 import { qualifiedOperator } from "./resolution.ts";
@@ -128,24 +130,26 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("SetToDefault" in node) {
     throw binding.error("42601", "DEFAULT is not allowed in this context", node.SetToDefault.location);
   }
-  throw notSupported(featureOf(node));
+  if ("MergeSupportFunc" in node) {
+    for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent)
+      if (at.mergeAction !== undefined) return variableOf(at.mergeAction, node.MergeSupportFunc.location);
+    const message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command";
+    throw binding.error("42601", message, node.MergeSupportFunc.location);
+  }
+  const call = routineCallOf(binding, node);
+  if (call !== undefined) return bindCall(binding, scope, call);
+  const json =
+    "JsonFuncExpr" in node
+      ? bindJsonQuery(binding, scope, node.JsonFuncExpr)
+      : bindJsonConstructor(binding, scope, node);
+  if (json === undefined) throw notSupported(tagOf(node).startsWith("Xml") ? "XML" : `the expression ${tagOf(node)}`);
+  binding.recordNewer("SQL/JSON");
+  return json;
 }
 
 /** domain/checked-on-entry. `names`: the qualified name of the function or operator. */
 const checkedResult = (binding: Binding, names: readonly Node[] | undefined, e: Expression): Expression =>
   e.dataType.representation === "record" && isPopulating(nameOf(names?.at(-1))) ? checkedInput(binding, e) : e;
-
-const features: Readonly<Record<string, string>> = {
-  XmlExpr: "XML",
-  XmlSerialize: "XML",
-  JsonIsPredicate: "IS JSON",
-  MergeSupportFunc: "merge_action()",
-};
-
-function featureOf(node: Node): string {
-  const tag = tagOf(node);
-  return features[tag] ?? (tag.startsWith("Json") ? "this SQL/JSON expression" : `the expression ${tag}`);
-}
 
 const typeOfFirst = (args: readonly Expression[]): Expression["dataType"] => (args[0] as Expression).dataType;
 
@@ -302,7 +306,9 @@ function bindConstant(binding: Binding, constant: A_Const): Expression {
   if (constant.boolval !== undefined) return of(constant.boolval.boolval ?? false, "bool");
   if (constant.ival !== undefined) return of(constant.ival.ival ?? 0, "int4");
   if (constant.fval !== undefined) {
-    const text = constant.fval.fval ?? "0";
+    const written = constant.fval.fval ?? "0";
+    const text = written.replaceAll("_", "").replace(/0[xob]\w+/i, (digits) => String(BigInt(digits)));
+    if (text !== written) binding.recordNewer(`the literal ${written}`);
     if (/^[-+]?\d+$/.test(text)) {
       const value = BigInt(text);
       if (value === BigInt.asIntN(32, value)) return of(Number(value), "int4");

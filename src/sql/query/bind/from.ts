@@ -31,6 +31,7 @@ import { setFunction, userRoutineOf } from "./calls.ts";
 import { coerceTo, commonTypmod, resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { fileCallOf, fileScan } from "./file-scans.ts";
+import { bindJsonTable } from "./json-table.ts";
 import { operation } from "./operations.ts";
 import { guardReads, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from "./record-functions.ts";
@@ -90,6 +91,10 @@ function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly
     if ("RangeFunction" in item)
       return bindVirtualCall(binding, item.RangeFunction) ?? bindFunctions(binding, scope, item.RangeFunction, left);
     if ("JoinExpr" in item) return bindJoin(binding, scope, item.JoinExpr, left);
+    if ("JsonTable" in item) {
+      const rows = bindJsonTable(binding, itemScope(scope, left, true), item.JsonTable);
+      return withPresence(binding, rows, [tableOf(binding, item.JsonTable.alias, "json_table", variablesOf(rows))]);
+    }
     if ("RangeTableSample" in item) throw notSupported("TABLESAMPLE");
     throw notSupported("this FROM item");
   };
@@ -334,7 +339,7 @@ function viewColumns(binding: Binding, view: View, { alias, relname }: RangeVar,
 }
 
 /** Adds a column that is null only where an outer join found no match. */
-function withPresence(binding: Binding, input: QueryNode, tables: readonly ScopeTable[]): FromItem {
+export function withPresence(binding: Binding, input: QueryNode, tables: readonly ScopeTable[]): FromItem {
   const presence = binding.variable("presence", binding.type("bool"));
   const outputs = [
     ...variablesOf(input).map(passThrough),
@@ -363,6 +368,9 @@ function tableOf(
 
 // Subqueries and functions
 
+/** What messages and definitions call a subquery without an alias. */
+export const UNNAMED_SUBQUERY = "unnamed_subquery";
+
 function bindDerived(
   binding: Binding,
   scope: NameScope,
@@ -371,17 +379,13 @@ function bindDerived(
 ): FromItem {
   const select = as(subquery, "SelectStmt");
   if (select === undefined) throw notSupported("this subquery in FROM");
-  if (alias === undefined) {
-    const isValues = select.valuesLists !== undefined;
-    throw binding.error("42601", `${isValues ? "VALUES" : "subquery"} in FROM must have an alias`, undefined, {
-      hint: isValues ? "For example, FROM (VALUES ...) [AS] foo." : "For example, FROM (SELECT ...) [AS] foo.",
-    });
-  }
+  if (alias === undefined) binding.recordNewer("a subquery without an alias");
   const innerScope = itemScope(scope, left, lateral === true);
   const { node, columns } = binding.binders.query(binding, innerScope, select);
+  binding.derivedWidths.set(subquery, columns.length);
   // the new variables have the table name that messages show
   const outputs = columns.map((column) => ({
-    variable: { ...binding.copy(column), tableName: alias.aliasname },
+    variable: { ...binding.copy(column), tableName: alias?.aliasname ?? UNNAMED_SUBQUERY },
     expression: variableOf(column),
   }));
   const variables = outputs.map(({ variable }) => variable);

@@ -72,9 +72,12 @@ export function builtinCandidates(
   return [
     ...(json === undefined ? [] : [{ arguments: [json] }]),
     ...session
+      .filter((it) => it.isNewer !== true)
       .filter(({ argumentTypes, extension }) => argumentTypes.length === count && extension === undefined)
       .map(({ argumentTypes }) => ({ arguments: argumentTypes.map(({ oid }) => signatureNameOf(oid)) })),
-    ...visibleDefinitions(binding, schema, name, functionsNamed(name)).flatMap((it) => candidateOf(it, count, form)),
+    ...visibleDefinitions(binding, schema, name, functionsNamed(name))
+      .filter((it) => it.isNewer !== true) // newer-functions/yield-to-routines
+      .flatMap((it) => candidateOf(it, count, form)),
   ];
 }
 

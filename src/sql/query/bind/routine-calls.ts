@@ -146,7 +146,7 @@ function inlined(binding: Binding, { call, args: given }: ResolvedRoutine): Expr
 const subqueries = new WeakMap<object, boolean>();
 
 function hasSubquery(node: object): boolean {
-  if (!subqueries.has(node)) subqueries.set(node, JSON.stringify(node).includes('"SubLink"'));
+  if (!subqueries.has(node)) subqueries.set(node, JSON.stringify(node).includes('"SelectStmt":'));
   return subqueries.get(node) === true;
 }
 

@@ -87,7 +87,7 @@ function bindStoredPolicy(
 ): Expression {
   const isEntered = binding.enclosing.some(({ relation }) => relation.oid === table.oid);
   const { node, text } = parseStored(stored.sql);
-  if (isEntered && JSON.stringify(node).includes('"SubLink":'))
+  if (isEntered && JSON.stringify(node).includes('"SelectStmt":'))
     throw new SqlError("42P17", `infinite recursion detected in policy for relation "${table.name}"`);
   binding.enclosing.push({ relation: table, authority: undefined });
   try {

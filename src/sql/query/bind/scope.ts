@@ -127,6 +127,8 @@ export class NameScope {
   }[] = [];
   /** WINDOW w AS (…), by name. */
   windowClause: readonly Node[] = [];
+  /** What `merge_action()` returns, in the RETURNING list of MERGE. */
+  mergeAction: Variable | undefined;
   /** A branch of CASE or COALESCE is being bound. */
   isConditional = false;
   /** The only row of INSERT … VALUES is being bound. It may have set-returning calls. */

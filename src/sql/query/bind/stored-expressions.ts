@@ -51,7 +51,9 @@ export function withCurrentColumns({ sql, bindings }: StoredExpression): string 
 export function asKeyPart(stored: StoredExpression, text: string = withCurrentColumns(stored)): string {
   const { node } = parseStored(stored.sql);
   const isNullIf = "A_Expr" in node && node.A_Expr.kind === "AEXPR_NULLIF";
-  return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr"].includes(tagOf(node)) ? text : `(${text})`;
+  return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr", "JsonFuncExpr"].includes(tagOf(node))
+    ? text
+    : `(${text})`;
 }
 
 export function tableScope(binding: Binding, name: string, variables: readonly Variable[]): NameScope {
