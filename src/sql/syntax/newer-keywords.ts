@@ -6,20 +6,23 @@ import type { FuncCall, JsonValueExpr, Node } from "@pgsql/types";
 import { hasState } from "../sql-error.ts";
 import type { RawStatement } from "./as-of-clause.ts";
 import { as, nodesOf, visit } from "./node-tag.ts";
-import { Tokens } from "./plpgsql/tokens.ts";
+
+const wholeWords = (words: string): RegExp => new RegExp(String.raw`(?<![\w$])(?:${words})(?![\w$])`, "gi");
 
 /** It would parse as a call where a column is meant, so it is never a keyword. */
-const RESERVED = /system_user/i;
+const RESERVED = wholeWords("system_user");
+const WORDS = "system_user|merge_action|json_(?:array|arrayagg|exists|objectagg|query|scalar|serialize|table|value)";
 /** They are keywords unless the text has a syntax error then. */
-const ALL = /system_user|merge_action|json_(?:array(?:agg)?|exists|objectagg|query|scalar|serialize|table|value)/i;
+const ALL = wholeWords(WORDS);
+const STAND_INS = new RegExp(WORDS.replaceAll("_", "[$]"), "gi");
 
 type Parse = (text: string) => readonly RawStatement[];
 
 export function parseWithOlderNames(text: string, parse: Parse): readonly RawStatement[] {
   try {
-    return RESERVED.test(text) ? parseAsNames(text, RESERVED, parse) : parse(text);
+    return parseAsNames(text, RESERVED, parse);
   } catch (error) {
-    if (!hasState(error, "42601") || !ALL.test(text)) throw error;
+    if (!hasState(error, "42601") || text.search(ALL) < 0) throw error;
     try {
       return parseAsNames(text, ALL, parse);
     } catch (second) {
@@ -28,22 +31,14 @@ export function parseWithOlderNames(text: string, parse: Parse): readonly RawSta
   }
 }
 
+/** It also replaces and restores the words within strings. */
 function parseAsNames(text: string, words: RegExp, parse: Parse): readonly RawStatement[] {
-  const names = new Map<string, string>();
-  let [changed, copied] = ["", 0];
-  const tokens = new Tokens(text);
-  for (let token = tokens.next(); token.type !== "end"; token = tokens.next()) {
-    const word = token.to - token.from > 20 ? "" : text.slice(token.from, token.to).toLowerCase();
-    const standIn = word.replace("_", "$");
-    if (words.exec(word)?.[0] !== word || (!names.has(standIn) && text.toLowerCase().includes(standIn))) continue;
-    names.set(standIn, word);
-    changed += text.slice(copied, token.from) + standIn;
-    copied = token.to;
-  }
-  const statements = parse(changed + text.slice(copied));
-  visit(names.size === 0 ? [] : statements, (node) => {
+  if (text.search(words) < 0 || text.search(STAND_INS) >= 0) return parse(text);
+  const statements = parse(text.replace(words, (word) => word.replace("_", "$")));
+  const restored = (value: string): string => value.replace(STAND_INS, (word) => word.replace("$", "_"));
+  visit(statements, (node) => {
     for (const [field, value] of Object.entries<unknown>(node))
-      if (typeof value === "string" && names.has(value)) Reflect.set(node, field, names.get(value));
+      if (typeof value === "string") Reflect.set(node, field, restored(value));
   });
   return statements;
 }

@@ -87,7 +87,7 @@ export function queryOf(
   operands: readonly [Expression, Expression],
   { passed, values }: Passing,
 ): Expression {
-  const name = (node.op ?? "JSON_EXISTS_OP").slice(0, -"_OP".length) as JsonQuery["name"]; // JSON_TABLE has its own node
+  const name = (node.op ?? "JSON_EXISTS_OP").slice(0, -"_OP".length) as JsonQuery["name"]; // by the grammar
   const { type, typmod } = outputOf(binding, node.output) ?? { type: binding.type(RESULTS[name]), typmod: -1 };
   const query: JsonQuery = {
     name,
