@@ -322,7 +322,8 @@ async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Pr
 }
 
 whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, Debian: postgresql)", () => {
-  test.each(files)("%s is what PostgreSQL answers", async (name) => {
+  // The others were recorded from PostgreSQL 17.
+  test.each(files.filter((name) => !name.includes("pg17-")))("%s is what PostgreSQL answers", async (name) => {
     const { url } = await sharedPostgres();
     await using owner = await TextClient.open({ connectionString: url });
     const database = `corpus_${files.indexOf(name)}`;

@@ -41,7 +41,7 @@ import { bindOperation, compareRows, operation } from "./operations.ts";
 import { qualifiedOperator } from "./resolution.ts";
 import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
 import { checkVersionCast } from "./row-version.ts";
-import type { NameScope, ScopeTable } from "./scope.ts";
+import { type NameScope, type ScopeTable, UNNAMED_SUBQUERY } from "./scope.ts";
 import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
@@ -267,7 +267,9 @@ export function expandStar(binding: Binding, scope: NameScope, star: ColumnRef):
   );
   const all = tables.flatMap((table) => table.columns);
   const columns = binding.bindings === undefined ? all : all.filter(({ name }) => name !== "");
-  if (binding.trace !== undefined && all.some((it) => it.currentName !== undefined))
+  // Stored text cannot qualify the columns of a subquery without an alias, but the printed one can.
+  const isUnnamed = (e: Expression): boolean => e.type === "variable" && e.variable.tableName === UNNAMED_SUBQUERY;
+  if (binding.trace !== undefined && all.some((it) => it.currentName !== undefined || isUnnamed(it.expression)))
     binding.trace.stars.set(star, columns);
   for (const { expression } of columns) binding.recordColumn(expression);
   return columns;

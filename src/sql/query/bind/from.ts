@@ -39,7 +39,7 @@ import { findFunction } from "./resolution.ts";
 import { visibleRoutines } from "./routine-resolution.ts";
 import { fieldsOfType } from "./routine-variables.ts";
 import { readableRows, viewRows } from "./row-security.ts";
-import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
+import { type Clause, NameScope, type ScopeColumn, type ScopeTable, UNNAMED_SUBQUERY } from "./scope.ts";
 import { sessionSet } from "./session-sets.ts";
 import { type Layout, layoutOf, layoutOfType, lookUp, schemaInText, withNames } from "./stored-names.ts";
 
@@ -367,9 +367,6 @@ function tableOf(
 }
 
 // Subqueries and functions
-
-/** What messages and definitions call a subquery without an alias. */
-export const UNNAMED_SUBQUERY = "unnamed_subquery";
 
 function bindDerived(
   binding: Binding,

@@ -137,15 +137,15 @@ export function queryOf(
   if (isDirect) return { ...call, typmod };
 
   const variable = binding.variable("outcome", resultType);
-  const field = (index: number, dataType: SqlType): Expression => {
+  const partOf = (index: number, dataType: SqlType): Expression => {
     const own = index === 0 ? typmod : -1;
     return { type: "field", argument: variableOf(variable), index, dataType, typmod: own };
   };
   const [onEmpty, onError] = [node.on_empty, node.on_error].map(
     (behavior) => behavior?.expr && bindDefault(binding, scope, behavior.expr, type, typmod),
   );
-  const branches = [onEmpty, onError].flatMap((result, i) => (result ? { when: field(i + 1, bool), result } : []));
-  const value = field(0, type);
+  const branches = [onEmpty, onError].flatMap((result, i) => (result ? { when: partOf(i + 1, bool), result } : []));
+  const value = partOf(0, type);
   if (hasDomain && behaviors.error !== "ERROR") {
     const result = onError ?? checkedInput(binding, constantOf(null, type));
     const when: Expression = { type: "not", argument: satisfiesDomains(binding, value), dataType: bool, typmod: -1 };

@@ -29,6 +29,9 @@ export interface ScopeColumn {
   readonly expression: Expression;
 }
 
+/** What messages and definitions call a subquery without an alias. */
+export const UNNAMED_SUBQUERY = "unnamed_subquery";
+
 /** One FROM item, or the merged columns of a join. */
 export interface ScopeTable {
   /** Undefined if only the columns have names, as with those that USING merges. */
