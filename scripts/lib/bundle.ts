@@ -15,6 +15,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, dirname, join } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
+import { loadTables } from "../../src/sql/values/collation/load-tables.ts";
 import { entryPoints, lowestNode } from "./manifest.ts";
 import { root } from "./repository.ts";
 
@@ -69,6 +70,7 @@ const bundledPackages = [
 ];
 
 const VERSION_CHECK = "check-node-version.js";
+const COLLATION_TABLES = "collation-tables.json";
 
 /** Builds the bundle, replacing its directory. */
 export async function makeBundle(): Promise<void> {
@@ -91,6 +93,7 @@ export async function makeBundle(): Promise<void> {
   }
   await bundleLmdb(collectPackages(packages));
   writeFileSync(join(root, bundleFolder, VERSION_CHECK), versionCheck());
+  writeFileSync(join(root, bundleFolder, COLLATION_TABLES), JSON.stringify(loadTables()));
   writeLicenses(bundleFolder, packages);
 }
 
@@ -109,7 +112,7 @@ async function bundle(
     publicDir: false,
     logLevel: "warn",
     ssr: { noExternal: bundledPackages },
-    plugins: [onlyAscii, peersOutside, ...plugins],
+    plugins: [onlyAscii, peersOutside, tablesOutside, ...plugins],
     build: {
       ssr: true,
       target,
@@ -225,6 +228,19 @@ const peersOutside: Plugin = {
   enforce: "pre",
   resolveId: (id, importer) =>
     id === "@opentelemetry/api" && importer?.startsWith(join(root, "src")) === true ? { id, external: true } : null,
+};
+
+/** Six bundles would each have the 800 KB of the collations' weights, and load them for databases without a locale. */
+const tablesOutside: Plugin = {
+  name: "tables-outside",
+  enforce: "pre",
+  load: (id) =>
+    id === join(root, "src/sql/values/collation/load-tables.ts")
+      ? `import { readFileSync } from "node:fs";
+let tables;
+export const loadTables = () =>
+  (tables ??= JSON.parse(readFileSync(new URL("./${COLLATION_TABLES}", import.meta.url), "utf8")));`
+      : null,
 };
 
 /**

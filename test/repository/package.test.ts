@@ -181,6 +181,19 @@ describe("the bundle", () => {
     expect(runProgram(program)).toBe("true,true,true\n");
   }, 120_000);
 
+  it("has the tables of the collations once, and sorts by them", () => {
+    const program = `
+      import { start } from "althing";
+      await using node = await start({ memory: true });
+      const rows = await node.sql\`select unnest('{Zoe,adam,Émile}'::text[]) collate "en_US" as name order by 1\`;
+      console.log(rows.map(({ name }) => name).join());
+    `;
+    expect(runProgram(program)).toBe("adam,Émile,Zoe\n");
+    const files = readdirSync(join(root, bundleFolder)).filter((name) => /\.js(on)?$/.test(name));
+    const withTables = files.filter((name) => read(`${bundleFolder}/${name}`).includes("und ca de de-at"));
+    expect(withTables).toEqual(["collation-tables.json"]);
+  }, 120_000);
+
   it("has one copy of each class that two entry points export (bundle/one-copy)", () => {
     const program = `
       const modules = await Promise.all(${JSON.stringify(entryPoints().map((it) => it.specifier))}.map((it) => import(it)));

@@ -10,7 +10,8 @@ import { assert } from "../../../base/assert.ts";
 import { BoundedMap } from "../../../base/bounded-map.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { TextOrder } from "./locale-order.ts";
-import { icuTables, libcTables, type RecordedTable } from "./recorded-tables.ts";
+import { loadTables } from "./load-tables.ts";
+import type { RecordedTable } from "./recorded-tables.ts";
 import { WeightTable } from "./weight-table.ts";
 
 export interface Locale {
@@ -53,7 +54,6 @@ function parseLocale(locale: string): { readonly tag: string; readonly keywords:
 const KEYWORDS = /^(co=[a-z\d]{3,8}|k[nc]=(true|false)|kf=(upper|lower|false)|ks=level[123]|ka=(shifted|noignore))$/;
 
 const LOCALE_LENGTH_MAX = 255;
-const TABLES = { icu: icuTables, libc: libcTables } as const;
 const byLocale = new Map<string, ReadonlyMap<string, RecordedTable>>();
 
 const localesOf = ([locales]: RecordedTable): readonly string[] => locales.replaceAll("\n", "").split(" ");
@@ -61,7 +61,7 @@ const localesOf = ([locales]: RecordedTable): readonly string[] => locales.repla
 export const tablesOf = (provider: Locale["provider"]): ReadonlyMap<string, RecordedTable> =>
   byLocale.getOrInsertComputed(
     provider,
-    () => new Map(TABLES[provider].flatMap((table) => localesOf(table).map((locale) => [locale, table]))),
+    () => new Map(loadTables()[provider].flatMap((table) => localesOf(table).map((locale) => [locale, table]))),
   );
 
 function nameOf(provider: Locale["provider"], table: RecordedTable, given: ReadonlyMap<string, string>): string {
@@ -121,7 +121,7 @@ export function orderNamed(name: string | undefined): TextOrder | undefined {
 function newOrder(name: string): TextOrder {
   const [first, locale = "", ...options] = name.split(" ");
   const provider = first === "icu" ? first : "libc";
-  const [root, table] = [TABLES[provider][0], tablesOf(provider).get(locale)];
+  const [root, table] = [loadTables()[provider][0], tablesOf(provider).get(locale)];
   assert(root !== undefined && table !== undefined, "collation/frozen-tables", { name });
   const has = (option: string): boolean => options.includes(option);
   const decode = (): WeightTable => new WeightTable([...new Set([root, table])].map(([, , weights]) => weights));
