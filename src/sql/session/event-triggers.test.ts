@@ -22,6 +22,12 @@ test("a trigger fires for the DDL of another node, as its user", async () => {
   expect(await session.run("table seen")).toEqual(["other"]);
 });
 
+test("a trigger fires at REPEATABLE READ", async () => {
+  const { session } = await setUp();
+  await session.run("begin isolation level repeatable read; create table t (); create table u (); commit");
+  expect(await session.run("select count(*) from seen")).toEqual(["2"]);
+});
+
 test("event-triggers/authors-limit: an ordinary role's function does not run as a superuser", async () => {
   const { session } = await setUp();
   await session.run("alter function noted owner to author; create table t ()");

@@ -179,7 +179,11 @@ export class StatementRunner implements StatementServices {
     const { session, events } = this;
     const block = session.begin();
     const isSingle = options.mayCommit && block.isUntouched;
-    const command = events.commandIn(await this.setup.forDescription(block), statement.node, tag);
+    // The transaction takes its snapshot only after the statement has waited for its locks.
+    const catalog = await (block.level === "read-committed" || block.state.draft !== undefined
+      ? this.setup.forDescription(block)
+      : session.services.store.current(session.database.oid));
+    const command = events.commandIn(catalog, statement.node, tag);
     const run = async (mayCommit: boolean): Promise<StatementRun> =>
       await this.#runOther(statement, { ...options, mayCommit });
     if (command === undefined || block.isReadOnly) return await events.unobserved(() => run(options.mayCommit));
