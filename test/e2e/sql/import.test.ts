@@ -191,6 +191,38 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL, Debian: p
     expect(await rig.here("live", "insert into child values (8)")).toMatch(/^23503/);
   });
 
+  test("random transactions with reused keys, unique values and long values end with equal checksums", async () => {
+    const tables = ["id int primary key, u int", "id int primary key, u int unique", "id int, u int"];
+    const create = tables.map((columns, i) => `create table t${i} (${columns}, long text)`).join("; ");
+    await rig.create("mixed", `${create}; alter table t2 replica identity full`);
+    await follow("mixed");
+    // ANALYZE makes the source describe the table again, in the middle of a transaction.
+    const statements = [
+      "insert into %s values ($1, $2, $3)",
+      "insert into %s values ($1, $2)",
+      "update %s set u = $2 where id = $1",
+      "update %s set long = $3 || $2 where id = $1",
+      "update %s set long = null where id = $1",
+      "update %s set id = $2 where id = $1",
+      "delete from %s where id = $1",
+      "analyze %s",
+    ];
+    await rig.there(
+      "mixed",
+      `do $$ declare statements text[] := array['${statements.join("', '")}']; begin
+        perform setseed(0.5);
+        for round in 1..3000 loop
+          begin
+            execute format(statements[1 + floor(random() * 7.2)], 't' || floor(random() * 3))
+              using floor(random() * 8)::int, floor(random() * 12)::int, ${LONG};
+          exception when unique_violation then end;
+          if random() < 0.05 then commit; end if;
+        end loop;
+      end $$`,
+    );
+    expect(await rig.cli("cutover", "mixed")).toMatchObject({ code: 0 });
+  });
+
   test("a cutover is rejected while the source is written to or a table differs, and can be repeated", async () => {
     await rig.create("busy", "create table t (id serial primary key, s text); insert into t values (0, 'a')");
     await follow("busy");
