@@ -80,6 +80,8 @@ const request = fields({
   jobs: optional(integer(1, 16)),
   /** Compares checksums after a copy without `follow`. A cutover always does. */
   verify: optional(flag),
+  /** `schema` has only foreign keys that the source enforces, so they are not checked again. */
+  trustKeys: optional(flag),
   /** From `check`, before the schema was dumped. */
   fingerprint: text,
   /** The statements that run before the copy, after it, and after the last change. */

@@ -51,7 +51,8 @@ export class Attempt {
   }
 
   openTarget(): Promise<TargetSession> {
-    return TargetSession.open(this.#sql, this.job.database, this.signal, this.job.subscription?.owner);
+    const { database, subscription, trustsKeys } = this.job;
+    return TargetSession.open(this.#sql, database, this.signal, { owner: subscription?.owner, trustsKeys });
   }
 
   /** Stores the progress and `changes`, and reads the job again. Fails with ABORTED after a takeover. */

@@ -40,7 +40,15 @@ export function newJob(rows: ImportRows, database: string, source: Source): JobR
     ...{ follows: true, state: "schema", outcome: "succeeded", createdAtMs: Date.now(), finishedAtMs: null },
     progress: { tables: 0, totalTables: 0, rows: 0, totalRows: 0, statements: 0, totalStatements: 0 },
     ...{ lsn: null, lag: null, error: null, cutoverError: null, result: null },
-    ...{ jobs: DEFAULT_JOBS, verifies: false, slot: null, publications: [], attempt: 0, subscription: null },
+    ...{
+      jobs: DEFAULT_JOBS,
+      verifies: false,
+      trustsKeys: false,
+      slot: null,
+      publications: [],
+      attempt: 0,
+      subscription: null,
+    },
   };
 }
 
@@ -94,7 +102,14 @@ export class ImportAdmin {
 
   async create(request: ImportRequest): Promise<ImportView> {
     const { rows } = this.#env;
-    const { database, follow, schema, jobs = DEFAULT_JOBS, verify: verifies = false } = request;
+    const {
+      database,
+      follow,
+      schema,
+      jobs = DEFAULT_JOBS,
+      verify: verifies = false,
+      trustKeys: trustsKeys = false,
+    } = request;
     this.#env.checkVersion();
     const { report, passwords, fingerprints, tables } = await this.#inspect(request).catch(throwAsRejected);
     if (report.problems[0] !== undefined) throw rejected(report.problems[0]);
@@ -105,7 +120,16 @@ export class ImportAdmin {
     const slot = follow ? `althing_import_${job.id}` : null;
     const totalStatements = schema.before.length + schema.after.length + schema.last.length;
     const progress = { ...job.progress, totalTables: tables.length, totalStatements };
-    const row = { ...job, follows: follow, jobs, verifies, slot, publications: slot === null ? [] : [slot], progress };
+    const row = {
+      ...job,
+      follows: follow,
+      jobs,
+      verifies,
+      trustsKeys,
+      slot,
+      publications: slot === null ? [] : [slot],
+      progress,
+    };
     await rows.db.transaction(async (tx) => {
       for (const old of await rows.jobs(tx))
         if (old.database === database && hasEnded(old)) await rows.remove(tx, old.id);

@@ -4,6 +4,8 @@
  *
  * import/verified. A cutover succeeds only if every table has the source's checksum, and no change has arrived from
  *     before the checksums began until after they ended.
+ * import/trusted-keys. Foreign keys are added when all tables have the rows of one moment on the source, which has
+ *     enforced them. So they are not checked again, unless the user has supplied the schema.
  * import/no-slot-left. The names of the slot and the publication are stored before they are created, and an import ends
  *     only after they have been dropped.
  */

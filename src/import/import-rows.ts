@@ -32,6 +32,7 @@ export interface JobRow extends ImportView {
   readonly sealed: string;
   readonly jobs: number;
   readonly verifies: boolean;
+  readonly trustsKeys: boolean;
   readonly slot: string | null;
   readonly publications: readonly string[];
   /** Changes with `owner`. */

@@ -13,6 +13,12 @@ export interface ImportSql {
   openForImport(options: SqlSessionOptions): Promise<ImportSession>;
 }
 
+interface TargetOptions {
+  /** Default: a superuser. */
+  readonly owner?: string | undefined;
+  readonly trustsKeys?: boolean;
+}
+
 const SETTINGS = new Map(
   Object.entries({
     ...TEXT_SETTINGS,
@@ -41,10 +47,15 @@ export class TargetSession implements AsyncDisposable {
     if (signal.aborted) this.#close();
   }
 
-  /** `signal` closes the session. Without `owner`, it is that of a superuser. */
-  static async open(sql: ImportSql, database: string, signal: AbortSignal, owner?: string): Promise<TargetSession> {
+  /** `signal` closes the session. */
+  static async open(
+    sql: ImportSql,
+    database: string,
+    signal: AbortSignal,
+    { owner, trustsKeys = false }: TargetOptions = {},
+  ): Promise<TargetSession> {
     const listener = { notice: ignore, notification: ignore, setting: ignore };
-    const user = { user: owner ?? "althing", requiresRole: owner !== undefined };
+    const user = { user: owner ?? "althing", requiresRole: owner !== undefined, trustsForeignKeys: trustsKeys };
     return new TargetSession(await sql.openForImport({ ...user, database, settings: SETTINGS, listener }), signal);
   }
 

@@ -87,7 +87,8 @@ export async function start(context: CommandContext, url: string, options: Start
       `Cannot import ${source.database}: found ${plural(problems.length, "problem")}; nothing was changed`,
     );
   if (options.check === true) return output.line(`${source.database} can be imported${follow ? " and followed" : ""}.`);
-  const created = await api.call(importRoutes.create, { ...subject, jobs, verify, fingerprint, schema });
+  const trustKeys = options.schema === undefined;
+  const created = await api.call(importRoutes.create, { ...subject, jobs, verify, trustKeys, fingerprint, schema });
   if (options.detach !== true) return conclude(context, await watch(context, api, created, hasEnded));
   output.record(created);
   output.note(`The import runs in the cluster. Watch it: ${command("status", database)} --wait`);

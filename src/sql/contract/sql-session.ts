@@ -54,6 +54,8 @@ export interface SqlSessionOptions {
   readonly requiresRole?: boolean;
   /** The session runs the statements of a MapReduce job. Default false. */
   readonly isJob?: boolean;
+  /** In a transaction block, a new foreign key does not check existing rows (import/trusted-keys). Default false. */
+  readonly trustsForeignKeys?: boolean;
   /** Default: the session may do everything, as an application in the node's own process may. */
   readonly permissions?: SqlPermissions | undefined;
 }

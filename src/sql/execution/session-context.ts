@@ -116,6 +116,7 @@ export interface SessionContext {
   readonly acceptsDataRows: boolean;
   readonly isAccessCheck: boolean;
   readonly isJob: boolean;
+  readonly trustsForeignKeys: boolean;
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
   readonly budget: Budget;

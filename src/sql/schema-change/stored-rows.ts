@@ -42,6 +42,8 @@ export interface StoredRowsOptions {
   readonly newStatement: () => SqlStatement;
   /** As in `CatalogStore`. Until then a vector index stays empty, because some writers would not maintain it. */
   readonly hasVectorsAndRanges: boolean;
+  /** The rows are known to satisfy new foreign keys. */
+  readonly trustsForeignKeys?: boolean;
   /** Called for each index that is built on existing rows. */
   readonly onFill?: (table: Table, index: Index) => void;
   /** Called after a rewrite has copied the rows, with the numbers of the columns that have new values. */
@@ -81,6 +83,9 @@ interface PageOptions {
 }
 
 const isReference = (constraint: Constraint): constraint is Reference => constraint.type === "foreign-key";
+
+const isOnlyReferences = ({ constraints, notNull, outOfBounds, detached }: RowChecks): boolean =>
+  constraints.every(isReference) && notNull.length === 0 && outOfBounds === undefined && detached === undefined;
 
 export class StoredRows implements RowChanges {
   readonly #options: StoredRowsOptions;
@@ -199,6 +204,7 @@ export class StoredRows implements RowChanges {
   }
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
+    if (this.#options.trustsForeignKeys === true && isOnlyReferences(checks)) return;
     const reads = this.#reads();
     const parents = checks.usesOneSnapshot === true ? reads : undefined;
     const references = checks.constraints.filter(isReference);

@@ -243,6 +243,7 @@ async function attemptDdl<T>(
   const rows = new StoredRows({
     context: () => forEvaluation(context()),
     execution,
+    trustsForeignKeys: execution.owner.trustsForeignKeys,
     // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
     newStatement: () => block.transaction.statement(block.level !== "read-committed"),
     hasVectorsAndRanges: store.hasVectorsAndRanges,

@@ -81,6 +81,7 @@ export class Session implements SqlSession, SessionContext {
   readonly acceptsDataRows: boolean;
   readonly isAccessCheck: boolean;
   readonly isJob: boolean;
+  readonly trustsForeignKeys: boolean;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
   readonly activity: SessionActivity;
@@ -131,6 +132,7 @@ export class Session implements SqlSession, SessionContext {
     this.acceptsDataRows = options.acceptsDataRows === true;
     this.isAccessCheck = options.isAccessCheck === true;
     this.isJob = options.isJob === true;
+    this.trustsForeignKeys = options.trustsForeignKeys === true;
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;

@@ -72,6 +72,25 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL, Debian: p
     expect((await rig.cli("cutover", "other name")).stderr).toContain("it was started without --follow");
   });
 
+  test("an edited schema replaces the dump, and its foreign keys are checked", async () => {
+    await rig.create(
+      "edited",
+      "create table t (id int primary key, parent int, c circle); insert into t values (1, 2, '0,0,1')",
+    );
+    const file = join(rig.cluster.folder, "schema.sql");
+    const schema = "create table public.t (id int primary key, parent int, c text);";
+    writeFileSync(file, `${schema} alter table public.t add foreign key (parent) references public.t`);
+    expect(await rig.import("edited", "--schema", file)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("violates foreign key"),
+    });
+    writeFileSync(file, schema);
+    expect(await rig.import("edited", "--schema", file, "--database", "edited2", "--verify")).toMatchObject({
+      code: 0,
+    });
+    expect(await rig.here("edited2", "table t")).toBe("1|2|<(0,0),1>");
+  });
+
   test("a database keeps its collation, unless --locale names another", async () => {
     const hasIcu = Number(await rig.there("postgres", "show server_version_num")) >= 150_000;
     await rig.there(
