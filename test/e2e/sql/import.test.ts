@@ -127,7 +127,7 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL, Debian: p
       await rig.there("postgres", text);
     await rig.there("hosted", "set role hosted; create table t (s text primary key); insert into t values ('é')");
     const start = (password: string, file: string) => {
-      const url = `${rig.source("hosted").replace("althing@", `hosted:${password}@`)}?sslmode=verify-full&sslrootcert=${file}`;
+      const url = `${rig.source("hosted").replace("althing@127.0.0.1", `hosted:${password}@localhost`)}?sslmode=verify-full&sslrootcert=${file}`;
       return rig.cli(url, "--pg-dump", programOf("pg_dump"), "--follow", "--detach");
     };
     expect((await start("wrong", ca)).stderr).toContain("password authentication failed");
