@@ -316,6 +316,10 @@ test("stored SQL with the additions of PostgreSQL 16 to 18 waits for the finaliz
 test("xid8 and the extensions of version 3 wait for the finalized upgrade", async () => {
   await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
     const statements = ["create extension ltree", "create table outbox (tx xid8)", "select pg_current_xact_id()"];
+    statements.push("select xmin from counted", "update counted set n = n where xmin <> '0'");
+    await query(cluster, 3, "create table counted as select 1 as n");
+    await query(cluster, 3, "update counted set n = 2");
+    expect(await query(cluster, 1, "select n from counted")).toBe(2);
     for (const text of statements) await expect(query(cluster, 3, text)).rejects.toThrow("requires cluster version 3");
     for (const node of [1, 2]) await cluster.restart(node, "new");
     await allRespond(cluster);

@@ -34,6 +34,8 @@ export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
   /** `session_replication_role` is `replica`. */
   readonly isReplica: boolean;
+  /** All nodes can read the count of updates in a stored row. */
+  readonly countsUpdates: boolean;
   /** Whether a statement in a trigger or function has changed rows since this statement began. */
   readonly hasNestedChanges: boolean;
   /** The rows of an INSERT's batch that still need their defaults, or 0 (sequence/runs). */

@@ -90,8 +90,9 @@ export class ChangeWork {
   firedBefore: Set<string> | undefined;
   /** The statement is a referential action, so its checks and AFTER triggers join those of its cause. */
   isAction = false;
-  /** The key of the row that was inserted or updated last, for the system columns of RETURNING. */
+  /** The key and stored form of the row that was written last, for the system columns of RETURNING. */
   lastKey: Uint8Array | null = null;
+  lastRow: Uint8Array | null = null;
   /** The OIDs of the relations that the statement changes (trigger/table-unchanged). */
   targets: number[] | undefined;
   /** Those that it reads. */

@@ -108,12 +108,7 @@ export class HeirRouter<Writer extends MemberWriter> {
   }
 
   /** Writes the result of `beforeUpdate`. */
-  update(
-    key: Uint8Array,
-    stored: Uint8Array | undefined,
-    before: SqlRow,
-    execution: ChangeExecution,
-  ): MaybePromise<void> {
+  update(key: Uint8Array, stored: Uint8Array, before: SqlRow, execution: ChangeExecution): MaybePromise<void> {
     const { member, before: old, after = old } = this.#whole(before);
     this.#count(member, 0, execution);
     return member.writer.update(key, stored, old, after, execution);

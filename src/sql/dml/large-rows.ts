@@ -14,9 +14,9 @@ import { checkStoredLength } from "../budget/size-limits.ts";
 import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import { chunkKey, chunkPrefix } from "../storage/row-keys.ts";
 import { INSERT_STRENGTH } from "../storage/write-set.ts";
-import { encodeLargeRow, POINTER_BYTES, pointersOf, type ValuePointer } from "../values/large-row.ts";
+import { encodeLargeRow, inlineRow, POINTER_BYTES, pointersOf, type ValuePointer } from "../values/large-row.ts";
 import { bytePieces } from "../values/long-output.ts";
-import { encodeRow, type StoredColumn } from "../values/row-codec.ts";
+import { encodeRow, type StoredColumn, updatesAfter } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -39,6 +39,14 @@ export interface OldRow {
   readonly values: SqlRow;
 }
 
+/** row-version/every-update. `replaced`: the stored form of the previous version, unless the row is new. */
+export function updatesOf(replaced: Uint8Array | undefined, { session }: ChangeExecution): number {
+  if (replaced === undefined) return 0;
+  const updates = updatesAfter(inlineRow(replaced));
+  // A row with a count comes from a node that has already learned of the new cluster version.
+  return updates > 1 || session.countsUpdates ? updates : 0;
+}
+
 export class RowEncoder {
   readonly #storage: number;
   readonly #columns: readonly StoredColumn[];
@@ -57,12 +65,12 @@ export class RowEncoder {
   }
 
   /** Returns the ordinary form of a row without `NOT_LOADED`, or undefined if the row needs `write` or `store`. */
-  encode(values: SqlRow, { statement: { rowBytesMax } }: ChangeExecution): Uint8Array | undefined {
+  encode(values: SqlRow, { statement: { rowBytesMax } }: ChangeExecution, updates: number): Uint8Array | undefined {
     const measured = this.#measured;
     let size = 0;
     for (let i = 0; i < measured.length; i++) size += sizeOf(values[measured[i] as number]); // in bounds
     if (size > rowBytesMax) return undefined;
-    const bytes = encodeRow(values, this.#columns, this.#types);
+    const bytes = encodeRow(values, this.#columns, this.#types, updates);
     return bytes.length > rowBytesMax && this.#positions.length > 0 ? undefined : bytes;
   }
 
@@ -70,7 +78,7 @@ export class RowEncoder {
    * Writes the chunks of a row in one step, and returns its stored form. `old`: the row that it replaces. The
    * statement's reads do not see them, and its failure or restart undoes them.
    */
-  async write(values: SqlRow, execution: ChangeExecution, old?: OldRow): Promise<Uint8Array> {
+  async write(values: SqlRow, execution: ChangeExecution, updates: number, old?: OldRow): Promise<Uint8Array> {
     const { writes, large } = execution.statement;
     let batch: { readonly segment: IngestWriter; readonly key: Uint8Array } | undefined;
     let sent: Promise<void> | undefined;
@@ -86,7 +94,7 @@ export class RowEncoder {
       return segment.bytes < large.batchSizes.segmentBytes ? undefined : send();
     };
     const kept = old === undefined ? [] : this.#kept(values, old);
-    const stored = await this.store(values, execution, add, kept);
+    const stored = await this.store(values, execution, updates, add, kept);
     await send();
     await sent;
     if (old !== undefined) removeChunks(old.stored, execution, kept);
@@ -105,6 +113,7 @@ export class RowEncoder {
   async store(
     values: SqlRow,
     execution: ChangeExecution,
+    updates: number,
     sink: ChunkSink,
     kept: readonly ValuePointer[] = [],
   ): Promise<Uint8Array> {
@@ -121,7 +130,7 @@ export class RowEncoder {
     for (;;) {
       const longest = candidates.pop();
       if (size <= rowBytesMax) {
-        const row = encodeRow(inline, this.#columns, this.#types);
+        const row = encodeRow(inline, this.#columns, this.#types, updates);
         if (longest === undefined || row.length + (pointers.length + 1) * POINTER_BYTES <= rowBytesMax)
           return pointers.length === 0 ? row : encodeLargeRow(pointers, row);
       }

@@ -44,7 +44,7 @@ export function pointChange(plan: LockedChange): PointProgram | undefined {
     for (const row of rows) {
       const change = atOnce(changeOf(plan, row, execution));
       if (change === undefined) continue;
-      const result = atOnce(applyChange(plan, change, execution, false));
+      const result = atOnce(applyChange(plan, change, execution));
       if (result !== undefined && returning?.columns !== undefined) results.push(result);
       count++;
     }
@@ -98,7 +98,7 @@ function* changeRows(
         if (change === undefined) continue;
         const checked = checkNotNested(keyOfTarget(row), storedOfTarget(row), verb, execution);
         if (checked !== undefined) yield* awaited(checked);
-        const applied = applyChange(plan, change, execution, false);
+        const applied = applyChange(plan, change, execution);
         const result = applied instanceof Promise ? yield* awaited(applied) : applied;
         count++;
         const spilled = spillWrites(writer, execution);

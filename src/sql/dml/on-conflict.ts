@@ -37,13 +37,21 @@ import { isKey, type TableEntry } from "./table-indexes.ts";
 import type { TableWriter } from "./table-writer.ts";
 
 export interface PlannedConflict {
-  /** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
+  /** Writes the rows, and returns those that were inserted or updated. Each is a `returnedRow`. */
   readonly run: (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
   /** `run` is faster if it gets thousands of rows at once. */
   readonly isBatched: boolean;
   /** The same as `run` for one row of a point program, whose table has neither partitions nor deferrable keys. */
   readonly point: (row: SqlRow, execution: ChangeExecution) => SqlRow | undefined;
 }
+
+/** The input of RETURNING in INSERT. Call it right after writing the row. */
+export const returnedRow = (row: SqlRow, { work }: ChangeExecution, xmax = 0): SqlRow => [
+  ...row,
+  xmax,
+  work.lastKey,
+  work.lastRow,
+];
 
 export function planConflict(
   clause: OnConflictClause,
@@ -61,7 +69,11 @@ export function planConflict(
       arbiters.flatMap(({ key }) => key.flatMap(({ column }) => column ?? [])),
     );
   const insertRow = (row: SqlRow, written: SqlRow[], execution: ChangeExecution): MaybePromise<void> =>
-    andThen(writer.insert(row, execution), (key) => void written.push([...row, 0, key]));
+    andThen(writer.insert(row, execution), () => void written.push(returnedRow(row, execution)));
+  const insertAtOnce = (row: SqlRow, execution: ChangeExecution): SqlRow => {
+    atOnce(writer.insert(row, execution));
+    return returnedRow(row, execution);
+  };
   if (clause.action !== "ONCONFLICT_UPDATE") {
     const run: PlannedConflict["run"] = async (rows, execution) => {
       const written: SqlRow[] = [];
@@ -79,7 +91,7 @@ export function planConflict(
     const point: PlannedConflict["point"] = (row, execution) => {
       const proposed = proposedAtOnce(row, siteOf, execution);
       if (isOwn(proposed, execution) || conflictAtOnce(proposed, execution) !== undefined) return undefined;
-      return [...row, 0, atOnce(writer.insert(row, execution))];
+      return insertAtOnce(row, execution);
     };
     return { run, point, isBatched: true };
   }
@@ -100,14 +112,14 @@ export function planConflict(
     row: SqlRow,
     execution: ChangeExecution,
   ): MaybePromise<SqlRow | undefined> => {
-    const values = update.evaluate([...before, ...row, key], execution);
+    const values = update.evaluate([...before, ...row, key, stored], execution);
     return andThen(
       andThen(values, (known) => known && assign(key, before, known, execution)),
       (after) => {
         if (after === undefined) return undefined;
         const checked = checkNotNested(key, stored, "updated", execution);
         const written = andThen(checked, () => writer.update(key, stored, before, after, execution));
-        return andThen(written, () => [...after, transactionId(execution), execution.work.lastKey]);
+        return andThen(written, () => returnedRow(after, execution, transactionId(execution)));
       },
     );
   };
@@ -116,7 +128,7 @@ export function planConflict(
     const proposed = proposedAtOnce(row, siteOf, execution);
     if (isOwn(proposed, execution)) stopProgram();
     const key = conflictAtOnce(proposed, execution);
-    if (key === undefined) return [...row, 0, atOnce(writer.insert(row, execution))];
+    if (key === undefined) return insertAtOnce(row, execution);
     const stored = execution.point?.lock(key, strength, "wait");
     if (stored === undefined || isLargeRow(stored) || execution.writes.hasReplaced(key)) stopProgram();
     return atOnce(updateRow({ key, stored, before: reader.open(stored).values() }, row, execution));

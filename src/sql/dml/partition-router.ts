@@ -30,10 +30,10 @@ export interface RowWriter {
   complete: Written<SqlRow>;
   beforeInsert: Written<SqlRow | undefined>;
   beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined>;
-  insert(values: SqlRow, execution: ChangeExecution, isMoved: boolean): MaybePromise<Uint8Array>;
+  insert(values: SqlRow, execution: ChangeExecution, moved?: Uint8Array): MaybePromise<Uint8Array>;
   update(
     key: Uint8Array,
-    stored: Uint8Array | undefined,
+    stored: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
@@ -187,16 +187,16 @@ export class PartitionRouter<Writer extends RowWriter> {
     return andThen(writer.beforeDelete(key, toLeaf(values), execution), (row) => row && values);
   }
 
-  insert(values: SqlRow, execution: ChangeExecution, isMoved = false): MaybePromise<Uint8Array> {
+  insert(values: SqlRow, execution: ChangeExecution, moved?: Uint8Array): MaybePromise<Uint8Array> {
     return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) => {
       execution.session.countChanges(writer.table, 1, 1);
-      return writer.insert(toLeaf(values), execution, isMoved);
+      return writer.insert(toLeaf(values), execution, moved);
     });
   }
 
   update(
     key: Uint8Array,
-    stored: Uint8Array | undefined,
+    stored: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
@@ -207,7 +207,7 @@ export class PartitionRouter<Writer extends RowWriter> {
       await execution.session.lockRows(writer.table, [key], "update");
       execution.writes.remove(moveMarkerOf(key), true); // target-stream/moved-row
       await writer.remove(key, stored, toLeaf(before), execution, toLeaf(after));
-      await this.insert(after, execution, true);
+      await this.insert(after, execution, stored);
       this.#root.triggers?.capture("UPDATE", before, after, execution);
     };
     return andThen(this.leafOf(after, execution), (target) => {

@@ -30,7 +30,7 @@ import { type ChangeExecution, changing } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { insertInstead } from "./instead-of.ts";
 import { spillWrites } from "./large-writes.ts";
-import { joinedBatches, planConflict } from "./on-conflict.ts";
+import { joinedBatches, planConflict, returnedRow } from "./on-conflict.ts";
 import { assignedNames } from "./plan-update.ts";
 import type { ChangeRun, PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
@@ -110,8 +110,8 @@ function pointInsert(plan: InsertPlan): PointProgram | undefined {
         let written: SqlRow | undefined = row;
         if (conflict !== undefined) written = conflict.point(row, execution);
         else {
-          const key = atOnce(writer.insert(row, execution));
-          if (returning !== undefined) written = [...row, 0, key];
+          atOnce(writer.insert(row, execution));
+          if (returning !== undefined) written = returnedRow(row, execution);
         }
         if (written === undefined) continue;
         const result = returning && atOnce(returning.evaluate(written, execution));
@@ -163,19 +163,19 @@ function* insertRows(
       execution.session.rowsLeft = 0;
       rest = taken < batch.length ? batch.slice(taken) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict.run(rows, execution));
-      const keys: SqlValue[] = [];
+      const returned: SqlRow[] = [];
       for (const row of conflict === undefined ? rows : []) {
         const inserted = writer.insert(row, execution);
         if (inserted instanceof Promise) yield* awaited(inserted);
-        if (returning !== undefined) keys.push(execution.work.lastKey);
+        if (returning !== undefined) returned.push(returnedRow(row, execution));
         const spilled = spillWrites(writer, execution);
         if (spilled !== undefined) yield* awaited(spilled);
       }
       count += written.length;
       if (returning !== undefined && written.length > 0) {
         const results: SqlRow[] = [];
-        for (const [i, row] of written.entries()) {
-          const result = returning.evaluate(conflict === undefined ? [...row, 0, keys[i] ?? null] : row, execution);
+        for (const row of conflict === undefined ? returned : written) {
+          const result = returning.evaluate(row, execution);
           results.push(result instanceof Promise ? yield* awaited(result) : result);
           if (budget.createdBytes < fullAt) continue;
           yield* awaited(emit(results.splice(0)));

@@ -178,7 +178,7 @@ class Merge {
     }
     const values = await clause.apply(row, execution);
     if (values === undefined) return undefined;
-    const key = clause.operation === "DELETE" ? keyOfTarget(row) : execution.work.lastKey;
+    const identity = clause.operation === "DELETE" ? row.slice(0, 2) : [execution.work.lastKey, execution.work.lastRow];
     this.#count++;
     if (name !== undefined) {
       this.#changed.add(name);
@@ -186,7 +186,7 @@ class Merge {
     }
     await spillWrites(this.#writer, execution);
     return await this.#source.returning?.evaluate(
-      [key, row[1] ?? null, ...values, ...row.slice(2 + values.length), clause.operation],
+      [...identity, ...values, ...row.slice(2 + values.length), clause.operation],
       execution,
     );
   }

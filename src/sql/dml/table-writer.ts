@@ -16,14 +16,14 @@ import type { PlanContext } from "../query/query-plan.ts";
 import { RowLoader } from "../storage/large-values.ts";
 import { moveMarkerOf } from "../storage/row-keys.ts";
 import { isLargeRow } from "../values/large-row.ts";
-import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
+import { decodeConstant, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import { NOT_LOADED, type SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
 import { HeirRouter } from "./heir-router.ts";
-import { RowEncoder, removeChunks } from "./large-rows.ts";
+import { RowEncoder, removeChunks, updatesOf } from "./large-rows.ts";
 import { recordOldRow } from "./old-entries.ts";
 import { PartitionRouter } from "./partition-router.ts";
 import { RelationTriggers } from "./relation-triggers.ts";
@@ -176,27 +176,31 @@ export class TableWriter {
     return this.#keyPositions.map((at) => values[at] ?? null);
   }
 
-  /** The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index. */
-  insert(values: SqlRow, execution: ChangeExecution, isMoved = false): MaybePromise<Uint8Array> {
+  /**
+   * The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index.
+   * `moved`: its stored form in the partition that it has left.
+   */
+  insert(values: SqlRow, execution: ChangeExecution, moved?: Uint8Array): MaybePromise<Uint8Array> {
     const { triggers, partitions } = this;
     if (partitions !== undefined) return partitions.insert(values, execution);
-    const written = this.#insertRow(values, execution);
+    const written = this.#insertRow(values, updatesOf(moved, execution), execution);
     if (triggers === undefined) return written;
     return andThen(written, (key) =>
-      andThen(triggers.afterRow("INSERT", undefined, values, execution, isMoved), () => key),
+      andThen(triggers.afterRow("INSERT", undefined, values, execution, moved !== undefined), () => key),
     );
   }
 
-  #insertRow(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
-    const bytes = this.encoder.encode(values, execution);
+  #insertRow(values: SqlRow, updates: number, execution: ChangeExecution): MaybePromise<Uint8Array> {
+    const bytes = this.encoder.encode(values, execution, updates);
     if (bytes !== undefined) return this.#insert(values, bytes, execution);
-    return this.encoder.write(values, execution).then((large) => this.#insert(values, large, execution));
+    return this.encoder.write(values, execution, updates).then((large) => this.#insert(values, large, execution));
   }
 
   #insert(values: SqlRow, bytes: Uint8Array, execution: ChangeExecution): MaybePromise<Uint8Array> {
     const { writes, work } = execution;
     const key = this.keyOf(values, execution);
     work.lastKey = key;
+    work.lastRow = bytes;
     work.affected?.written(key);
     this.counters.inserted++;
     if (this.table.rows.key.length === 0) writes.add(key, bytes);
@@ -241,54 +245,66 @@ export class TableWriter {
     return equalBytes(key, newKey) ? key : newKey;
   }
 
-  /**
-   * `before`: the values of the row `stored`, which is locked. Without `stored`, its own key has been written, and the
-   * row is not large before or after. Usually synchronous.
-   */
+  /** `before`: the values of the row `stored`, which is locked. Usually synchronous. */
   update(
     key: Uint8Array,
-    stored: Uint8Array | undefined,
+    stored: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
   ): MaybePromise<void> {
-    const { triggers, partitions } = this;
     if (this.heirs !== undefined) return this.heirs.update(key, stored, before, execution);
-    if (partitions !== undefined) return partitions.update(key, stored, before, after, execution);
-    const written = this.#updateRow(key, stored, before, after, execution);
+    if (this.partitions !== undefined) return this.partitions.update(key, stored, before, after, execution);
+    return this.#updated(this.#updateRow(key, stored, before, after, execution), before, after, execution);
+  }
+
+  /** The rest of `update` for a row whose own key has been written. `bytes`: the new row. Neither version is large. */
+  completeUpdate(
+    key: Uint8Array,
+    bytes: Uint8Array,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<void> {
+    return this.#updated(this.#update(key, bytes, before, after, execution, true), before, after, execution);
+  }
+
+  #updated(written: MaybePromise<void>, before: SqlRow, after: SqlRow, execution: ChangeExecution): MaybePromise<void> {
+    const { triggers } = this;
     if (triggers === undefined) return written;
     return andThen(written, () => triggers.afterRow("UPDATE", before, after, execution));
   }
 
   #updateRow(
     key: Uint8Array,
-    stored: Uint8Array | undefined,
+    stored: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
   ): MaybePromise<void> {
-    if (stored === undefined) return this.#update(key, undefined, before, after, execution);
     this.counters.updated++;
     if (this.#indexes.verifiesOldEntries) recordOldRow(key, stored, execution);
-    const bytes = isLargeRow(stored) ? undefined : this.encoder.encode(after, execution);
+    const updates = updatesOf(stored, execution);
+    const bytes = isLargeRow(stored) ? undefined : this.encoder.encode(after, execution, updates);
     if (bytes !== undefined) return this.#update(key, bytes, before, after, execution);
-    const written = this.encoder.write(after, execution, { stored, values: before });
+    const written = this.encoder.write(after, execution, updates, { stored, values: before });
     return written.then((large) => this.#update(key, large, before, after, execution));
   }
 
-  /** `bytes`: the new row, unless the old key has been written. */
+  /** `bytes`: the new row. `isWritten`: the old key has been written. */
   #update(
     key: Uint8Array,
-    bytes: Uint8Array | undefined,
+    bytes: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
+    isWritten = false,
   ): MaybePromise<void> {
     const { writes, work } = execution;
-    const isWritten = bytes === undefined;
     const newKey = this.#newKey(key, before, after);
     const isMoved = newKey !== key;
     work.lastKey = newKey;
+    work.lastRow = bytes;
     work.changedRows?.add(key);
     if (isMoved) {
       work.affected?.written(newKey);
@@ -296,8 +312,7 @@ export class TableWriter {
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
       writes.remove(moveMarkerOf(key), true);
-      if (!writes.insert(newKey, bytes ?? encodeRow(after, this.storedColumns, this.#types)))
-        throw work.duplicateOf(newKey);
+      if (!writes.insert(newKey, bytes)) throw work.duplicateOf(newKey);
     } else if (!isWritten) {
       // The row's lock is too weak if a generated column has changed a key.
       const changesKeys = this.#changesKeys(before, after);

@@ -27,6 +27,8 @@ export interface RowChange {
   readonly before: SqlRow;
   /** undefined: the row is deleted. */
   readonly after: SqlRow | undefined;
+  /** Set if the stored row is already replaced: the new one, which is empty for DELETE. */
+  readonly written?: Uint8Array;
 }
 
 export const keyOfTarget = (row: SqlRow): Uint8Array => row[0] as Uint8Array; // the first column of target rows
@@ -64,21 +66,22 @@ function assigned(
   return result && { row, before, after: assign && result };
 }
 
-/** Makes the writes of a change, and returns its row of RETURNING. `isWritten`: the stored row is already replaced. */
+/** Makes the writes of a change, and returns its row of RETURNING. */
 export function applyChange(
   { targets: { returning }, writer }: TargetChange,
-  { row, before, after }: RowChange,
+  { row, before, after, written }: RowChange,
   execution: ChangeExecution,
-  isWritten: boolean,
 ): MaybePromise<SqlRow | undefined> {
   const key = keyOfTarget(row);
-  const stored = isWritten ? undefined : storedOfTarget(row);
-  const written =
+  const done =
     after === undefined
-      ? writer.remove(key, stored, before, execution)
-      : writer.update(key, stored, before, after, execution);
-  if (returning === undefined) return written instanceof Promise ? written.then(() => undefined) : undefined;
+      ? writer.remove(key, written === undefined ? storedOfTarget(row) : undefined, before, execution)
+      : written === undefined
+        ? writer.update(key, storedOfTarget(row), before, after, execution)
+        : writer.completeUpdate(key, written, before, after, execution);
+  if (returning === undefined) return done instanceof Promise ? done.then(() => undefined) : undefined;
+  const { work } = execution;
   const input = (): SqlRow =>
-    after === undefined ? row : [execution.work.lastKey, row[1] ?? null, ...after, ...row.slice(2 + before.length)];
-  return andThen(written, () => returning.evaluate(input(), execution));
+    after === undefined ? row : [work.lastKey, work.lastRow, ...after, ...row.slice(2 + before.length)];
+  return andThen(done, () => returning.evaluate(input(), execution));
 }

@@ -44,6 +44,7 @@ import { isLargeRow } from "../values/large-row.ts";
 import { isLongRow } from "../values/long-output.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { ChangeExecution } from "./change-execution.ts";
+import { updatesOf } from "./large-rows.ts";
 import { spillWrites } from "./large-writes.ts";
 import type { ChangeRun } from "./planned-change.ts";
 import {
@@ -199,7 +200,11 @@ export class TargetStream {
     if (change === undefined) return this.#skip(key);
     const { before, after } = change;
     const { writer, targets } = this.#plan;
-    const value = after === undefined ? EMPTY_BYTES : writer.encoder.encode(after, this.#execution);
+    const stored = storedOfTarget(row);
+    const value =
+      after === undefined
+        ? EMPTY_BYTES
+        : writer.encoder.encode(after, this.#execution, updatesOf(stored, this.#execution));
     if (value === undefined) return this.#changeAlone(key, change);
     const batch = this.#batchFor(key);
     const strength = after && writer.strengthOf(key, before, after);
@@ -207,10 +212,9 @@ export class TargetStream {
     if (strength === undefined) batch.segment.delete(key, 0, key.length, RULES.update);
     else batch.segment.put(key, 0, key.length, value, 0, value.length, RULES[strength]);
     if (targets.returning !== undefined) {
-      batch.changes.push(change);
+      batch.changes.push({ row, before, after, written: value });
       batch.keptBytes += bytesOf(row) + value.length;
     } else if (this.#isWatched || !(after === undefined ? this.#isRowAlone : writer.changesOnlyRow(before, after))) {
-      const stored = storedOfTarget(row);
       batch.before.add(0, key, 0, key.length, stored, 0, stored.length);
       if (after !== undefined) batch.after.add(0, key, 0, 0, value, 0, value.length);
       batch.keptBytes = batch.before.length + batch.after.length;
@@ -237,7 +241,7 @@ export class TargetStream {
         ? this.#weakestStrength
         : (this.#plan.writer.strengthOf(key, change.before, change.after) ?? "update");
     if (!(await this.#lockOrRecheck(key, strength)) || change === undefined) return;
-    await this.#apply([change], false);
+    await this.#apply([change]);
     this.#count++;
   }
 
@@ -273,7 +277,7 @@ export class TargetStream {
     if (previous === undefined || changed === undefined) return;
     this.#mustRestart ||= await this.#needsRestart(changed);
     if (this.#mustRestart) return;
-    await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
+    await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))));
     const { segment, skipped } = previous.batch;
     const unwritten = changed.filter((key) => !skipped.has(keyName(key))).length;
     this.#count -= unwritten;
@@ -324,8 +328,9 @@ export class TargetStream {
     for (let i = 0; i < before.count; i++) {
       const key = before.keyAt(i);
       if (!isWritten(key)) continue;
-      const values = after.count === 0 ? undefined : reader.open(after.valueAt(i)).values();
-      yield { row: [key], before: reader.open(before.valueAt(i)).values(), after: values };
+      const written = after.count === 0 ? EMPTY_BYTES : after.valueAt(i);
+      const values = after.count === 0 ? undefined : reader.open(written).values();
+      yield { row: [key], before: reader.open(before.valueAt(i)).values(), after: values, written };
     }
   }
 
@@ -342,7 +347,7 @@ export class TargetStream {
         for (const row of rows) {
           const change = await changeOf(this.#plan, row, execution);
           if (change === undefined) continue;
-          await this.#apply([change], false);
+          await this.#apply([change]);
           this.#count++;
         }
       }
@@ -358,11 +363,11 @@ export class TargetStream {
     return rows.filter((_, i) => isNew[i] !== true);
   }
 
-  async #apply(changes: Iterable<RowChange>, isWritten: boolean): Promise<void> {
+  async #apply(changes: Iterable<RowChange>): Promise<void> {
     const execution = this.#execution;
     const results: SqlRow[] = [];
     for (const change of changes) {
-      const applied = applyChange(this.#plan, change, execution, isWritten);
+      const applied = applyChange(this.#plan, change, execution);
       const result = applied instanceof Promise ? await applied : applied;
       if (result !== undefined) results.push(result);
       const pause = spillWrites(this.#plan.writer, execution) ?? this.#pause();

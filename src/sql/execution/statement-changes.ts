@@ -87,6 +87,10 @@ export class StatementChanges implements ChangeSession {
     return this.#scope.block.state.settings.isReplica;
   }
 
+  get countsUpdates(): boolean {
+    return this.#services.store.hasNewerBuiltins;
+  }
+
   get hasNestedChanges(): boolean {
     return this.#scope.block.changeCount !== this.#changeCount;
   }

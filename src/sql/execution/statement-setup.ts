@@ -288,6 +288,7 @@ export class StatementSetup {
       parameterTypes,
       sessionFunctions: services.system.functions,
       findVirtualTable: services.system.findTable,
+      hasNewerBuiltins: services.store.hasNewerBuiltins,
       user,
       authority,
       database: database.name,

@@ -306,8 +306,12 @@ export class ChangeBinding {
     let node: QueryNode = others === undefined ? input : join("inner", input, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
     const needsKeys = otherTables.length > 0 && mayNameSystemColumn(returning ?? []);
-    const presences = otherTables.flatMap(({ isNullable, presence }) =>
-      needsKeys || (isNullable === true && returning !== undefined) ? (presence ?? []) : [],
+    const presences = otherTables.flatMap(({ isNullable, presence, stored }) =>
+      needsKeys
+        ? [presence ?? [], stored ?? []].flat()
+        : isNullable === true && returning !== undefined
+          ? (presence ?? [])
+          : [],
     );
     const joinedColumns = [...columnsOf(otherTables), ...new Set(presences)];
     const row = [identity.key, identity.stored, ...target.variables, ...joinedColumns];
@@ -545,7 +549,7 @@ export class ChangeBinding {
     return { query: { type: "project", input: query.node, outputs }, variables };
   }
 
-  /** ON CONFLICT … DO UPDATE SET … WHERE …, over the stored row, the proposed row and the key of the stored row. */
+  /** ON CONFLICT … DO UPDATE SET … WHERE …, over the stored row, the proposed row and the identity of the first. */
   conflict({ targetList = [], whereClause }: OnConflictClause, relation: RangeVar, table: Table): ConflictUpdate {
     const { binding } = this;
     const { scope, row, target } = this.#rowScope(relation, true);
@@ -553,7 +557,7 @@ export class ChangeBinding {
     binding.hasUpsert = true;
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
-    const update = this.rowUpdate(table, targetList, [...row, this.#keyOf(scope)], whereClause);
+    const update = this.rowUpdate(table, targetList, [...row, ...identityOf(target)], whereClause);
     this.scope.tables = before;
     this.#use.isRead = true; // the arbiter index reads it
     const checks = [this.policyCheck(table, "update", "conflict") ?? [], barrierChecks(binding, target)].flat();
@@ -626,7 +630,7 @@ export class ChangeBinding {
 
   /**
    * RETURNING of INSERT. The row has the table's columns and then `xmax`, which applications compare with 0 to
-   * distinguish inserted rows from rows that ON CONFLICT updated. Its key comes last.
+   * distinguish inserted rows from rows that ON CONFLICT updated. Its identity comes last.
    */
   returning(list: readonly Node[] | undefined, relation: RangeVar): ReturningRows | undefined {
     const { binding } = this;
@@ -635,12 +639,8 @@ export class ChangeBinding {
     const xmax = binding.variable("xmax", binding.type("xid"));
     const expression = variableOf(xmax);
     scope.tables = scope.tables.map((table) => ({ ...table, systemColumns: [{ name: "xmax", expression }] }));
-    const all = [...row, xmax, this.#keyOf(scope)];
+    const all = [...row, xmax, ...identityOf(target)];
     return withCheckOptions(binding, target, all, list && returningRows(binding, scope, list, all));
-  }
-
-  #keyOf({ tables }: NameScope): Variable {
-    return tables[0]?.presence ?? this.binding.variable("key", this.binding.type("bytea"));
   }
 
   #rowScope(
@@ -659,6 +659,10 @@ export class ChangeBinding {
     return { scope, row: [...target.variables, ...(excluded?.variables ?? [])], target };
   }
 }
+
+/** The key and the stored form of a row. A view with INSTEAD OF triggers has neither. */
+const identityOf = ({ node }: BoundTarget): readonly Variable[] =>
+  node.type === "scan" ? [node.identity.key, node.identity.stored] : [];
 
 /** RETURNING, ON CONFLICT and WHEN may run after the last row was read, and DEFAULT VALUES reads none. */
 function outlivesSource(statement: InsertStmt & UpdateStmt & DeleteStmt & MergeStmt): boolean {

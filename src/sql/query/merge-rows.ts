@@ -14,6 +14,7 @@ import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, findRelation, join, withPresence } from "./bind/from.ts";
 import { requireOnColumns } from "./bind/privileges.ts";
 import { visibleRows } from "./bind/row-security.ts";
+import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { type ChangeBinding, columnsOf, insertedValues } from "./change-rows.ts";
 import { type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
@@ -90,6 +91,8 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
   const condition = bindCondition(binding, scope, joinCondition, "JOIN conditions");
   const { key, stored } = target.node.identity;
   const presences = sourceTables.flatMap(({ presence }) => presence ?? []);
+  if (mayNameSystemColumn([whens, statement.returningClause]))
+    presences.push(...sourceTables.flatMap((it) => it.stored ?? []));
   const row = [key, stored, ...target.variables, ...new Set([...columnsOf(sourceTables), ...presences])];
   if (hasSource !== undefined) row.push(hasSource);
   const clauses = whens.map((when): MergeClause => {

@@ -62,6 +62,8 @@ export interface PlanContext {
   readonly hasParameters?: boolean;
   /** The parameters are values of stored rows, so the checks of their domains must not run again. */
   readonly hasStoredParameters?: boolean;
+  /** As in `CatalogStore`. Default: true. */
+  readonly hasNewerBuiltins?: boolean;
   /** For a statement without `authority`: the role that needs EXECUTE on the functions that it calls. */
   readonly routineAuthority?: Authority | undefined;
   /** Without `authority`: the role that evaluates the plan, for routines/inlining-usage. */

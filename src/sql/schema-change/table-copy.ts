@@ -10,7 +10,7 @@
 
 import type { IndexPart, StoredExpression, Table } from "../catalog/relation.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
-import { type ChunkSink, chunkKeysOf } from "../dml/large-rows.ts";
+import { type ChunkSink, chunkKeysOf, updatesOf } from "../dml/large-rows.ts";
 import type { TableEntry } from "../dml/table-indexes.ts";
 import { TableWriter } from "../dml/table-writer.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
@@ -135,9 +135,10 @@ export class TableCopy {
     const all: TableEntry[] = [];
     for (const [i, [key, stored]] of page.entries()) {
       const values = rows[i] as SqlRow; // `rows` and `page` have the same length
+      const updates = updatesOf(stored, this.#execution);
       // large-value/no-orphans: the old chunks are cleared with the old storage, so the copy needs its own.
-      const inline = this.isSame && !isLargeRow(stored) ? stored : encoder.encode(values, this.#execution);
-      const value = inline ?? (await encoder.store(values, this.#execution, sink));
+      const inline = this.isSame && !isLargeRow(stored) ? stored : encoder.encode(values, this.#execution, updates);
+      const value = inline ?? (await encoder.store(values, this.#execution, updates, sink));
       const created = this.writer.allEntries(values, this.#execution, value);
       const entries = created instanceof Promise ? await created : created;
       all.push(...entries);

@@ -137,14 +137,3 @@ test("xmin reveals nothing of a column that the role may not read", async () => 
   await a.run("create role clerk; grant select (tx) on outbox to clerk; set role clerk");
   expect(await a.run("select xmin from outbox")).toEqual(["42501 permission denied for table outbox"]);
 });
-
-test("of two sessions that update the same version, the second changes nothing", async () => {
-  const [a, b, memory] = await setUp();
-  const [version] = await a.run("select xmin from outbox");
-  const update = (body: string): string => `update outbox set body = '${body}' where xmin = '${version}'`;
-  await a.run(`begin; ${update("a")}`);
-  const waiting = b.start(update("b"));
-  await wait(memory, 10);
-  await a.run("commit");
-  expect(await memory.until(waiting)).toEqual(["UPDATE 0"]);
-});

@@ -9,6 +9,9 @@
  * The two counts, shown in parentheses, have two bytes each.
  * Ids and ends have one byte each, or two or four in rows that need them. A column in neither list was added after the
  * row was written, and has the default that it had when it was added.
+ *
+ * The upper five bits of the flags count the updates of the row, so that each of its versions has other bytes. From 31
+ * on they are all set, and the count follows the values in four bytes. It is always 0 before the feature `builtins`.
  * Source  TiDB's row format, version 2, for the layout.
  */
 import { fromBase64 } from "../../base/base64.ts";
@@ -31,7 +34,11 @@ export const VERSION = 1;
 export const WIDE_IDS = 1;
 /** Two bits: 0 one byte, 1 two bytes, 2 four bytes. */
 export const END_WIDTH_SHIFT = 1;
+/** The flags without the count of updates. */
+export const LAYOUT_FLAGS = 0b111;
 export const HEADER = 6;
+const UPDATES_SHIFT = 3;
+const MANY_UPDATES = 31;
 
 /** Reused for every row, because allocating buffers would cost more than filling them. */
 const scratch = { head: new ByteWriter(256), body: new ByteWriter(4_096) };
@@ -41,7 +48,12 @@ const slab = new Slab();
 const SCRATCH_BYTES_MAX = 2 ** 20;
 
 /** Encodes values in the order of `columns`, which have ascending ids. */
-export function encodeRow(values: readonly SqlValue[], columns: readonly StoredColumn[], types: SqlTypes): Uint8Array {
+export function encodeRow(
+  values: readonly SqlValue[],
+  columns: readonly StoredColumn[],
+  types: SqlTypes,
+  updates = 0,
+): Uint8Array {
   const out = scratch.body.clear();
   const ends: number[] = [];
   let count = 0;
@@ -59,7 +71,9 @@ export function encodeRow(values: readonly SqlValue[], columns: readonly StoredC
   const areIdsWide = (columns.at(-1)?.id ?? 0) > 0xff;
   const widthCode = out.length <= 0xff ? 0 : out.length <= 0xffff ? 1 : 2;
   const front = scratch.head.clear();
-  front.u8(VERSION).u8((areIdsWide ? WIDE_IDS : 0) | (widthCode << END_WIDTH_SHIFT));
+  const layout = (areIdsWide ? WIDE_IDS : 0) | (widthCode << END_WIDTH_SHIFT);
+  front.u8(VERSION).u8(layout | (Math.min(updates, MANY_UPDATES) << UPDATES_SHIFT));
+  if (updates >= MANY_UPDATES) out.u32(updates);
   front.u16(count).u16(columns.length - count);
   writeIds(front, values, columns, areIdsWide, false);
   if (count < columns.length) writeIds(front, values, columns, areIdsWide, true);
@@ -68,6 +82,15 @@ export function encodeRow(values: readonly SqlValue[], columns: readonly StoredC
   front.copyTo(bytes, 0);
   out.copyTo(bytes, front.length);
   return bytes;
+}
+
+/** The count of updates for the version that replaces `row`. It wraps around after 32 bits. */
+export function updatesAfter(row: Uint8Array): number {
+  const updates = (row[1] as number) >> UPDATES_SHIFT; // the shortest row has six bytes, here and below
+  if (updates < MANY_UPDATES) return updates + 1;
+  let count = 0;
+  for (let at = row.length - 1; at >= row.length - 4; at--) count = (count << 8) | (row[at] as number);
+  return (count + 1) >>> 0;
 }
 
 function writeIds(
@@ -178,7 +201,7 @@ export class RowReader {
   /** The row begins at `at`. The bytes must not change while it is in use: bytea values are views of them. */
   open(bytes: Uint8Array, at = 0): this {
     if (bytes[at] !== VERSION) throw new BytesError(`a row with the unknown version ${bytes[at] ?? "none"}`);
-    const flags = bytes[at + 1] as number; // the shortest row has six bytes, here and below
+    const flags = (bytes[at + 1] as number) & LAYOUT_FLAGS; // the shortest row has six bytes, here and below
     this.#bytes = bytes;
     this.#idWidth = (flags & WIDE_IDS) === 0 ? 1 : 2;
     this.#endWidth = 1 << (flags >> END_WIDTH_SHIFT);

@@ -184,6 +184,7 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
   const table = {
     ...tableOf(binding, alias, relname, node.columns, layoutOf(binding, relation as Table)),
     relation: node.table,
+    stored: node.identity.stored,
   };
   const presence = node.identity.key;
   return { node: rows, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };

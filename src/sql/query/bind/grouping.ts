@@ -243,8 +243,9 @@ class GroupedScope implements Grouping {
   /** If GROUP BY has the primary key, the table's other columns are functionally dependent and may be read. */
   #determinedTable(variable: Variable): Table | undefined {
     const entry = storedTables(this.#scope.tables).find(
-      ({ columns, presence }) =>
+      ({ columns, presence, stored }) =>
         presence?.id === variable.id ||
+        stored?.id === variable.id ||
         columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
     );
     const table = entry?.relation?.members?.[0] ?? entry?.relation; // as in PostgreSQL, the key of a parent counts
@@ -277,8 +278,10 @@ class GroupedScope implements Grouping {
   }
 
   #ungrouped(variable: Variable, location: number | undefined, isInner: boolean): SqlError {
-    const tested = this.#testedTable(variable);
-    const { tableName, name } = tested === undefined ? variable : { tableName: tested.name, name: "*" };
+    const versioned = this.#scope.tables.find(({ stored }) => stored?.id === variable.id);
+    const table = versioned ?? this.#testedTable(variable);
+    const { tableName, name } =
+      table === undefined ? variable : { tableName: table.name, name: versioned === undefined ? "*" : "xmin" };
     const column = tableName === undefined ? name : `${tableName}.${name}`;
     const message = isInner
       ? `subquery uses ungrouped column "${column}" from outer query`

@@ -44,6 +44,8 @@ export interface ScopeTable {
   readonly systemColumns?: readonly ScopeColumn[];
   /** The stored table. Absent for a subquery, even if it selects all columns of one. */
   readonly relation?: Table;
+  /** The stored form of its row, for `xmin`. */
+  readonly stored?: Variable;
   /** The items of a join with an alias, which hides their names. */
   readonly joined?: readonly ScopeTable[];
   /** A view, or the composite result of a function, that gives a whole-row reference its type. */
@@ -158,7 +160,9 @@ export class NameScope {
   owns(id: number): boolean {
     if (this.#owned?.tables !== this.tables) {
       const expressions = this.tables.flatMap(({ columns }) => columns.map(({ expression }) => expression));
-      const keys = this.tables.flatMap(({ relation, presence }) => (relation && presence?.id) ?? []);
+      const keys = this.tables.flatMap(({ relation, presence, stored }) =>
+        [(relation && presence?.id) ?? [], stored?.id ?? []].flat(),
+      );
       this.#owned = { tables: this.tables, ids: new Set([...variablesInAll(expressions), ...keys]) };
     }
     return this.#owned.ids.has(id);

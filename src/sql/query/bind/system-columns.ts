@@ -15,9 +15,9 @@ export const mayNameSystemColumn = (tree: unknown): boolean =>
 
 /** Returns the column, if the name is that of a system column and the item is a table. */
 export function systemColumnsNamed(binding: Binding, table: ScopeTable, name: string): readonly ScopeColumn[] {
-  const { relation, presence: key } = table;
+  const { relation, presence: key, stored } = table;
   if (relation === undefined || key === undefined) return [];
-  if (name === "xmin") return [{ name, expression: rowVersion(binding, table, key) }];
+  if (name === "xmin") return stored === undefined ? [] : [{ name, expression: rowVersion(binding, table, stored) }];
   if (name !== "ctid" && name !== "tableoid") return [];
   const { catalog } = binding;
   const resultType = binding.type(name === "ctid" ? "tid" : "oid");

@@ -2,7 +2,7 @@
 
 import { ByteWriter, EMPTY_BYTES } from "../../../base/bytes.ts";
 import { inlineOffset } from "../../values/large-row.ts";
-import { END_WIDTH_SHIFT, HEADER, type StoredColumn, VERSION, WIDE_IDS } from "../../values/row-codec.ts";
+import { END_WIDTH_SHIFT, HEADER, LAYOUT_FLAGS, type StoredColumn, VERSION, WIDE_IDS } from "../../values/row-codec.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { writeStored } from "../../values/stored-value.ts";
 import { columnOf, NO_INTEGERS, TYPED_BYTES_MAX, type TypedBatch, withCapacity } from "./typed-batch.ts";
@@ -126,7 +126,7 @@ export class StoredRowBuffer {
     for (let out = 0; out < stride; out += 2) {
       let row = starts[out >> 1] as number; // in bounds, here and below
       if (bytes[row] !== VERSION) row = inlineOffset(bytes, row, ids);
-      const flags = bytes[row + 1] as number;
+      const flags = (bytes[row + 1] as number) & LAYOUT_FLAGS;
       const count = (bytes[row + 2] as number) | ((bytes[row + 3] as number) << 8);
       const idsAt = row + HEADER;
       const endsAt = idsAt + count + ((bytes[row + 4] as number) | ((bytes[row + 5] as number) << 8));
@@ -155,7 +155,7 @@ export class StoredRowBuffer {
     const bytes = this.#bytes;
     const spans = this.#spans;
     const id = this.#ids[column] as number; // in bounds, here and below
-    const flags = bytes[row + 1] as number;
+    const flags = (bytes[row + 1] as number) & LAYOUT_FLAGS;
     const idWidth = (flags & WIDE_IDS) === 0 ? 1 : 2;
     const endWidth = 1 << (flags >> END_WIDTH_SHIFT);
     const count = numberAt(bytes, row + 2, 2);

@@ -72,7 +72,8 @@ const GIN_SELECTIVITY = 0.001;
 const GIN_ROWS_MIN = 5;
 
 /** The variables that differ from row to row. The system columns derive from the key. */
-export const rowIdsOf = ({ columns, identity }: Scan): ReadonlySet<number> => idsOf(columns).add(identity.key.id);
+export const rowIdsOf = ({ columns, identity }: Scan): ReadonlySet<number> =>
+  idsOf(columns).add(identity.key.id).add(identity.stored.id);
 
 export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * ROW_COST;
 
@@ -225,7 +226,7 @@ function planPath(
       ? undefined
       : planProgram({
           columns: read,
-          keyId: identity.key.id,
+          identityIds: [identity.key.id, identity.stored.id],
           needed: hasKey || hasStored ? undefined : withColumns(required.needed, [above]),
           mayStopEarly: limit !== undefined || best.entriesRead < best.rows,
           knownRows: isConstrained(best.span) ? undefined : planner.statisticsOf(table)?.rowCount,

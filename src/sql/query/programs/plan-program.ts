@@ -33,8 +33,8 @@ export interface ScanSpec {
   readonly mayStopEarly: boolean;
   /** The number of rows that the scan reads, if statistics show that. */
   readonly knownRows: number | undefined;
-  /** The variable of the row's key, which a program cannot read. */
-  readonly keyId: number;
+  /** The variables of the row's key and stored form, which a program cannot read. */
+  readonly identityIds: readonly number[];
   readonly conditions: readonly Expression[];
   readonly grouping: GroupingRequest | undefined;
   /** pushdown/nearest-rows. It needs stored rows, and applies only if all conditions are pushed down. */
@@ -68,7 +68,7 @@ const REQUEST_ROWS_MIN = 32 * 1024;
 
 export function planProgram({
   columns,
-  keyId,
+  identityIds,
   needed: consumed,
   mayStopEarly,
   knownRows,
@@ -79,7 +79,7 @@ export function planProgram({
 }: ScanSpec): PlannedProgram {
   const rowIds = new Set(columns.map(({ variable }) => variable.id));
   const isPushable = (e: Expression | undefined): boolean =>
-    e === undefined || (canPushDown(e, rowIds) && !variablesInAll([e]).has(keyId));
+    e === undefined || (canPushDown(e, rowIds) && variablesInAll([e]).isDisjointFrom(new Set(identityIds)));
   const pushed = new Set(conditions.filter(isPushable));
   const condition = conjunction([...pushed]);
   const residual = conjunction(conditions.filter((e) => !pushed.has(e)));
