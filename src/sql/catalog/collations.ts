@@ -89,6 +89,10 @@ export function oidOfCollation(id: CollationId): Oid {
   return (Object.hasOwn(BYTEWISE, id) ? BYTEWISE[id] : (icuCollations().get(id) ?? libcCollations().get(id))) ?? 0;
 }
 
+export const builtinCollationName = (oid: Oid): string | undefined =>
+  Object.keys(BYTEWISE).find((name) => BYTEWISE[name] === oid) ??
+  [...icuCollations(), ...libcCollations()].find(([, it]) => it === oid)?.[0];
+
 export const userCollations = (catalog: Catalog): readonly UserCollation[] =>
   objectsOfKind(catalog, "collation").filter(({ oid }) => oid !== DEFAULT_COLLATION);
 

@@ -9,6 +9,7 @@ import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-nam
 import type { Catalog } from "../catalog/catalog.ts";
 import { tableOfIndex } from "../catalog/catalog-indexes.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
+import { builtinCollationName, DEFAULT_COLLATION, findCollation, oidOfCollation } from "../catalog/collations.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { detailOf, visibleOperators } from "../catalog/operators.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
@@ -160,6 +161,12 @@ export class SessionNames implements CatalogNames {
     return this.#catalog && findSearchObject(this.#catalog, own, { name, schema }, this.#path)?.oid;
   }
 
+  #collationOid(name: string, schema?: string): number | undefined {
+    const found =
+      this.#catalog && findCollation(this.#catalog, schema === undefined ? [name] : [schema, name], this.#path);
+    return found === undefined ? undefined : oidOfCollation(found);
+  }
+
   oidOf(kind: NamedKind, text: string): number | undefined {
     if (text.length > TEXT_LENGTH_MAX)
       throw new SqlError("42622", `the name of an object can have at most ${TEXT_LENGTH_MAX} characters`);
@@ -176,7 +183,8 @@ export class SessionNames implements CatalogNames {
     const search = kind === "regconfig" || kind === "regdictionary" ? this.#searchOid(kind, name, schema) : undefined;
     const own = kind === "regnamespace" ? this.#catalog?.schema(name)?.oid : search;
     const relation = kind === "regclass" ? this.#relationOid(name, schema) : undefined;
-    if ((own ?? relation) !== undefined) return own ?? relation;
+    const found = own ?? relation ?? (kind === "regcollation" ? this.#collationOid(name, schema) : undefined);
+    if (found !== undefined) return found;
     const [first, second] = this.#builtinsNamed(listOf[kind], name, schema);
     if (second === undefined) return first?.oid;
     throw new SqlError(
@@ -274,6 +282,10 @@ export class SessionNames implements CatalogNames {
     if (kind === "regconfig" || kind === "regdictionary") {
       const found = catalog && ownSearchObjects(catalog).find((it) => it.oid === oid);
       return found && this.#withSchema(found, this.#searchOid(kind, found.name) === oid);
+    }
+    if (kind === "regcollation") {
+      if (object?.kind !== "collation" || oid === DEFAULT_COLLATION) return quotedIfAny(builtinCollationName(oid));
+      return this.#withSchema(object, this.#collationOid(object.name) === oid);
     }
     if (kind !== "regclass") return undefined;
     if (
