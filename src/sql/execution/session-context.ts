@@ -59,6 +59,7 @@ import type { HeldNotices } from "./held-notices.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
+import type { RandomState } from "./seeded-random.ts";
 import type { SessionRoles } from "./session-roles.ts";
 import type { SqlClock } from "./sql-clock.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
@@ -132,6 +133,8 @@ export interface SessionContext {
   readonly prepared: Map<string, Prepared> & { readonly characters: number };
   readonly sequenceValues: CurrentValues;
   readonly drawnValues: DrawnValues;
+  /** Set by `setseed`. */
+  randomState: RandomState | undefined;
   /** feed/consumed-once: the number of calls that have advanced, created or dropped a replication slot. */
   slotConsumptions: number;
 

@@ -23,6 +23,7 @@ import { typeOf } from "./althing-function.ts";
 import { signalSession } from "./cluster-activity.ts";
 import { crypt } from "./crypt-function.ts";
 import { queueNotification, warn } from "./notices.ts";
+import { stateOfSeed } from "./seeded-random.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { checkWritable } from "./statement-permissions.ts";
 import { changeSetting, formatSetting, resetSetting } from "./transaction-settings.ts";
@@ -36,7 +37,8 @@ const textOf = (value: SqlValue | undefined): string =>
 
 type Evaluate = (execution: SessionExecution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 
-const SIDE_EFFECTS = /^(nextval|setval|set_config|pg_notify|pg_sleep\w*|pg_(cancel|terminate)_backend)$|_advisory_/;
+const SIDE_EFFECTS =
+  /^(nextval|setval|setseed|set_config|pg_notify|pg_sleep\w*|pg_(cancel|terminate)_backend)$|_advisory_/;
 
 function define(signature: string, resultType: string, evaluate: Evaluate, isStrict = true): SessionFunction {
   const [, name = "", list = ""] = /^(\w+)\((.*)\)$/.exec(signature) ?? [];
@@ -199,6 +201,10 @@ const all: readonly SessionFunction[] = [
   define("althing_sequence_value(oid)", "int8", async (execution, oid) => (await stateOf(execution, oid)).last),
   define("althing_sequence_is_called(oid)", "bool", async (execution, oid) => (await stateOf(execution, oid)).isCalled),
   define("lastval()", "int8", lastValue),
+  define("setseed(float8)", "void", ({ owner }, seed) => {
+    owner.randomState = stateOfSeed(Number(seed));
+    return "";
+  }),
   define("setval(regclass,int8)", "int8", (execution, oid, value) => setValue(execution, oid, value, true)),
   define("setval(regclass,int8,bool)", "int8", (execution, oid, value, isCalled) =>
     setValue(execution, oid, value, isCalled === true),

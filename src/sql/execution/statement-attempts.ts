@@ -27,6 +27,7 @@ export class StatementAttempts {
   #noticeMark: number | undefined;
   readonly #slotConsumptions: number;
   readonly #restoreSequenceValues: () => void;
+  readonly #randomState: SessionContext["randomState"];
   readonly #cursorCount: number;
   readonly #fetches = cursorFetches();
   readonly #portals = portalsCreated();
@@ -41,6 +42,7 @@ export class StatementAttempts {
     this.#noticeMark = session.runner.notices.hold(statement);
     this.#slotConsumptions = session.slotConsumptions;
     this.#restoreSequenceValues = session.sequenceValues.checkpoint();
+    this.#randomState = session.randomState;
     this.#cursorCount = session.cursors.size;
     session.advisoryLocks.beginStatement();
   }
@@ -60,6 +62,7 @@ export class StatementAttempts {
     this.#session.runner.notices.discard(this.#noticeMark);
     this.#session.advisoryLocks.undoAttempt();
     this.#restoreSequenceValues();
+    this.#session.randomState = this.#randomState;
     for (const part of RESTORED)
       if (block.state[part] !== this.#before[part]) block.state = { ...block.state, [part]: this.#before[part] };
   }

@@ -37,6 +37,7 @@ import { SessionNames } from "./catalog-names.ts";
 import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { relationCounters } from "./cluster-activity.ts";
 import { referencesTo } from "./child-references.ts";
+import { nextRandom } from "./seeded-random.ts";
 import type { NestedPrograms, SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, type PointSession, StatementChanges } from "./statement-changes.ts";
 import { formatSetting, knownSetting, pastIsReadOnly } from "./transaction-settings.ts";
@@ -94,6 +95,7 @@ export class StatementSetup {
   #pointChecked: CheckedStatement | undefined;
   /** As in PostgreSQL, all statements of a simple query have the same. */
   #statementTimestamp = 0n;
+  readonly #seededRandom = (): number | undefined => nextRandom(this.#session);
   readonly #setting = (name: string, isOptional: boolean): string | undefined =>
     isOptional ? knownSetting(this.#session, name) : formatSetting(this.#session, name);
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
@@ -226,6 +228,7 @@ export class StatementSetup {
       names,
       budget: this.#session.budget,
       setting: this.#setting,
+      seededRandom: this.#seededRandom,
     };
   }
 

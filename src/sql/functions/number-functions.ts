@@ -289,7 +289,7 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   fn("atan2(float8, float8) float8", (_, y: number, x: number) => Math.atan2(y, x)),
   fn("atan2d(float8, float8) float8", (_, y: number, x: number) => arcTangentInDegrees(Math.atan2(y, x))),
   fn("pi() float8", () => Math.PI),
-  fn("random() float8", ({ random }) => random.unit(), { volatility: "volatile" }),
+  fn("random() float8", ({ random, seededRandom }) => seededRandom?.() ?? random.unit(), { volatility: "volatile" }),
 ];
 
 function lcmNumeric(a: Numeric, b: Numeric): Numeric {

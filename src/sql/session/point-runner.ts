@@ -102,6 +102,7 @@ export class PointRunner implements PointFrame {
   run(call: PointCall): PointResult {
     const { statement, block, catalog } = call;
     if (!allowsPoints(block, catalog) || (statement.isWriting && block.isReadOnly)) return undefined;
+    if (this.#session.randomState !== undefined) return undefined; // a program that stops has drawn values
     if (statement.skips > 0) {
       statement.skips--;
       return;

@@ -90,6 +90,7 @@ export class Session implements SqlSession, SessionContext {
   readonly cursors: Map<string, Cursor> = new Map();
   readonly sequenceValues: CurrentValues = new CurrentValues();
   readonly drawnValues: DrawnValues = new DrawnValues();
+  randomState: SessionContext["randomState"];
   readonly valueSettings: CurrentSettings = new CurrentSettings(() => this.settings.values);
   slotConsumptions = 0;
   readonly prepared: PreparedStatements;

@@ -32,7 +32,6 @@ const FUNCTIONS: Reasons = {
     acl(contains|insert|remove) cash_words currtid2 tid(larger|smaller) to_ascii overlaps\(timetz ts_stat ts_rewrite
     pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage`,
   "other encodings, and versions of collations": String.raw`convert length\(bytea pg_\w*collation_actual_version`,
-  "random() has no state in the session, because queries run on threads and tablets": "setseed",
   "only an xid8 is ordered by snapshots, and no outcome is kept after a transaction": String.raw`
     txid_\w+ xid\(xid8 pg_xact_\w+ pg_last_committed_xact pg_get_multixact_members`,
   "a node has no data directory, configuration files, shared memory or TOAST in PostgreSQL's sense": String.raw`

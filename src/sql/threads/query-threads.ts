@@ -78,6 +78,7 @@ export class QueryThreads implements HeavyQueries {
       (!plan.isDirect || this.#shared.heavySlices === 0) &&
       !plan.isWriting &&
       !plan.usesSession &&
+      execution.owner.randomState === undefined &&
       options.rowsRequested === undefined &&
       (execution.block.state.draft?.unscannableIndexes?.size ?? 0) === 0 && // a thread plans the query again
       execution.owner.services.plans.mayCache(statement.text);

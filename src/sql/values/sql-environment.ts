@@ -9,6 +9,8 @@ export interface SqlEnvironment extends ValueEnvironment {
   /** `clock_timestamp()`. */
   readonly clock: () => bigint;
   readonly random: Random;
+  /** The next `random()`, if the session has called `setseed`. */
+  readonly seededRandom?: () => number | undefined;
   readonly kernels: Kernels;
   readonly types: SqlTypes;
   /** `current_setting`. Only in a session's own thread. */
