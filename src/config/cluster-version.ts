@@ -18,7 +18,7 @@ export const featureVersions = {
   branches: 3,
   /** Locales of databases and of the C library, nondeterministic collations, keys in their order, and hashed keys. */
   collations: 3,
-  /** Counts of updates, `xid8`, `ltree`, `fuzzystrmatch`, statistics targets of indexes, and newer syntax in stored SQL. */
+  /** Update counts, `xid8`, `ltree`, `fuzzystrmatch`, statistics targets of indexes, newer syntax in stored SQL. */
   builtins: 3,
   /** The rows and the call of imports and subscriptions. */
   imports: 3,
