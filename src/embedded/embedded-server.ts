@@ -1,7 +1,7 @@
 /** The server of an embedded node, with the worker for jobs if it has job slots, and the port for attachments. */
 import { confinementProbe, openJobHost } from "../server/job-hosting.ts";
 import { openServer, type Server, type ServerOptions } from "../server/server.ts";
-import { type AttachServer, openAttachServer } from "./attach-server.ts";
+import type { AttachServer } from "./attach-server.ts";
 import { diskFrom, type NodeImage } from "./image/image-format.ts";
 import type { Ticket } from "../client/owner-file.ts";
 
@@ -37,7 +37,8 @@ export async function openEmbeddedServer(given: EmbeddedOptions): Promise<Embedd
   };
   try {
     const { dir, listen } = options;
-    if (dir !== undefined && listen !== false) attachments = await openAttachServer(server, dir, options);
+    if (dir !== undefined && listen !== false)
+      attachments = await (await import("./attach-server.ts")).openAttachServer(server, dir, options);
   } catch (error) {
     await close();
     throw error;

@@ -18,7 +18,6 @@ import type { NodeFiles } from "../node/files/node-files.ts";
 import type { AlthingNode } from "../node/node.ts";
 import type { Ports } from "../ports/ports.ts";
 import { eventMessage } from "../protocols/s3/event-messages.ts";
-import { SessionBuckets } from "../services/session-buckets.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
 import { type LazySqlOptions, LazySqlServer } from "./lazy-sql-server.ts";
 import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
@@ -72,7 +71,10 @@ export function openSql(
       keyspace.descriptors
         .filter((tablet) => rangesOverlap(tablet.range, range))
         .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
-    buckets: (client) => new SessionBuckets(objects, access, client),
+    loadBuckets: async () => {
+      const { SessionBuckets } = await import("../services/session-buckets.ts");
+      return (client) => new SessionBuckets(objects, access, client);
+    },
   };
   return new LazySqlServer(options, main);
 }

@@ -12,6 +12,7 @@ import type { SqlError } from "../sql/sql-error.ts";
 
 export interface LazySqlOptions extends SqlServerOptions {
   readonly beforeLoad?: (() => void) | undefined;
+  readonly loadBuckets?: () => Promise<NonNullable<SqlServerOptions["buckets"]>>;
 }
 
 export class LazySqlServer implements SqlServer {
@@ -28,9 +29,11 @@ export class LazySqlServer implements SqlServer {
   }
 
   async #create(): Promise<LocalSqlServer> {
-    if (this.#main !== undefined) return (await this.#main.#load()).forBranch(this.#options);
-    this.#options.beforeLoad?.();
-    return new (await import("../sql/session/sql-server.ts")).LocalSqlServer(this.#options);
+    const buckets = await this.#options.loadBuckets?.();
+    const options = { ...this.#options, ...(buckets && { buckets }) };
+    if (this.#main !== undefined) return (await this.#main.#load()).forBranch(options);
+    options.beforeLoad?.();
+    return new (await import("../sql/session/sql-server.ts")).LocalSqlServer(options);
   }
 
   #load(): Promise<LocalSqlServer> {

@@ -2,29 +2,11 @@
  * The metrics of transactions in doubt. They come from rows, so they do not depend on a live manager
  * (design/transactions.md#transaction-managers).
  */
-import type { LivenessPorts } from "../../database/liveness.ts";
 import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
-import type { Keyspace } from "../../node/tablets/keyspace.ts";
-import { listPrepared } from "../../protocols/api/two-phase-commit-routes.ts";
-import { logNamespaces } from "../../tm/log/decision-log.ts";
-import { surveyLogs } from "../../tm/log/log-inspector.ts";
 import type { LogReport } from "../../tm/log/operator-reports.ts";
 import type { Counted } from "./census.ts";
+import type { InDoubtCounts } from "./count-in-doubt.ts";
 import { by, metric, type Samples, seconds } from "./metric.ts";
-
-export interface InDoubtCounts {
-  readonly logs: readonly LogReport[];
-  readonly prepared: { readonly count: number; readonly oldestMs: number };
-}
-
-export async function* countInDoubt(
-  { database: db, service }: Pick<Keyspace, "database" | "service">,
-  ports: LivenessPorts,
-): AsyncGenerator<undefined, InDoubtCounts> {
-  const { logs } = yield* surveyLogs(db, ports, await logNamespaces(db));
-  const prepared = await listPrepared(service, ports.clock);
-  return { logs, prepared: { count: prepared.length, oldestMs: prepared[0]?.ageMs ?? 0 } };
-}
 
 export function inDoubtMetrics(census: Counted<InDoubtCounts> | undefined): readonly SampledMetric[] {
   const { logs = [], prepared } = census ?? {};

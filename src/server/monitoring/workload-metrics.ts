@@ -4,7 +4,8 @@ import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
 import type { WaitCounts } from "../../txn/deadlock.ts";
 import type { Counted } from "./census.ts";
-import { type InDoubtCounts, inDoubtMetrics } from "./in-doubt-metrics.ts";
+import type { InDoubtCounts } from "./count-in-doubt.ts";
+import { inDoubtMetrics } from "./in-doubt-metrics.ts";
 import { by, metric, type Samples, seconds } from "./metric.ts";
 import type { FlowCounts, QueueCounts, RunCounts } from "./run-counts.ts";
 

@@ -7,7 +7,6 @@ import type { Ports } from "../../ports/ports.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
 import { Census } from "./census.ts";
 import { clockOffsets } from "./clock-offset.ts";
-import { countInDoubt } from "./in-doubt-metrics.ts";
 import type { Workload } from "./workload-metrics.ts";
 
 export interface WorkloadSources {
@@ -35,7 +34,11 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
   // Its own task, because counting many saga runs takes minutes.
   const inDoubt =
     keyspace &&
-    new Census(taskPorts, { name: "in-doubt-census", intervalMs: 5_000, start: () => countInDoubt(keyspace, ports) });
+    new Census(taskPorts, {
+      name: "in-doubt-census",
+      intervalMs: 5_000,
+      start: async () => (await import("./count-in-doubt.ts")).countInDoubt(keyspace, ports),
+    });
   scope.defer(() => census?.task.stop());
   scope.defer(() => inDoubt?.task.stop());
   return async () => {
