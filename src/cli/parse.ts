@@ -33,6 +33,9 @@ export function duration(text: string): number {
   return Math.round(ms);
 }
 
+/** As `duration`, in whole seconds, for a lease. */
+export const seconds = (text: string): number => Math.ceil(duration(text) / 1_000);
+
 /** As `duration`, for a retention or a lifetime. It needs a unit, because `7` could mean days as well as seconds. */
 export function period(text: string): number {
   if (!/[a-z]$/.test(text)) throw new InvalidArgumentError("It must have a unit, like 30m, 12h or 7d.");

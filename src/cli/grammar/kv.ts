@@ -1,6 +1,6 @@
 /** The grammar of `kv`: etcd's data model, with leases, watches, locks and elections. */
 import { type Command, Option } from "commander";
-import { hexId, integerIn } from "../parse.ts";
+import { hexId, integerIn, seconds } from "../parse.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
 
 export function defineKv(program: Command): void {
@@ -70,7 +70,7 @@ export function defineKv(program: Command): void {
     .description("acquire a lock and hold it while a command runs, or until Ctrl-C")
     .argument("<name>")
     .argument("[command...]", "the command to run, after --")
-    .option("--ttl <seconds>", "if this process dies, the lock is released after this time", integerIn(1), 10)
+    .option("--ttl <duration>", "if this process dies, the lock is released after this time", seconds, 10)
     .action(oneShot(async () => (await import("../commands/lock.ts")).lock));
   clientCommand(kv.command("elect"))
     .description("campaign for leadership and hold it until Ctrl-C, or observe the leader")
@@ -78,7 +78,7 @@ export function defineKv(program: Command): void {
     .argument("[value]", "the value that the leader publishes, for example its address")
     .option("--observe", "do not campaign; print the leader when it changes")
     .option("--limit <count>", "with --observe: exit after this many leaders", integerIn(1))
-    .option("--ttl <seconds>", "if this process dies, another candidate can lead after this time", integerIn(1), 10)
+    .option("--ttl <duration>", "if this process dies, another candidate can lead after this time", seconds, 10)
     .action(oneShot(async () => (await import("../commands/elect.ts")).elect));
   defineLease(kv);
 }
