@@ -13,7 +13,7 @@ test("MessageWriter.dataRow() writes each text type in its own binary format", (
   );
   expect(types.map(({ name }) => name)).toEqual(expect.arrayContaining(["text", "bpchar", "char"]));
   for (const type of types) {
-    for (const value of ["", "a ", "é", "Zoë 😀".repeat(20)]) {
+    for (const value of type.name.endsWith("_snapshot") ? ["10:20:10,14"] : ["", "a ", "é", "Zoë 😀".repeat(20)]) {
       const writer = new MessageWriter();
       writer.dataRow([value], [{ name: "c", type, typmod: -1, tableOid: 0, columnNumber: 0 }], [1], environment);
       const message = writer.take();

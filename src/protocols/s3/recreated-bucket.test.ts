@@ -94,7 +94,9 @@ test.each(Object.entries(calls))("%s changes only the bucket that has admitted i
   await asAdmin("PUT", `/${bucket}/a`, "old");
   expect(await (await begin(callOf(bucket)))()).toMatch(/^20[04] (?!.*<Error>)/s);
 
-  const finish = await begin(callOf(bucket));
+  // A form is admitted when its fields have arrived, because they may name a branch.
+  const call = callOf(bucket);
+  const finish = await begin(call, call.headers === FORM_HEADERS ? String(call.body).indexOf("new") + 1 : 0);
   await asAdmin("DELETE", `/${bucket}/a`);
   await asAdmin("DELETE", `/${bucket}`);
   await asAdmin("PUT", `/${bucket}`);
