@@ -43,6 +43,8 @@ export class BranchDiffs {
   async poll(request: DiffRequest): Promise<DiffState> {
     const { clock } = this.#ports;
     const key = JSON.stringify([request.id, request.from, request.to]);
+    // Progress is never reported for a branch that does not exist.
+    if (!this.#running.has(key)) for (const name of [request.from, request.to]) await this.#branches.open(name);
     const comparison = this.#running.getOrInsertComputed(key, () => this.#start(request));
     comparison.expiry?.cancel();
     comparison.expiry = clock.timer(ABANDONED_MS, () => this.#remove(key));
