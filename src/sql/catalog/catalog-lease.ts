@@ -82,7 +82,7 @@ export class CatalogLease implements HeldLease {
   #isUsed = true;
   /** A timestamp above `until` was seen, and a renewal is under way. */
   #isLapsed = false;
-  #lastExtension: Promise<unknown> | undefined;
+  #hasLastExtension = false;
   #release: Promise<void> | undefined;
 
   constructor(grant: LeaseGrant, options: CatalogLeaseOptions) {
@@ -118,8 +118,10 @@ export class CatalogLease implements HeldLease {
   covers(at: Timestamp): boolean {
     if (this.#state === "returned" || this.#state === "lost" || at < this.#from) return false;
     if (at <= this.#grant.until) return true;
-    if (this.#state === "closing") this.#lastExtension ??= this.#extend(true);
-    else if (!this.#isLapsed) {
+    if (this.#state === "closing") {
+      if (!this.#hasLastExtension) void this.#extend(true);
+      this.#hasLastExtension = true;
+    } else if (!this.#isLapsed) {
       this.#isLapsed = true;
       void this.#session.renew();
     }

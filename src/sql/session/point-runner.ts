@@ -335,7 +335,9 @@ export class PointRunner implements PointFrame {
   /** Leaves the statement to the general executor, which may only use values whose leader still led. */
   #giveUp(): MaybePromise<undefined> {
     if (this.#drawnFrom?.proveTickets(this.#resumed) !== false) return undefined;
-    return this.#suspended().then((isProved) => void (isProved || this.#session.drawnValues.clear()));
+    return this.#suspended().then((isProved): undefined => {
+      if (!isProved) this.#session.drawnValues.clear();
+    });
   }
 
   #discard(): undefined {

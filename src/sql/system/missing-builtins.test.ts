@@ -1,7 +1,7 @@
 /** Compares `pg_proc` and the system relations with PostgreSQL's as a whole. Whatever is missing needs a reason here. */
 // @slow
 import { beforeAll, expect, test } from "vitest";
-import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
+import { PostgresServer, postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { systemRelations } from "../catalog/system-relations.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
@@ -86,8 +86,9 @@ whenInstalled(postgresBinDirectory !== undefined, "missing built-ins (PostgreSQL
     (await oracle.query(sql)).map((row) => Object.values(row).join());
   const ours = async (sql: string): Promise<readonly string[]> => (await session.run(sql)).join().split("\n");
   beforeAll(async () => {
-    [session, oracle] = [await new MemoryServer().connect(), await Oracle.open()];
-    return () => oracle.close();
+    const server = await PostgresServer.start(); // the shared one has the tables of other tests
+    [session, oracle] = [await new MemoryServer().connect(), await Oracle.open({}, server.url)];
+    return () => oracle.close().then(() => server.close());
   });
 
   test("every function of PostgreSQL exists, or has a reason to stay out", async () => {
