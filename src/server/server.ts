@@ -17,7 +17,6 @@ import type { StoredFiles } from "../fs/files/stored-files.ts";
 import { blobDirectories, checkBlobDirectories } from "../host/blob-directories.ts";
 import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
-import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { memoryBudget } from "../host/memory-budget.ts";
 import type { MemoryDisk } from "../host/memory-disk.ts";
@@ -389,6 +388,7 @@ async function openStorage(
     return { ports, engines: memoryEngineOpener(ports) };
   }
   requireNoOtherUse(dir);
+  const { lmdbOpener } = await import("../host/lmdb/lmdb-engine.ts");
   const ports = await openNodePorts({ directory: dir, ...shared });
   const readerModule = (directory: string): URL =>
     directory === TABLET_ENGINE_DIRECTORY

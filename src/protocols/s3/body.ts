@@ -44,7 +44,7 @@ type BodyRequest = Pick<S3Request, "headers" | "body" | "signer">;
 
 /** Without chunk framing; undefined: unknown. Fails with MissingContentLength, InvalidArgument, EntityTooLarge. */
 export function declaredLength({ headers }: Pick<BodyRequest, "headers">, bytesMax: number): number | undefined {
-  const isChunked = streamingPayloads.has(headers["x-amz-content-sha256"] ?? "");
+  const isChunked = streamingOf(headers["x-amz-content-sha256"] ?? "") !== undefined;
   const text = headers[isChunked ? "x-amz-decoded-content-length" : "content-length"];
   if (text === undefined) {
     if (headers["transfer-encoding"] === undefined && !isChunked) throw new S3Error("MissingContentLength");
@@ -163,11 +163,15 @@ export async function receiveOptionalText(kernels: Kernels, request: BodyRequest
 export const hasBody = ({ headers }: Pick<BodyRequest, "headers">): boolean =>
   (headers["content-length"] ?? headers["transfer-encoding"]) !== undefined;
 
+/** Most payloads are digests, which the map would have to hash. */
+const streamingOf = (payload: string): ReturnType<typeof streamingPayloads.get> =>
+  payload.startsWith("STREAMING-") ? streamingPayloads.get(payload) : undefined;
+
 const isDigest = (payload: string): boolean => /^[0-9a-f]{64}$/i.test(payload);
 
 /** Undefined: the body has no signatures that could be checked. */
 function signedChunksOf({ signer }: BodyRequest, payload: string): SignedChunks | undefined {
-  const streaming = streamingPayloads.get(payload);
+  const streaming = streamingOf(payload);
   if (streaming?.signed !== true || signer === undefined) return undefined;
   return { claim: signer.claim, secret: signer.secret, trailers: streaming.trailers };
 }
@@ -178,7 +182,7 @@ function chunksOf(
   { headers, signer }: Omit<BodyRequest, "body">,
   payload: string,
 ): ChunkedBody | undefined {
-  const streaming = streamingPayloads.get(payload);
+  const streaming = streamingOf(payload);
   if (streaming !== undefined)
     return new ChunkedBody(kernels, { ...streaming, signer: streaming.signed ? signer : undefined });
   if (payload.startsWith("STREAMING-")) {
