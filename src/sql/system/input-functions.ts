@@ -1,5 +1,5 @@
 /**
- * The functions that test whether a text is valid for a type.
+ * The functions that test whether a string is valid for a type.
  * Source  PostgreSQL 17, section 9.27.9 of its documentation.
  */
 import { andThen, type MaybePromise } from "../maybe-promise.ts";

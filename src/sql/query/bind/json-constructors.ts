@@ -34,7 +34,7 @@ export interface JsonCall extends Pick<ResolvedCall, "name" | "resultType" | "is
   readonly location?: number | undefined;
 }
 
-/** Whether a setting such as TimeZone may change the text of a value, or the meaning of a text. */
+/** Whether a setting such as TimeZone may change the text of a value, or the meaning of a string. */
 export const dependsOnSettings = (type: SqlType): boolean =>
   type.element === undefined
     ? /[CDPRT]/.test(type.category) || /^(money|reg)/.test(type.name)
