@@ -96,6 +96,8 @@ export interface PasswordLogin {
 }
 
 const VERIFIED_TOKENS_MAX = 1_000;
+/** The form of `Authenticator.instance`. */
+const INSTANCE = /^\d+-/;
 
 /** The audience of the token in a download link. */
 export const fileAudience = (path: string): string => `file ${path}`;
@@ -413,7 +415,8 @@ export class Authenticator {
     if (token !== undefined) {
       const principal = this.#ofToken(token);
       if (principal === undefined) return undefined;
-      const isHere = principal.audience === audience || principal.audience === (audience ?? this.instance);
+      const { instance } = this.#options.main ?? this;
+      const isHere = principal.audience === audience || principal.audience === (audience ?? instance);
       if (audience === undefined && principal.audience?.startsWith(JOB_AUDIENCE) === true)
         return { ...principal, address };
       return isHere ? atAddress(principal, address) : undefined; // authenticate/audience
@@ -469,7 +472,9 @@ export class Authenticator {
     const { main } = this.#options;
     const { branch: name } = this.access;
     const principal = main === undefined ? undefined : main.#ofToken(withoutBranch(token));
-    if (principal === undefined || principal.audience !== undefined || name === undefined) return undefined;
+    if (principal === undefined || name === undefined) return undefined;
+    // The token of a job or of a link is for data of `main`. That of the console is for a process, which serves both.
+    if (principal.audience !== undefined && !INSTANCE.test(principal.audience)) return undefined;
     return this.access.isWithinRestrictions(principal, "connect", { type: "branch", name }) ? principal : undefined;
   }
 
