@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { Component } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { Announcement } from "./components/announcement.tsx";
 import { Alert } from "./components/basics.tsx";
 import { Icon, type IconName } from "./components/icon.tsx";
 import { type ClusterView, cluster } from "./data/cluster.ts";
@@ -49,7 +50,7 @@ const nodePage = { title: "Node", Content: NodePage, needs: "monitor" };
 const loginPage = { title: "Log in", Content: Login };
 
 export function Shell(): JSX.Element {
-  const { page: current } = useObservable(route);
+  const { page: current, branch } = useObservable(route);
   const view = useObservable(cluster);
   const needsLogin = useObservable(session).type === "login" || current === "login";
   const page = needsLogin ? loginPage : current === "nodes" ? nodePage : pages.find(({ name }) => name === current);
@@ -84,10 +85,11 @@ export function Shell(): JSX.Element {
       </nav>
       <main id="main" tabIndex={-1}>
         {!needsLogin && <Notices view={view} />}
-        <ErrorBoundary key={current}>
+        <ErrorBoundary key={`${current} ${branch}`}>
           {page === undefined ? <NotFound name={current} /> : <Permitted page={page} />}
         </ErrorBoundary>
       </main>
+      <Announcement />
     </>
   );
 }
@@ -198,6 +200,7 @@ function useKeys(): void {
       const [target] = event.composedPath(); // `event.target` would hide the editor inside its shadow root
       const isTyping =
         target instanceof HTMLElement && (target.isContentEditable || target.matches("input, textarea, select"));
+      if (document.querySelector("dialog[open]") !== null) return;
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
       const page = pages[Number(event.key) - 1];
       if (page !== undefined) navigate(page.name);

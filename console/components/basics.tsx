@@ -1,6 +1,6 @@
 /** Small components shared by all pages. */
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
 
 export type Tone = "good" | "bad" | "warn" | "quiet";
@@ -80,44 +80,6 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
         {isCopied ? "Copied" : "Copy"}
       </button>
     </span>
-  );
-}
-
-interface ConfirmButtonProps {
-  /** The action, such as `Delete`. */
-  readonly label: string;
-  /** The object of the action, for screen readers. */
-  readonly of: string;
-  readonly isDisabled?: boolean;
-  readonly onConfirm: () => void;
-}
-
-const CONFIRM_MS = 4_000;
-
-/** A button that requires a second click within `CONFIRM_MS`. */
-export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: ConfirmButtonProps): JSX.Element {
-  const [isArmed, setArmed] = useState(false);
-  useEffect(() => {
-    if (!isArmed) return undefined;
-    const timer = setTimeout(() => setArmed(false), CONFIRM_MS);
-    return () => clearTimeout(timer);
-  }, [isArmed]);
-  const click = ({ detail }: MouseEvent): void => {
-    if (detail > 1) return; // the second half of a double click is no confirmation
-    setArmed(!isArmed);
-    if (isArmed) onConfirm();
-  };
-  return (
-    <button
-      type="button"
-      class={isArmed ? "small confirm" : "small"}
-      disabled={isDisabled}
-      aria-label={`${isArmed ? "Confirm: " : ""}${label} ${of}`}
-      onClick={click}
-      onBlur={() => setArmed(false)}
-    >
-      {isArmed ? `${label}?` : label}
-    </button>
   );
 }
 

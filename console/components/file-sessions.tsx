@@ -6,7 +6,8 @@ import { formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call } from "../data/request.ts";
 import { mayAdminister } from "../data/session.ts";
-import { Alert, ConfirmButton } from "./basics.tsx";
+import { Alert } from "./basics.tsx";
+import { ConfirmButton } from "./buttons.tsx";
 import { Table } from "./table.tsx";
 
 const POLL_MS = 4_000;

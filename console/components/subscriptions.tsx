@@ -5,7 +5,8 @@ import type { ListedSubscription } from "../../src/api/events.ts";
 import { formatBytes } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call } from "../data/request.ts";
-import { Alert, ConfirmButton, State, type Tone } from "./basics.tsx";
+import { Alert, State, type Tone } from "./basics.tsx";
+import { ConfirmButton } from "./buttons.tsx";
 import { Table } from "./table.tsx";
 
 const POLL_MS = 4_000;

@@ -12,7 +12,7 @@ import type { Member } from "../../src/coordination/messages.ts";
 import { logInAt } from "./login.ts";
 import { Observable } from "./observable.ts";
 import { API, onUnauthenticated, parseError } from "./request.ts";
-import { afterRestart, authorization, hasToken, linkTo, mayAdminister, tokensByOrigin } from "./session.ts";
+import { afterRestart, authorizationAt, hasToken, linkTo, mayAdminister, tokensByOrigin } from "./session.ts";
 import type { Seconds } from "./timeline.ts";
 
 export interface NodeView {
@@ -155,7 +155,7 @@ async function fetchReport(
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const isOwn = origin === location.origin;
     if (!isOwn && hasToken() && (mayHaveRestarted || !tokensByOrigin.has(origin))) await logInAt(origin, signal);
-    const headers = authorization(origin);
+    const headers = authorizationAt(origin);
     const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal, headers });
     if (response.status === 401 && isOwn) onUnauthenticated(headers, parseError(await response.json(), 401));
     return response.ok ? ((await response.json()) as NodeJson) : undefined; // same version as this page

@@ -1,8 +1,14 @@
-/** API requests to the node that served this page. */
+/**
+ * API requests to the node that served this page.
+ *
+ * console/branch-by-default. A request goes to the branch in the page's URL, unless its route is listed here as one of
+ *     the cluster. A branch rejects the routes that it lacks, so a forgotten route fails, and does not change `main`.
+ */
 
 import { type EncodedRequest, encodeRequest } from "../../src/api/request-line.ts";
 import type { InputOf, ResponseOf } from "../../src/api/route.ts";
 import type { RouteAt } from "../../src/api/routes.ts";
+import { MAIN, route } from "./route.ts";
 import { authorization, requireLogin } from "./session.ts";
 
 export const API = "/_althing/v1/";
@@ -26,14 +32,26 @@ export type ResponseAt<L extends Line> = ResponseOf<RouteAt[L]>;
 interface RequestOptions {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
+  /** For work that continues while the user opens another branch. Default: the current one. */
+  readonly branch?: string;
 }
 
 const TIMEOUT_MS = 10_000;
 
+/** console/branch-by-default. Each one includes the paths below it. */
+const CLUSTER_PATHS = [
+  ...["audit", "backups", "branches", "branch-diff", "imports", "replication", "scrub", "tablets", "tasks"],
+  ...["users", "roles", "login", "whoami", "console/token", "console/permissions", "console/dev"],
+  ...["sessions", "statements", "file-sessions", "transactions/{transaction}"],
+];
+
+const isOfCluster = (line: Line): boolean =>
+  line === "GET transactions" || CLUSTER_PATHS.some((path) => `${line}/`.includes(` ${path}/`));
+
 /** Calls a route of `src/api/`. Only its types are in this page, so it is named by its method and path. */
 export function call<L extends Line>(line: L, input: InputAt<L>, options?: RequestOptions): Promise<ResponseAt<L>> {
   const request = encodeRequest(line, input);
-  return send({ ...request, path: API + request.path }, options);
+  return send({ ...request, path: API + request.path }, isOfCluster(line) ? { ...options, branch: MAIN } : options);
 }
 
 /** Calls etcd's JSON gateway. */
@@ -42,10 +60,10 @@ export const callEtcd = <T>(path: string, body: object): Promise<T> =>
 
 async function send<T>(
   { method, path, body }: EncodedRequest,
-  { signal, timeoutMs = TIMEOUT_MS }: RequestOptions = {},
+  { signal, timeoutMs = TIMEOUT_MS, branch = route.value.branch }: RequestOptions = {},
 ): Promise<T> {
   const limit = AbortSignal.timeout(timeoutMs);
-  const sent = authorization();
+  const sent = authorization(branch);
   let response: Response;
   let json: unknown;
   try {
@@ -72,7 +90,8 @@ async function send<T>(
 
 /** Opens the login page, unless the user has logged in since the request was sent. */
 export function onUnauthenticated(sent: ReturnType<typeof authorization>, error: RequestError): void {
-  if (sent["authorization"] === authorization()["authorization"]) requireLogin(error);
+  const tokenIn = (headers: typeof sent): string => /^Bearer ([^~]*)/.exec(headers["authorization"] ?? "")?.[1] ?? "";
+  if (tokenIn(sent) === tokenIn(authorization())) requireLogin(error);
 }
 
 /** Parses an error body: `{error: {code, message}}` from the API, or `{error: string}` from etcd's gateway. */

@@ -1,22 +1,28 @@
-/** Hash routing. Every view has a shareable URL, such as `#/files/photos/2024/?from=1`. */
+/** Hash routing. Every view has a shareable URL, such as `#/files/photos/2024/?branch=pr-142`. */
 import { Observable } from "./observable.ts";
 
+export const MAIN = "main";
+
 export interface Route {
+  /** The branch whose data the page shows. It may not exist. */
+  readonly branch: string;
   readonly page: string;
   /** The decoded path after the page name. */
   readonly rest: string;
   readonly query: URLSearchParams;
 }
 
-export const route: Observable<Route> = new Observable(read());
+export const route: Observable<Route> = new Observable(read(""));
 
 export function watchRoute(): void {
-  route.set(read()); // without the token that a link may have had
-  addEventListener("hashchange", () => route.set(read()));
+  route.set(read(location.hash)); // without the token that a link may have had
+  addEventListener("hashchange", () => route.set(read(location.hash)));
 }
 
+/** The link stays in the current branch, unless `query.branch` names another one. */
 export function hrefOf(page: string, rest = "", query: Readonly<Record<string, string>> = {}): string {
-  const search = new URLSearchParams(query).toString();
+  const { branch = route.value.branch, ...others } = query;
+  const search = new URLSearchParams(branch === MAIN ? others : { ...others, branch }).toString();
   const path = rest === "" ? "" : `/${rest.split("/").map(encodeURIComponent).join("/")}`;
   return `#/${page}${path}${search === "" ? "" : `?${search}`}`;
 }
@@ -25,14 +31,16 @@ export function navigate(page: string, rest = "", query: Readonly<Record<string,
   location.hash = hrefOf(page, rest, query);
 }
 
-function read(): Route {
-  const [path = "", query = ""] = location.hash.replace(/^#\/?/, "").split("?", 2);
+function read(hash: string): Route {
+  const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?", 2);
   const slash = path.indexOf("/");
   const page = slash === -1 ? path : path.slice(0, slash);
+  const search = new URLSearchParams(query);
   return {
+    branch: search.get("branch") ?? MAIN,
     page: page === "" ? "overview" : page,
     rest: slash === -1 ? "" : decoded(path.slice(slash + 1)),
-    query: new URLSearchParams(query),
+    query: search,
   };
 }
 

@@ -11,6 +11,7 @@
  */
 import type { Identity } from "../../src/api/users.ts";
 import { Observable } from "./observable.ts";
+import { MAIN, route } from "./route.ts";
 
 export type Session =
   | { readonly type: "unknown" }
@@ -32,11 +33,18 @@ const tokenFor = (origin: string): string | undefined =>
 
 export const hasToken = (): boolean => token !== undefined;
 
-/** console/token-in-header */
-export function authorization(origin: string = location.origin): Readonly<Record<string, string>> {
-  const sent = tokenFor(origin);
-  return sent === undefined ? {} : { authorization: `Bearer ${sent}` };
-}
+const bearer = (sent: string): Readonly<Record<string, string>> =>
+  sent === "" ? {} : { authorization: `Bearer ${sent}` };
+
+/** Credentials select a branch (design/security.md#branches). Those of a guest are only this suffix. */
+export const suffixOf = (branch: string): string => (branch === MAIN ? "" : `~${encodeURIComponent(branch)}`);
+
+/** The headers of a request for a branch's data (console/token-in-header). */
+export const authorization = (branch: string = route.value.branch): Readonly<Record<string, string>> =>
+  bearer((token ?? "") + suffixOf(branch));
+
+/** The headers of a request about the cluster, to the node at this origin. */
+export const authorizationAt = (origin: string): Readonly<Record<string, string>> => bearer(tokenFor(origin) ?? "");
 
 /** A link to the console of another node, with that node's token. `hash` begins with `#`. */
 export function linkTo(origin: string, hash: string): string {

@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import type { BranchInfo } from "../../src/api/branch-admin.ts";
-import { Alert, ConfirmButton } from "../components/basics.tsx";
+import { Alert } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { formatBytes, formatDuration, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -3,7 +3,8 @@
 import type { JSX } from "preact";
 import type { JobRow } from "../../src/api/console-pages.ts";
 import type { TaskView } from "../../src/mapreduce/cluster/job-store.ts";
-import { Alert, Command, ConfirmButton, ProgressBar, State, type Tone } from "../components/basics.tsx";
+import { Alert, Command, ProgressBar, State, type Tone } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { commandOf } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatTime } from "../data/format.ts";

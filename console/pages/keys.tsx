@@ -3,7 +3,8 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { KeyPage, KeyRow } from "../../src/api/console-pages.ts";
-import { Alert, ConfirmButton, usePages } from "../components/basics.tsx";
+import { Alert, usePages } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Table } from "../components/table.tsx";
 import { formatBytes, formatCount } from "../data/format.ts";

@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import type { LeaseRow } from "../../src/api/console-pages.ts";
-import { Alert, ConfirmButton, State } from "../components/basics.tsx";
+import { Alert, State } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { formatCount, formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import type { SessionJson } from "../../src/api/sessions.ts";
-import { Alert, ConfirmButton, State, type Tone } from "../components/basics.tsx";
+import { Alert, State, type Tone } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { formatCount, formatDuration, formatMs, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -3,7 +3,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { RoleJson, UserJson } from "../../src/api/users.ts";
-import { Alert, ConfirmButton, usePages } from "../components/basics.tsx";
+import { Alert, usePages } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import type { TransactionJson, WaitJson } from "../../src/api/tablets.ts";
-import { Alert, ConfirmButton } from "../components/basics.tsx";
+import { Alert } from "../components/basics.tsx";
+import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";

@@ -162,6 +162,17 @@ export class Authorizer implements AccessControl {
     return principal.restrictions.every((permissions) => compiled(permissions).coversPart(type, part));
   }
 
+  /** The permissions of the principal's user and token that it can use in full. Empty for an administrator. */
+  permissionsOf(principal: Principal): readonly Permission[] {
+    const listed = [this.#grantsOf(principal)?.permissions ?? [], ...principal.restrictions].flat();
+    return listed
+      .map(({ actions, resource }) => ({
+        resource,
+        actions: actions.filter((one) => this.allow(principal, one, resource)),
+      }))
+      .filter(({ actions }) => actions.length > 0);
+  }
+
   /** Whether the principal's credential is still valid. */
   isAuthenticated(principal: Principal): boolean {
     return this.#grantsOf(principal) !== undefined;

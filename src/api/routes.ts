@@ -14,6 +14,7 @@ import {
   schedulePageRoutes,
   sqlPageRoutes,
 } from "./console.ts";
+import { accessPageRoutes } from "./console-access.ts";
 import { consoleTokenRoutes } from "./console-token.ts";
 import { eventRoutes } from "./events.ts";
 import { fileSessionRoutes } from "./file-sessions.ts";
@@ -58,6 +59,7 @@ export const apiRoutes = {
   inodes: inodeRoutes,
   fileSessions: fileSessionRoutes,
   debug: debugRoutes,
+  accessPage: accessPageRoutes,
   keyPage: keyPageRoutes,
   filePage: filePageRoutes,
   sqlPage: sqlPageRoutes,

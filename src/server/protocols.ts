@@ -45,6 +45,7 @@ import { snapshotHandlers } from "../protocols/api/snapshot-routes.ts";
 import { TransactionRoutes } from "../protocols/api/transaction-routes.ts";
 import { twoPhaseCommitHandlers } from "../protocols/api/two-phase-commit-routes.ts";
 import { userHandlers } from "../protocols/api/user-routes.ts";
+import { accessPageHandlers } from "../protocols/console/access-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { devHandlers, filePageHandlers } from "../protocols/console/console-routes.ts";
 import { consoleTokenHandlers } from "../protocols/console/console-token.ts";
@@ -208,6 +209,7 @@ type DataFamily =
   | "branchDiff"
   | "events"
   | "jobSql"
+  | "accessPage"
   | "keyPage"
   | "sqlPage"
   | "inodes"
@@ -247,6 +249,7 @@ function dataHandlers({ http }: TransactionParts, { sql, inodes, events }: Branc
     ...objectHandlers(guard),
     inodes: inodeHandlers(inodes, guard),
     events: eventHandlers({ subscriptions: events.subscriptions, guard, sql, access }),
+    accessPage: accessPageHandlers(access, guard),
     sqlPage: sqlPageHandlers({ sql, access, proxies }),
   } satisfies Partial<ApiHandlers>;
 }

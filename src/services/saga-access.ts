@@ -61,6 +61,18 @@ export function allowsNamespace(
   return access.allow(principal, "work", all) || access.allow(principal, action, all);
 }
 
+export function allowsSaga(
+  access: Authorizer,
+  principal: Principal,
+  action: SagaAction,
+  namespace: string,
+  saga: string,
+): boolean {
+  const names = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
+  if (names.some((name) => access.allow(principal, action, { type: "saga", name }))) return true;
+  return allowsNamespace(access, principal, action, namespace);
+}
+
 export class SagaAccess {
   readonly #db: Database;
   readonly #access: Authorizer;
@@ -276,9 +288,7 @@ export class PermittedRuns implements RunStore {
 
   #allows(action: SagaAction, saga: string): boolean {
     const { access, principal, namespace } = this.#options;
-    const names = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
-    if (names.some((name) => access.allow(principal, action, { type: "saga", name }))) return true;
-    return allowsNamespace(access, principal, action, namespace);
+    return allowsSaga(access, principal, action, namespace, saga);
   }
 
   /** saga-access/schedules */

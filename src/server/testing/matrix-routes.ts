@@ -117,7 +117,7 @@ export const rows: Readonly<Record<string, Row>> = {
     ...each("reader", "sessions statements"),
     ...each("reader", "file-sessions file-sessions/{}/locks"),
     debug: "administrator",
-    ...each("tenant", "limits whoami"),
+    ...each("tenant", "limits whoami console/permissions"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
     ...each("tenant", "jobs console/jobs"),
@@ -180,6 +180,7 @@ export const rows: Readonly<Record<string, Row>> = {
     "settings/{}/set": ["administrator", { value: "3" }, "settings/replication.factor/set"],
     "settings/{}/reset": ["administrator", {}, "settings/replication.factor/reset"],
     "console/sql": ["reader", { text: "select 1" }],
+    "console/allowed": ["tenant", { checks: [{ action: "read", type: "bucket", name: "aaa/file" }] }],
     "console/versions": ["reader", file],
     ...under("job-sql/", {
       check: ["writer", { table: "table:spare", mode: "append" }],

@@ -523,7 +523,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await faintTexts(page)).toEqual([]);
       const terminate = page.getByRole("row", { name: "blocks 1 session" }).getByRole("button", { name: "Terminate" });
       await terminate.click();
-      await terminate.click();
+      await page.getByRole("button", { name: "Confirm: Terminate" }).click();
       expect((await inserted).rowCount).toBe(1);
       await waiter.query("drop table seat");
       await waiter.end();

@@ -75,7 +75,12 @@ export async function faintTexts(page: Page): Promise<readonly string[]> {
         .map((node) => (node.nodeType === 3 ? node.nodeValue : ""))
         .join("")
         .trim();
-      if (text === "" || element.closest(":disabled") !== null || element.getClientRects().length === 0) continue;
+      if (
+        text === "" ||
+        element.closest(":disabled, [aria-disabled=true]") !== null ||
+        element.getClientRects().length === 0
+      )
+        continue;
       const [a, b] = [luminance(getComputedStyle(element).color), luminance(paper(element))];
       const contrast = (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
       if (contrast < 4.5) faint.push(`${text.slice(0, 40)}: ${contrast.toFixed(2)}`);
