@@ -186,7 +186,7 @@ export class WriteBuffer {
   #entry(name: string, position: number = this.#log.length): Entry | undefined {
     let at = this.#last?.get(name) ?? -1;
     while (at >= position) at = this.#log[at]?.before ?? -1;
-    return this.#log[at];
+    return at < 0 ? undefined : this.#log[at]; // V8 looks up a negative index as a name
   }
 
   #names(): readonly string[] {

@@ -68,7 +68,7 @@ export class UnconfirmedWork {
   }
 
   #proved(): void {
-    this.#tablets.length = 0;
+    while (this.#tablets.pop() !== undefined); // setting `length` is a call into V8's runtime
     this.#lockedKeys = undefined;
     this.hasTickets = false;
   }
