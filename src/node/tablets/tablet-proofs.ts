@@ -6,17 +6,19 @@
  * tablet-proofs/began-after. A moment is confirmed only by a proof that began after it.
  * tablet-proofs/same-terms. A moment is never confirmed once the tablet's term has changed, or once this node has lost
  *     the oracle. If it leads again, its proof says nothing about the time in between.
+ * tablet-proofs/paced. A proof waits for the one in flight, for at most `PACED_MS`. So proofs grow with the load instead
+ *     of becoming more frequent, and a slow link or a tablet without a quorum hardly delays the next one.
  */
 import { type GroupId, META_GROUP } from "../../base/ids.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { TimestampOracle } from "../../coordination/timestamps/timestamp-oracle.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
 import type { LocalProofs } from "../../txn/tablet/local-proofs.ts";
 import type { Claim, LeadershipProofs, ProvableGroup } from "./leadership-proofs.ts";
 import type { OracleDelegations } from "./oracle-delegations.ts";
 
 export interface NodeProofsOptions {
-  readonly clock: Pick<Clock, "afterIteration">;
+  readonly clock: Pick<Clock, "afterIteration" | "timer">;
   readonly meta: ProvableGroup;
   readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly proofs: Pick<LeadershipProofs, "prove">;
@@ -33,17 +35,30 @@ interface TabletClaim extends Claim {
   readonly ended: (isProved: boolean) => void;
 }
 
+const PACED_MS = 2;
+
 /** What the tablets of a node share. */
 export class NodeProofs {
   readonly options: NodeProofsOptions;
   #due: (() => TabletClaim)[] = [];
+  #inFlight = 0;
+  /** Set while the due claims wait for a proof in flight. */
+  #paced: Timer | undefined;
   readonly #proveAll = (): void => {
     const { meta, proofs } = this.options;
+    this.#paced = undefined;
+    this.#inFlight++;
     const claims = this.#due.map((begin) => begin());
     this.#due = [];
     const { term, isReadyLeader } = meta;
     const oracle: Claim = { id: META_GROUP, group: meta, term, isProved: isReadyLeader ? undefined : true };
     proofs.prove([oracle, ...claims], () => {
+      this.#inFlight--;
+      if (this.#paced !== undefined) {
+        this.#paced.cancel();
+        this.#paced = undefined;
+        this.options.clock.afterIteration(this.#proveAll);
+      }
       for (const { ended, isProved } of claims) ended(isProved === true && oracle.isProved === true);
     });
   };
@@ -52,9 +67,11 @@ export class NodeProofs {
     this.options = options;
   }
 
-  /** Calls `begin` at the end of this event-loop iteration, and proves its claim together with the oracle's. */
+  /** Calls `begin` after this event-loop iteration, and proves its claim together with the oracle's. */
   schedule(begin: () => TabletClaim): void {
-    if (this.#due.push(begin) === 1) this.options.clock.afterIteration(this.#proveAll);
+    if (this.#due.push(begin) > 1) return;
+    if (this.#inFlight === 0) this.options.clock.afterIteration(this.#proveAll);
+    else this.#paced = this.options.clock.timer(PACED_MS, this.#proveAll);
   }
 }
 
