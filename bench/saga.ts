@@ -268,7 +268,8 @@ async function measureTimers(
 ): Promise<readonly number[]> {
   const runs = Math.ceil(TIMERS * scale);
   const startsPerSecond = rates.get(FILLING)?.at(-1)?.stepsPerSecond ?? 500;
-  const inMs = 2_000 + (2_000 * runs) / startsPerSecond; // twice what they need to begin
+  // Twice what they need to begin, and long enough for all of them to be evicted
+  const inMs = 22_000 + (2_000 * runs) / startsPerSecond;
   const { lateMs } = await process.do({ type: "sleep", runs, inMs, withinMs: 1_000 });
   say(`${system.name}: ${runs} timers in one second: ${Math.round(percentile(lateMs, 0.99))} ms late (p99)`);
   return lateMs;

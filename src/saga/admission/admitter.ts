@@ -31,6 +31,7 @@ import {
   dueEntries,
   dueRow,
   firstAndRest,
+  positionAt,
   SOON_END_MS,
   soonTime,
 } from "./due-list.ts";
@@ -112,11 +113,11 @@ export class Admitter {
   }
 
   /** saga-due/passed-over */
-  async #firstEntries(limit: number, fromMs?: number): Promise<readonly DueEntry[]> {
+  async #firstEntries(limit: number, after?: string): Promise<readonly DueEntry[]> {
     const list = this.#options.queue ?? COMMON;
     for (;;) {
       const count = limit + (this.#lateLanes.size === 0 ? 0 : this.#passed);
-      const all = await this.#ports.journal.share((rows) => dueEntries(rows, list, count, fromMs));
+      const all = await this.#ports.journal.share((rows) => dueEntries(rows, list, count, after));
       if (this.#lateLanes.size === 0) return all;
       const ready = all.filter((entry) => !this.#lateLanes.has(laneOf(entry)));
       const nowMs = this.#ports.clock.wallMs();
@@ -131,7 +132,7 @@ export class Admitter {
     const half = Math.ceil(this.#page / 2);
     const soon = due.filter(({ atMs }) => atMs < SOON_END_MS);
     if (due.length < this.#page || due.length - soon.length >= half) return due;
-    const entries = await this.#firstEntries(half, SOON_END_MS);
+    const entries = await this.#firstEntries(half, positionAt(SOON_END_MS));
     const timed = entries.filter(({ atMs }) => atMs >= SOON_END_MS && atMs <= nowMs);
     return [...soon.slice(0, this.#page - timed.length), ...timed];
   }

@@ -44,10 +44,13 @@ export const SOON_END_MS: number = 10 ** 11;
 /** saga-due/soon. The time of an entry that is written at `nowMs`, and is due immediately. */
 export const soonTime = (nowMs: number): number => Math.floor(nowMs) % SOON_END_MS;
 
-const digitsOf = (ms: number): string => String(storedTime(ms)).padStart(15, "0");
+/** Positions in a list compare as strings. This one is before the entries of that time. */
+export const positionAt = (ms: number): string => String(storedTime(ms)).padStart(15, "0");
+
+export const positionOf = ({ row }: DueEntry, list: string): string => row.slice(`due/${list}/`.length);
 
 export const dueRow = (list: string, atMs: number, type: DueType, name: string): string =>
-  `due/${list}/${digitsOf(atMs)}/${type}/${name}`;
+  `due/${list}/${positionAt(atMs)}/${type}/${name}`;
 
 export const timerRow = (run: string, wakeMs: number): string => dueRow(COMMON, wakeMs, "timer", run);
 
@@ -60,15 +63,15 @@ export const digestOf = (text: string): string =>
     .slice(0, 16)
     .toHex();
 
-/** The first entries in time order, from `fromMs` on. A corrupt one is due immediately, so that it is deleted. */
+/** The first entries in time order, after a position. A corrupt one is due immediately, so that it is deleted. */
 export async function dueEntries(
   rows: SharedRows,
   list: string,
   limit: number,
-  fromMs?: number,
+  after?: string,
 ): Promise<readonly DueEntry[]> {
   const prefix = `due/${list}/`;
-  return (await rows.scan(prefix, limit, fromMs === undefined ? undefined : digitsOf(fromMs))).map(([row]) => {
+  return (await rows.scan(prefix, limit, after)).map(([row]) => {
     const [, time = "0", type = "", name = ""] = /^(\d{15})\/([a-z]+)\/(.+)$/su.exec(row.slice(prefix.length)) ?? [];
     return { row, atMs: Number(time), type, name };
   });

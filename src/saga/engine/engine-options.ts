@@ -141,7 +141,8 @@ export interface EngineSettings {
   readonly maxRuns: number;
   /**
    * A run that has only waited for this many milliseconds leaves memory, unless its next timer is due within the same
-   * time. When half of `maxRuns` is in use, runs leave sooner. `Infinity` keeps all runs in memory. Default 10,000.
+   * time, and it returns that much before its timer, at most ten seconds. When half of `maxRuns` is in use, runs leave
+   * sooner. `Infinity` keeps all runs in memory. Default 10,000.
    */
   readonly evictAfterMs?: number;
   /** How long the runs that this process ends are retained, in milliseconds. Default: one week. */

@@ -281,3 +281,55 @@ it("saga-lock/wake-next: a waiter that is too busy to be evicted wakes the victi
   await rig.until(survivor.signal("go"));
   await rig.until(survivor.result(), 60_000);
 });
+
+describe("runs return before their timers", () => {
+  function sleepers(kind?: (typeof journalKinds)[number]) {
+    const rig = new SagaRig(kind);
+    const untilMs = rig.clock.wallMs() + 30_000;
+    const [replays, lateMs] = [[] as number[], [] as number[]];
+    const sleeper = saga("sleeper", async (ctx, spreadMs: number) => {
+      if (rig.clock.wallMs() > untilMs - 15_000) replays.push(untilMs - rig.clock.wallMs());
+      await ctx.sleep(untilMs + spreadMs - ctx.now());
+      lateMs.push(rig.clock.wallMs() - untilMs - spreadMs);
+    });
+    const slowClaims = intercepted(async (name, call) => {
+      if (name === "claim") await sleep(rig.clock, 300);
+      return await call();
+    });
+    const fill = async (engine: SagaEngine, count: number): Promise<void> => {
+      const ids = Array.from({ length: count }, (_, index) => `s${index}`);
+      for (const [index, id] of ids.entries()) await rig.until(engine.start(sleeper, index, { id }));
+      await evicted(rig, engine, ...ids);
+    };
+    return { rig, sleeper, replays, lateMs, slowClaims, fill };
+  }
+
+  it.each(journalKinds)("saga-evict/short-waits: so a slow claim delays no timer (%s)", async (kind) => {
+    const { rig, sleeper, replays, lateMs, slowClaims, fill } = sleepers(kind);
+    await fill(await rig.engine([sleeper], { maxRuns: 10 }, slowClaims), 9);
+    await rig.when(() => lateMs.length === 9, 40_000);
+    expect([replays.length, Math.min(...replays) > 5_000]).toEqual([9, true]);
+    expect([Math.min(...lateMs) >= 0, Math.max(...lateMs) < 100]).toEqual([true, true]);
+  });
+
+  it("saga-early/spare-room: new runs still start, and the other timers fire when they are due", async () => {
+    const { rig, sleeper, replays, lateMs, fill } = sleepers();
+    const short = saga("short", (ctx) => ctx.step("work", () => 1));
+    const engine = await rig.engine([sleeper, short], { maxRuns: 10 });
+    await fill(engine, 30);
+    await rig.when(() => replays.length >= 9, 40_000);
+    await rig.clock.advance(1_000);
+    expect(replays.length).toBe(9);
+    expect(await rig.until((await rig.until(engine.start(short, undefined))).result(), 500)).toBe(1);
+    await rig.when(() => lateMs.length === 30, 20_000);
+    expect(Math.min(...lateMs)).toBeGreaterThanOrEqual(0);
+  });
+
+  it("saga-early/once: a worker that lacks the saga does not keep waking the runs of one that lacks room", async () => {
+    const { rig, sleeper, replays, lateMs, fill } = sleepers();
+    await rig.engine([child]);
+    await fill(await rig.engine([sleeper], { maxRuns: 2 }), 6);
+    await rig.when(() => lateMs.length === 6, 40_000);
+    expect(replays.length).toBeLessThanOrEqual(3 * 6);
+  });
+});

@@ -15,6 +15,8 @@
  *         child     ends. Its message reaches the parent, which is still in memory, and drops it
  *         worker    sees that the parent has had an event, and keeps it
  *
+ * saga-evict/short-waits. A run whose wait ends soon leaves only if its slot is needed, and the latest ones first. So a
+ *     run that was woken early (`admission/early-wakes.ts`) is still in memory when its timer fires.
  * saga-evict/replaced-code. A run whose definition was replaced is evicted as soon as it only waits, however briefly.
  *     So its next attempt comes from a replay with the new code.
  * saga-evict/hidden-wait. A function that awaits something outside a step looks idle. If it continues after its
@@ -25,11 +27,14 @@ import { storedTime } from "../admission/due-list.ts";
 import { pagesOf } from "../journals/journal-rows.ts";
 import type { LiveRun } from "../run/live-run.ts";
 import type { AnySaga } from "../saga.ts";
+import { EVICT_AFTER_MS } from "./engine-options.ts";
 
 const SWEEP_MS = 1_000;
 /** When half of `maxRuns` is in use, a run is evicted after this time without an event. */
 const CROWDED_AFTER_MS = 50;
-/** And only if it will wait at least this long, because a replay costs more than a short wait. */
+/** Runs whose wait ends soon may fill this share of `maxRuns`. */
+const SHORT_WAITS_SHARE = 0.9;
+/** Beyond it, they leave if they will wait at least this long. A replay costs more than a shorter wait. */
 const CROWDED_WAIT_MS = 1_000;
 /** A run with more unreceived messages stays in memory, because its eviction would list them all. */
 const MESSAGES_MAX = 1_000;
@@ -94,6 +99,11 @@ export class Evictor {
     this.#timer?.cancel();
   }
 
+  /** saga-evict/short-waits. Negative if there are too many runs. */
+  get spareSlots(): number {
+    return Math.floor(SHORT_WAITS_SHARE * this.#host.maxRuns) - this.#host.runs.size;
+  }
+
   get #isCrowded(): boolean {
     return 2 * this.#host.runs.size >= this.#host.maxRuns;
   }
@@ -106,19 +116,35 @@ export class Evictor {
     const { clock, runs, evictAfterMs, page } = this.#host;
     this.#state = "busy";
     const afterMs = this.#isCrowded ? Math.min(evictAfterMs, CROWDED_AFTER_MS) : evictAfterMs;
-    const waitMs = this.#isCrowded ? Math.min(evictAfterMs, CROWDED_WAIT_MS) : evictAfterMs;
     const nowMs = clock.wallMs();
     const quiet = [...runs.values()].filter(({ activity }) => Math.abs(nowMs - activity.atMs) >= afterMs);
-    for (const some of pagesOf(quiet, page)) {
+    const unknown = quiet.filter(({ activity }) => activity.untilMs < nowMs);
+    await this.#evictAll(unknown, this.#isCrowded ? Math.min(evictAfterMs, EVICT_AFTER_MS) : evictAfterMs);
+    const excess = -this.spareSlots - (this.spareSlots < 0 ? quiet.filter((run) => this.#isLeaving(run)).length : 0);
+    if (excess > 0) {
+      // saga-evict/short-waits
+      const staying = quiet.filter((run) => !run.isDropped && run.activity.untilMs > nowMs);
+      staying.sort((a, b) => b.activity.untilMs - a.activity.untilMs);
+      await this.#evictAll(staying.slice(0, Math.max(excess, page)), Math.min(evictAfterMs, CROWDED_WAIT_MS));
+    }
+    if (this.#isClosed) return;
+    this.#state = "idle";
+    this.watch();
+  }
+
+  /** Its eviction is being written. */
+  #isLeaving(run: LiveRun): boolean {
+    return run.isDropped && this.#host.runs.has(run.run);
+  }
+
+  async #evictAll(runs: readonly LiveRun[], waitMs: number): Promise<void> {
+    for (const some of pagesOf(runs, this.#host.page)) {
       if (this.#isClosed) return;
       const failed = (await Promise.allSettled(some.map((run) => this.#evict(run, waitMs)))).find(
         (result) => result.status === "rejected",
       );
       if (failed !== undefined) this.#host.failed(failed.reason);
     }
-    if (this.#isClosed) return;
-    this.#state = "idle";
-    this.watch();
   }
 
   /** saga-evict/no-lost-wake-up */
@@ -126,14 +152,19 @@ export class Evictor {
     const { clock } = this.#host;
     const { activity } = run;
     const waiting = run.waiting();
-    if (waiting === undefined || waiting.untilMs < clock.wallMs() + waitMs) return;
-    if (activity.messages.length > MESSAGES_MAX) return;
+    if (waiting === undefined) return;
+    const isShort = (untilMs: number): boolean => {
+      if (untilMs >= clock.wallMs() + waitMs) return false;
+      activity.untilMs = untilMs;
+      return true;
+    };
+    if (isShort(waiting.untilMs) || activity.messages.length > MESSAGES_MAX) return;
     const { events } = activity;
     let wakeMs = waiting.untilMs;
     activity.atMs = clock.wallMs(); // a wait that is not confirmed is not checked again immediately
     for (const confirm of waiting.confirmations) {
       wakeMs = Math.min(wakeMs, (await confirm()) ?? 0);
-      if (wakeMs < clock.wallMs() + waitMs || activity.events !== events) return;
+      if (activity.events !== events || isShort(wakeMs)) return;
     }
     if (this.#isClosed || run.waiting() === undefined) return;
     this.#host.evict(run, storedTime(wakeMs));

@@ -1,6 +1,6 @@
 /**
  * Decides when this process serves its queues, and the due list that all workers share.
- * Leaves  the work to `admission/admitter.ts`, and the execution of an admitted run to any worker.
+ * Leaves  the work to `admission/admitter.ts` and `early-wakes.ts`, and the execution of an admitted run to any worker.
  *
  * A process that writes an entry serves it when it is due. The others find it with a poll, in case that process dies.
  */
@@ -9,9 +9,17 @@ import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { checkKnownOptions, isAtLeast } from "../../base/known-options.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { Admitter, type AdmitterOptions } from "../admission/admitter.ts";
+import { SOON_END_MS } from "../admission/due-list.ts";
+import { type EarlyHost, EarlyWakes } from "../admission/early-wakes.ts";
 import { invalid } from "../failure.ts";
 import { checkName } from "../saga.ts";
-import type { EnginePorts, EngineSettings, Limits, QueueOptions } from "./engine-options.ts";
+import {
+  type EnginePorts,
+  type EngineSettings,
+  EVICT_AFTER_MS,
+  type Limits,
+  type QueueOptions,
+} from "./engine-options.ts";
 
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** A busy worker polls for runs continuously, and for entries of other processes at most this often. */
@@ -44,23 +52,39 @@ const finite = ({ concurrency, rate }: Limits): Limits => ({
   ...(rate === undefined ? {} : { rate }),
 });
 
+type QueuesHost = Pick<AdmitterOptions, "handlers" | "onWork"> & EarlyHost;
+
 export class Queues {
   readonly #served: ReadonlyMap<string, Rounds>;
   /** Undefined: this process has no sagas. */
   readonly #common: Rounds | undefined;
+  /** Undefined: it evicts no runs either. */
+  readonly #early: Rounds | undefined;
+  readonly #leadMs: number;
 
-  constructor(ports: EnginePorts, settings: EngineSettings, host: Pick<AdmitterOptions, "handlers" | "onWork">) {
-    const { queues = {}, sagas, onEvent: emit } = settings;
+  constructor(ports: EnginePorts, settings: EngineSettings, host: QueuesHost) {
+    const { queues = {}, sagas, onEvent: emit, evictAfterMs = EVICT_AFTER_MS } = settings;
+    this.#leadMs = Math.min(evictAfterMs, EVICT_AFTER_MS);
     const roundsOf = (queue: string | undefined, options: QueueOptions): Rounds => {
       const limits = { ...finite(options), ...(options.perKey && { perKey: finite(options.perKey) }) };
       const operation = queue === undefined ? "serve timers and keys" : `serve the queue ${queue}`;
       const failed = (error: unknown): void => emit({ type: "journal-failed", operation, error });
       const admitter = new Admitter(ports, { ...host, queue, limits, emit, onLaneFree: () => rounds.expect(0) });
-      const rounds: Rounds = new Rounds(ports.clock, admitter, queue !== undefined, failed);
+      const round = async (isExpected: boolean): Promise<number> => {
+        const nextMs = await admitter.round(isExpected);
+        if (queue === undefined && nextMs > 0) this.#expectEarly(nextMs);
+        return nextMs;
+      };
+      const work = { round, close: () => admitter.close() };
+      const rounds: Rounds = new Rounds(ports.clock, work, queue !== undefined, failed);
       return rounds;
     };
     this.#served = new Map(Object.entries(queues).map(([name, options]) => [name, roundsOf(name, options)]));
     this.#common = sagas.length === 0 ? undefined : roundsOf(undefined, {});
+    if (this.#common === undefined || this.#leadMs === 0 || !Number.isFinite(evictAfterMs)) return;
+    const failed = (error: unknown): void =>
+      emit({ type: "journal-failed", operation: "serve timers and keys", error });
+    this.#early = new Rounds(ports.clock, new EarlyWakes(ports, this.#leadMs, host), false, failed);
   }
 
   /** Called at startup, and when a run has left a queue or entered it. */
@@ -71,6 +95,17 @@ export class Queues {
   /** This process has written an entry of the common list with this wall time. */
   expect(atMs: number): void {
     this.#common?.expect(atMs);
+    if (atMs >= SOON_END_MS) this.#expectEarly(atMs);
+  }
+
+  /** The list has an entry with this wall time. */
+  #expectEarly(atMs: number): void {
+    this.#early?.expect(atMs - this.#leadMs, POLL_MS_MIN);
+  }
+
+  /** The worker has spare slots again. */
+  hasRoom(): void {
+    this.#early?.expect(0);
   }
 
   /** Another process may have written an entry of the common list. */
@@ -86,13 +121,20 @@ export class Queues {
   close(): void {
     for (const rounds of this.#served.values()) rounds.close();
     this.#common?.close();
+    this.#early?.close();
   }
+}
+
+interface RoundWork {
+  /** As `Admitter.round`. */
+  round(isExpected: boolean): Promise<number>;
+  close?(): void;
 }
 
 /** Runs the rounds of one list, one at a time. */
 class Rounds {
   readonly #clock: Clock;
-  readonly #admitter: Admitter;
+  readonly #work: RoundWork;
   readonly #pollsItself: boolean;
   readonly #failed: (error: unknown) => void;
   #timer: Timer | undefined;
@@ -105,18 +147,20 @@ class Rounds {
   #polls = 0;
   #state: "waiting" | "busy" | "closed" = "waiting";
 
-  constructor(clock: Clock, admitter: Admitter, pollsItself: boolean, failed: (error: unknown) => void) {
+  constructor(clock: Clock, work: RoundWork, pollsItself: boolean, failed: (error: unknown) => void) {
     this.#clock = clock;
-    this.#admitter = admitter;
+    this.#work = work;
     this.#pollsItself = pollsItself;
     this.#failed = failed;
   }
 
-  expect(atMs: number): void {
+  /** `intervalMs`: the least time since the last round began. */
+  expect(atMs: number, intervalMs = 0): void {
     if (atMs === 0) this.#polls = 0;
     if (atMs === Number.POSITIVE_INFINITY) return;
     this.#expectedMs = Math.min(this.#expectedMs, atMs);
-    this.#arm(Math.min(atMs - this.#clock.wallMs(), TIMER_MS_MAX));
+    const pauseMs = this.#lastMs + intervalMs - this.#clock.monotonicMs();
+    this.#arm(Math.max(pauseMs, Math.min(atMs - this.#clock.wallMs(), TIMER_MS_MAX)));
   }
 
   poll(intervalMs: number): void {
@@ -125,7 +169,7 @@ class Rounds {
 
   close(): void {
     this.#state = "closed";
-    this.#admitter.close();
+    this.#work.close?.();
     this.#timer?.cancel();
   }
 
@@ -151,7 +195,7 @@ class Rounds {
     this.#expectedMs = Number.POSITIVE_INFINITY;
     let hasFailed = false;
     try {
-      this.expect(await this.#admitter.round(isExpected));
+      this.expect(await this.#work.round(isExpected));
     } catch (error) {
       hasFailed = true;
       if (this.#isOpen) this.#failed(error);

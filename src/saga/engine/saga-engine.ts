@@ -101,6 +101,8 @@ export class SagaEngine implements api.SagaEngine {
         fireSchedule: (id, row) => this.#scheduler.fire(id, row),
       },
       onWork: () => this.wake(),
+      spareSlots: () => this.#worker?.spareSlots() ?? 0,
+      onEarlyWork: () => this.#worker?.wakeForEarlyRuns(),
     });
     this.schedules = new Schedules(ports, (nextMs) => this.#queues.expect(nextMs));
     this.#scheduler = new Scheduler(ports, settings.retentionMs, {

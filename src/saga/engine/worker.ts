@@ -73,7 +73,7 @@ export interface WorkerHost {
   /** The run has left memory, and has not ended. */
   evicted(run: string): void;
   /** Notified of the entries that this worker adds to due lists, and of its polls. */
-  readonly queues: Pick<Queues, "changed" | "expect" | "poll">;
+  readonly queues: Pick<Queues, "changed" | "expect" | "poll" | "hasRoom">;
   /** The first write of a new run is durable. */
   begun(run: string): void;
   /** The runs now belong to other workers. */
@@ -132,6 +132,11 @@ export class Worker implements RunHost {
   #free: readonly string[] = [];
   /** The last poll had no capacity, so it did not list unowned runs. */
   #mayHaveBacklog = false;
+  /** saga-early/spare-room: batches of runs that were woken early, and those that a poll has seen since. */
+  #earlyBatches = 0;
+  #polledBatches = 0;
+  /** `spareSlots` has returned 0. */
+  #isRoomAwaited = false;
   #pollTimer: Timer | undefined;
   #isPolling = false;
   /** An event has arrived since the last poll started. */
@@ -241,6 +246,30 @@ export class Worker implements RunHost {
     if (this.#isStopped || this.#isPolling) return;
     this.#pollTimer?.cancel();
     this.#pollTimer = this.clock.timer(0, () => void this.#pollAll());
+  }
+
+  /** saga-early/spare-room */
+  spareSlots(): number {
+    const slots = this.#spareSlots;
+    this.#isRoomAwaited = slots === 0;
+    return slots;
+  }
+
+  get #spareSlots(): number {
+    if (this.#isDraining || this.#free.length > 0 || this.#polledBatches < this.#earlyBatches) return 0;
+    return Math.max(0, this.#evictor.spareSlots - this.#claiming.size);
+  }
+
+  /** Waits for a hundredth of the slots, so that each round wakes many runs. */
+  #offerRoom(): void {
+    if (!this.#isRoomAwaited || this.#spareSlots < Math.ceil(this.#settings.maxRuns / 100)) return;
+    this.#isRoomAwaited = false;
+    this.#host.queues.hasRoom();
+  }
+
+  wakeForEarlyRuns(): void {
+    this.#earlyBatches++;
+    this.wake();
   }
 
   /** saga-worker/graceful-shutdown. Resolves after `shutdownTimeoutMs` at the latest. */
@@ -358,6 +387,7 @@ export class Worker implements RunHost {
     this.#runs.delete(run.run);
     this.#departures.left(run.run);
     this.#host.finished(run.run, last);
+    this.#offerRoom();
     this.#suspensions.left(run.run, isSuspended(last.status));
     const hasUnread = this.#unread.size > 0 && this.#isDue(this.#unreadRetry);
     if (isSuspended(last.status) || this.#mayHaveBacklog || this.#free.length > 0 || hasUnread) this.wake();
@@ -450,6 +480,7 @@ export class Worker implements RunHost {
     if (!this.#suspensions.isDone) await this.#suspensions.checkOwn();
     const served = this.#hasCapacity ? this.#served : [];
     if (served.length === 0) this.#mayHaveBacklog = true;
+    const batches = this.#earlyBatches;
     const { workers, signaled, free } = await journal.poll(this.id, served, this.#sizes.moved);
     if (this.#isStopped) return false;
     for (const run of signaled) this.#signaled.add(run);
@@ -471,6 +502,8 @@ export class Worker implements RunHost {
     this.#isAlone =
       isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isIdleHeartbeat(beat) && !isEnded));
     const hasMore = free.length >= this.#sizes.moved && others.length > 0;
+    if (!hasMore) this.#polledBatches = batches;
+    this.#offerRoom();
     const hasWaited = isRetry && ordered.length > 0 && !this.#isDue(this.#unreadRetry); // for the slots of the retry
     return hasMore || hasWaited || this.#signaled.size > 0 || !this.#suspensions.isDone;
   }

@@ -3,6 +3,8 @@ export class RunActivity {
   /** The number of events so far, and the wall time of the last one. */
   events = 0;
   atMs: number;
+  /** When its wait ends, if that was too soon for an eviction. 0 after each event. */
+  untilMs = 0;
   /** The run is not evicted while this is above 0. */
   holds = 0;
   /** Set at the eviction. Called if the function continues all the same, after an `await` outside a step. */
@@ -21,6 +23,7 @@ export class RunActivity {
   note(nowMs: number): void {
     this.events++;
     this.atMs = nowMs;
+    this.untilMs = 0;
   }
 
   delivered(message: string): void {
