@@ -6,6 +6,7 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { putPostgresOnPath } from "./src/host/postgres/testing/postgres-server.ts";
 import { type Project, projects, testFiles, tiers } from "./test/tiers.ts";
 
 const tier = tiers.find((name) => name === process.env["ALTHING_TIER"]);
@@ -15,6 +16,8 @@ process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules/.c
 
 // No test may ask the metadata service of the machine that it runs on for credentials.
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
+
+putPostgresOnPath();
 
 /** A time limit detects a test that hangs. It says nothing about speed: under load, a test of one second has taken a minute. */
 const HANGS_AFTER_MS = 300_000;

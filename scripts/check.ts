@@ -19,6 +19,7 @@ import { changedFiles, testSelector } from "./lib/changes.ts";
 import { lowestNode } from "./lib/manifest.ts";
 import { root } from "./lib/repository.ts";
 import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/step.ts";
+import { POSTGRES_ADVICE, postgresBinDirectory } from "../src/host/postgres/testing/postgres-server.ts";
 import { missingPackages, missingPackagesText, neededPackages } from "./lib/system-packages.ts";
 import { readTestReport, type TestFile } from "./lib/test-report.ts";
 
@@ -235,6 +236,8 @@ if (import.meta.main) {
   if (plan === undefined) fail(`Cannot run the checks "${command}": write one of ${Object.keys(plans).join(", ")}`);
   const missing = command === "full" ? missingPackages(neededPackages()) : [];
   if (missing.length > 0) fail(missingPackagesText(missing));
+  if (command === "full" && postgresBinDirectory === undefined)
+    fail(`Cannot run the full tests: PostgreSQL 17 is missing. No test was run.\nTo get it, ${POSTGRES_ADVICE}.`);
   const steps = plan(reports);
   const isNamed = (step: Step, name: string): boolean => step.name === name || step.name.startsWith(`${name}-`);
   const unknown = names.find((name) => !steps.some((step) => isNamed(step, name)));

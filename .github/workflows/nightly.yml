@@ -33,6 +33,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: apt-get update && xargs -a test/debian-packages.txt apt-get install -y --no-install-recommends
+      - uses: mamba-org/setup-micromamba@v2
+      - run: bash .ci/install-postgresql
       - run: npm ci
       - run: npm run mutants -- --workers 4 --write mutants.md
       - uses: actions/upload-artifact@v4
@@ -53,6 +55,8 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - run: apt-get update && xargs -a test/debian-packages.txt apt-get install -y --no-install-recommends
+      - uses: mamba-org/setup-micromamba@v2
+      - run: bash .ci/install-postgresql
       - run: npm ci
       - run: npm run test:full
         env:

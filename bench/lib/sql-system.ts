@@ -5,7 +5,10 @@ import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client } from "pg";
+import { putPostgresOnPath } from "../../src/host/postgres/testing/postgres-server.ts";
 import { treeCpuMs } from "./process-cost.ts";
+
+putPostgresOnPath();
 
 export interface Address {
   readonly name: string;

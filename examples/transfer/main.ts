@@ -1,5 +1,5 @@
 // A transfer between PostgreSQL and MariaDB whose coordinator is killed between the two phases. Another manager
-// finishes it. The example starts both servers (Debian: postgresql, mariadb-server-core) and removes them afterwards.
+// finishes it. The example starts both servers (see CONTRIBUTING.md, "System packages") and removes them afterwards.
 //
 //   npx node examples/transfer/main.ts
 import { fork } from "node:child_process";

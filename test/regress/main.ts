@@ -1,4 +1,4 @@
-/** `npm run regress`: PostgreSQL's regression suite on Althing and PostgreSQL 15 in lockstep. See `--help`. */
+/** `npm run regress`: PostgreSQL's regression suite on Althing and PostgreSQL 17 in lockstep. See `--help`. */
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -16,7 +16,7 @@ import { isFailure, readsCatalog, summaryOf, type Verdict, verdictOf, verdicts }
 
 const usage = `Usage: npm run regress -- [options]
 
-Compares Althing with PostgreSQL 15 on PostgreSQL's regression suite. Exits with 1 if a statement returns a wrong
+Compares Althing with PostgreSQL 17 on PostgreSQL's regression suite. Exits with 1 if a statement returns a wrong
 result, fails with XX000 or hangs, unless ${knownDifferencesPage} lists it.
 
   --only <files>      comma-separated files, for example window,limit; ${setupFile} always runs first

@@ -10,7 +10,7 @@ import { whenInstalled } from "./testing/when-installed.ts";
 
 const one = { name: "one", text: "select 1 as one" };
 
-whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL 17)", () => {
   describe("PgLink", () => {
     it("closes although the server has fallen silent", async () => {
       const url = new URL((await sharedPostgres()).url);

@@ -4,14 +4,13 @@
  * operation in `src/protocols/s3/*.test.ts`. aws, rclone and pgBackRest use TLS and verify the nodes; the others use
  * plaintext, over which clients sign their payloads.
  */
-import { mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { postgresBinDirectory } from "../../../src/host/postgres/testing/postgres-server.ts";
 import { folderDigest } from "../lib/faults/folder-digest.ts";
 import { fuse } from "../lib/faults/machine.ts";
 import { describeWithNeeds, isLong, whenLong } from "../lib/faults/needs.ts";
-import { withArchivedPostgres } from "../lib/s3/pgbackrest.ts";
+import { DEBIAN_POSTGRES, withArchivedPostgres } from "../lib/s3/pgbackrest.ts";
 import { withS3fs } from "../lib/s3/s3fs.ts";
 import { noise, ODD_NAME, S3Site, writeTree } from "../lib/s3/site.ts";
 import { boto3, pythonWithBoto3, runTool, tool } from "../lib/s3/tools.ts";
@@ -226,7 +225,7 @@ describeWithNeeds("s3fs", [tool("s3fs", "s3fs"), fuse], () => {
 });
 
 whenLong(() => {
-  const postgres = { name: "PostgreSQL (Debian: postgresql)", isMet: () => postgresBinDirectory !== undefined };
+  const postgres = { name: "PostgreSQL (Debian: postgresql)", isMet: () => existsSync(DEBIAN_POSTGRES) };
 
   describeWithNeeds("pgBackRest", [tool("pgbackrest", "pgbackrest"), postgres], () => {
     it("restores a backup and the WAL that was archived after it", async () => {

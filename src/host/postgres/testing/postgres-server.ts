@@ -1,6 +1,6 @@
 /** A dedicated PostgreSQL server for tests: on a free port, with its data in a temporary directory. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from "node:fs";
+import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -19,17 +19,25 @@ directory=$1; shift; exec 3<&0
   else kill -s QUIT $server; while kill -s CONT $server; do sleep 0.1; done; rm -rf "$directory"; fi; } 2>/dev/null &
 wait $server`;
 
-/** Debian installs the servers of all versions side by side, and not on the path. Undefined: there is none. */
-export const postgresBinDirectory: string | undefined =
-  process.env["ALTHING_POSTGRES_BIN"] ??
-  directoriesOf("/usr/lib/postgresql").find((directory) => existsSync(join(directory, "initdb")));
+/** Where `.ci/install-postgresql` and the Debian package `postgresql-17` put the programs of version 17. */
+const DIRECTORIES = ["/opt/postgresql-17/bin", "/usr/lib/postgresql/17/bin"];
 
-/** `ALTHING_TEST_POSTGRES` names the `bin` directory of another version. */
-function directoriesOf(root: string): readonly string[] {
-  const chosen = process.env["ALTHING_TEST_POSTGRES"];
-  if (chosen !== undefined) return [chosen];
-  const versions = existsSync(root) ? readdirSync(root).sort((a, b) => Number(b) - Number(a)) : [];
-  return [...versions.map((version) => join(root, version, "bin")), "/usr/local/bin", "/usr/bin"];
+/** Undefined: there is none. */
+export const postgresBinDirectory: string | undefined =
+  process.env["ALTHING_POSTGRES_BIN"] ?? DIRECTORIES.find((directory) => existsSync(join(directory, "initdb")));
+
+export const POSTGRES_ADVICE =
+  "run bash .ci/install-postgresql, or set ALTHING_POSTGRES_BIN to the programs of version 17";
+
+/** The path of a program such as `initdb`. */
+function program(name: string): string {
+  if (postgresBinDirectory === undefined) throw new Error(`Cannot find PostgreSQL's ${name}: ${POSTGRES_ADVICE}`);
+  return join(postgresBinDirectory, name);
+}
+
+/** Makes child processes find its psql and pg_dump before those of the system, which may be too old. */
+export function putPostgresOnPath(): void {
+  if (postgresBinDirectory !== undefined) process.env["PATH"] = `${postgresBinDirectory}:${process.env["PATH"] ?? ""}`;
 }
 
 /**
@@ -218,10 +226,4 @@ export function ownerOf(directory: string): Owner {
   const owner = { uid: idOf("-u"), gid: idOf("-g") };
   chownSync(directory, owner.uid, owner.gid);
   return owner;
-}
-
-function program(name: string): string {
-  if (postgresBinDirectory === undefined)
-    throw new Error("Cannot start PostgreSQL: install Debian's package postgresql");
-  return join(postgresBinDirectory, name);
 }

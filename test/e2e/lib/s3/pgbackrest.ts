@@ -3,10 +3,13 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ownerOf, postgresBinDirectory } from "../../../../src/host/postgres/testing/postgres-server.ts";
+import { ownerOf } from "../../../../src/host/postgres/testing/postgres-server.ts";
 import { atExit } from "../at-exit.ts";
 import type { S3Site } from "./site.ts";
 import { runTool } from "./tools.ts";
+
+/** Debian's pgBackRest does not know version 17. */
+export const DEBIAN_POSTGRES = "/usr/lib/postgresql/15/bin";
 
 export interface ArchivedPostgres {
   /** Returns the rows, unaligned. */
@@ -27,7 +30,7 @@ export async function withArchivedPostgres(
   const data = join(cwd, "data");
   const config = join(cwd, "pgbackrest.conf");
   const options = { cwd, owner, env: { PGBACKREST_CONFIG: config, PGBACKREST_STANZA: "main", PGUSER: "postgres" } };
-  const program = (name: string): string => join(postgresBinDirectory ?? "", name);
+  const program = (name: string): string => join(DEBIAN_POSTGRES, name);
   const pgbackrest = (...args: readonly string[]): Promise<string> => runTool("pgbackrest", args, options);
   const start = (): Promise<string> => {
     const settings = `-k ${cwd} -h '' -F -c archive_mode=on -c archive_command='pgbackrest archive-push %p'`;

@@ -13,7 +13,7 @@ import {
 import type { Need } from "../faults/machine.ts";
 
 export const bankNeeds: readonly Need[] = [
-  { name: "PostgreSQL (Debian: postgresql)", isMet: () => postgresBinDirectory !== undefined },
+  { name: "PostgreSQL 17", isMet: () => postgresBinDirectory !== undefined },
   { name: "MariaDB (Debian: mariadb-server-core)", isMet: () => hasMariadb },
 ];
 
