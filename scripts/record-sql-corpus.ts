@@ -1,7 +1,6 @@
 /**
  * Records PostgreSQL's results in the files of `test/sql/`. Add new queries without results, run `node
- * scripts/record-sql-corpus.ts [name …]`, and review the result. The files named `pg17-…` need PostgreSQL 17, and are
- * recorded only if `POSTGRES_17_URL` names a scratch database of such a server, with the locale C.
+ * scripts/record-sql-corpus.ts [name …]`, and review the result. The file `pg15-…` is left as it is.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,13 +39,12 @@ async function record(client: pg.Client, text: string): Promise<string> {
 
 if (import.meta.main) {
   const wanted = process.argv.slice(2);
-  const newer = process.env["POSTGRES_17_URL"];
-  const url = newer ?? (await sharedPostgres()).url;
+  const { url } = await sharedPostgres();
   const client = new pg.Client({ connectionString: url, types: { getTypeParser: () => (value: string) => value } });
   await client.connect();
   await client.query("SET timezone = 'UTC'");
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
-    (file) => file.endsWith(".slt") && file.includes("pg17-") === (newer !== undefined),
+    (file) => file.endsWith(".slt") && !file.includes("pg15-"),
   );
   for (const name of files.filter((file) => wanted.length === 0 || wanted.some((part) => file.includes(part)))) {
     const path = join(folder, name);

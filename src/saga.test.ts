@@ -99,7 +99,7 @@ test("a journal that rejects writes is warned of once, and the runs continue whe
 
 whenInstalled(
   postgresBinDirectory !== undefined,
-  "a run on PostgreSQL changes the program's own tables once, and undoes it once (PostgreSQL, Debian: postgresql)",
+  "a run on PostgreSQL changes the program's own tables once, and undoes it once (PostgreSQL 17)",
   () => {
     test("a run on PostgreSQL changes the program's own tables once, and undoes it once", async () => {
       const { url } = await sharedPostgres();

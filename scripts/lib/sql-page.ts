@@ -12,9 +12,9 @@ export function sqlPage(): string {
   const lines = [
     "# SQL compatibility",
     "",
-    "<!-- Written by scripts/generate.ts from test/sql/features.ts. A test runs each example here and on PostgreSQL 15. -->",
+    "<!-- Written by scripts/generate.ts from test/sql/features.ts. A test runs each example here and on PostgreSQL 17. -->",
     "",
-    "Every example works on PostgreSQL 15. Althing rejects those without a check mark, with an error that names the feature.",
+    "Every example works on PostgreSQL 17. Althing rejects those without a check mark, with an error that names the feature.",
     "The CockroachDB column follows the documentation of version 24.1, and is empty where that has no information. See",
     "[the SQL guide](../guide/sql.md) for an introduction.",
   ];
@@ -53,7 +53,7 @@ function functionLines(): readonly string[] {
     "## Functions",
     "",
     "[Extensions and triggers](../guide/sql-features.md) have further functions. Other functions of",
-    "PostgreSQL 15 fail with 0A000.",
+    "PostgreSQL 17 fail with 0A000.",
     ...Object.entries(groups).flatMap(([group, names]) => [
       "",
       `**${group}:** ${[...new Set(names)]

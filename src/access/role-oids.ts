@@ -20,6 +20,7 @@ export const predefinedOids: ReadonlyMap<string, number> = new Map([
   ["pg_execute_server_program", 4_571],
   ["pg_signal_backend", 4_200],
   ["pg_checkpoint", 4_544],
+  ["pg_maintain", 6_337],
 ]);
 
 export const isPredefinedRole = (name: string): boolean => predefinedOids.has(name);

@@ -38,6 +38,10 @@ export interface Membership {
   readonly serial: number;
   readonly grantor: string;
   readonly hasAdminOption: boolean;
+  /** Absent: as the member's attribute `inherits`. This and the next field need the feature `builtins`. */
+  readonly inherits?: boolean | undefined;
+  /** Whether the member may act as the role, as with SET ROLE. Absent: true. */
+  readonly canSet?: boolean | undefined;
 }
 
 export interface RoleSettings {

@@ -18,7 +18,10 @@ export const featureVersions = {
   branches: 3,
   /** Locales of databases and of the C library, nondeterministic collations, keys in their order, and hashed keys. */
   collations: 3,
-  /** Update counts, `xid8`, `ltree`, `fuzzystrmatch`, statistics targets of indexes, newer syntax in stored SQL. */
+  /**
+   * Update counts, `xid8`, `ltree`, `fuzzystrmatch`, statistics targets of indexes, newer syntax in stored SQL, the
+   * privilege MAINTAIN, and the options INHERIT and SET of memberships.
+   */
   builtins: 3,
   /** The rows and the call of imports and subscriptions. */
   imports: 3,

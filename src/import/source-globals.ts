@@ -35,10 +35,14 @@ const rolesQuery = (hasPasswords: boolean): string => `select rolname as name, r
     ${hasPasswords ? "rolpassword" : "''"} as password
   from ${hasPasswords ? "pg_authid" : "pg_roles"} where rolname !~ '^pg_' order by rolname`;
 
+/** Only those that differ from the default. */
+const NEWER_OPTIONS = `, case when not bool_or(set_option) then 'SET FALSE' end,
+    'INHERIT ' || nullif(bool_or(inherit_option), (select rolinherit from pg_roles where oid = member))`;
+
 /** Since version 16, CREATE ROLE gives the creator a membership that only allows administration. */
 const membersQuery = (version: number): string => `select pg_get_userbyid(roleid), pg_get_userbyid(member),
-    bool_or(admin_option)
-  from pg_auth_members ${version >= 160_000 ? "where inherit_option or set_option" : ""} group by 1, 2 order by 1, 2`;
+    concat_ws(', ', case when bool_or(admin_option) then 'ADMIN OPTION' end${version >= 160_000 ? NEWER_OPTIONS : ""})
+  from pg_auth_members ${version >= 160_000 ? "where inherit_option or set_option" : ""} group by roleid, member order by 1, 2`;
 
 const THIS_DATABASE = "pg_database d where datname = current_database()";
 const SETTINGS = `select rolname, setdatabase <> 0, unnest(setconfig) from pg_db_role_setting
@@ -115,10 +119,10 @@ export async function globalsOf(
     else if (canLogin && password !== null)
       warnings.push(`Role ${role} needs a new password: ${hasPasswords ? "it has an MD5 hash" : "it is not readable"}`);
   }
-  for (const [group, member, isAdmin] of await link.rows(membersQuery(link.version))) {
+  for (const [group, member, options] of await link.rows(membersQuery(link.version))) {
     const grant = `GRANT ${quotedName(group ?? "")} TO ${quotedName(member ?? "")}`;
     if (isNew(member) && (isNew(group) || group?.startsWith("pg_") === true))
-      roles.push(`${grant}${isAdmin === "t" ? " WITH ADMIN OPTION" : ""}`);
+      roles.push(`${grant}${options === "" ? "" : ` WITH ${options}`}`);
     else if (isNew(member) || isNew(group)) warnings.push(`Not run, because one of the roles exists here: ${grant}`);
   }
   const creation = [...(await createDatabase(link, database, locale))];

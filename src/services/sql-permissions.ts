@@ -176,7 +176,15 @@ function changedFields(before: SqlAttributes & Partial<SqlRole>, after: SqlRole)
     (field) => JSON.stringify(before[field]) !== JSON.stringify(after[field]),
   );
   const membershipsOf = ({ memberOf }: SqlAttributes): readonly string[] =>
-    memberOf.map(({ role, hasAdminOption }) => (hasAdminOption ? `${role} with admin option` : role));
+    memberOf.map(({ role, hasAdminOption, inherits, canSet }) => {
+      const options = [
+        ...(hasAdminOption ? ["admin option"] : []),
+        ...Object.entries({ inherit: inherits, set: canSet }).flatMap(([name, it]) =>
+          it === undefined ? [] : `${name} ${it}`,
+        ),
+      ];
+      return options.length === 0 ? role : `${role} with ${options.join(", ")}`;
+    });
   const onlyIn = (a: SqlAttributes, b: SqlAttributes): string => {
     const known = new Set(membershipsOf(b));
     return membershipsOf(a)

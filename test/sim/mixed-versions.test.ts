@@ -317,7 +317,11 @@ test("xid8 and the extensions of version 3 wait for the finalized upgrade", asyn
   await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
     const statements = ["create extension ltree", "create table outbox (tx xid8)", "select pg_current_xact_id()"];
     statements.push("select xmin from counted", "update counted set n = n where xmin <> '0'");
+    statements.push("grant maintain on counted to clerk", "grant pg_monitor to clerk with set false");
     await query(cluster, 3, "create table counted as select 1 as n");
+    for (const text of ["create role clerk", "grant all on counted to clerk", "revoke delete on counted from clerk"])
+      await query(cluster, 3, text);
+    expect(await query(cluster, 3, "select has_table_privilege('clerk', 'counted', 'maintain')")).toBe(false);
     await query(cluster, 3, "update counted set n = 2");
     expect(await query(cluster, 1, "select n from counted")).toBe(2);
     for (const text of statements) await expect(query(cluster, 3, text)).rejects.toThrow("requires cluster version 3");

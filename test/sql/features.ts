@@ -6,7 +6,7 @@
 
 export interface SqlFeature {
   readonly name: string;
-  /** PostgreSQL 15 accepts it, with the tables of `featureTables`. */
+  /** PostgreSQL 17 accepts it, with the tables of `featureTables`. */
   readonly sql: string;
   /** The SQLSTATE with which Althing rejects it. undefined: it works. */
   readonly refused?: string;

@@ -278,7 +278,7 @@ test("after --timeout a slow reader still gets all output", async () => {
 
 whenInstalled(
   postgresBinDirectory !== undefined,
-  "a journal in PostgreSQL has its URL for an endpoint (PostgreSQL, Debian: postgresql)",
+  "a journal in PostgreSQL has its URL for an endpoint (PostgreSQL 17)",
   () => {
     test("a journal in PostgreSQL has its URL for an endpoint", async () => {
       const { url } = await sharedPostgres();

@@ -66,7 +66,7 @@ const EXCHANGES = [
     call("select ascii('é'), ascii($1)", 0, "é"),
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "client encodings (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "client encodings (PostgreSQL 17)", () => {
   test("statements, parameters, rows, notices and COPY in WIN1252", async () => {
     await using port = new TestPort();
     const control = new URL((await sharedPostgres()).url);

@@ -38,7 +38,7 @@ const load = (url: string, sql: string): Promise<string> => run("psql", ["-X", "
 const dump = async (url: string): Promise<string> =>
   (await run("pg_dump", ["--no-owner", url])).replace(/^(-- Dumped|\\\w*restrict).*/gm, "");
 
-whenInstalled(postgresBinDirectory !== undefined, "dumped objects (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "dumped objects (PostgreSQL 17)", () => {
   test.each(Object.entries(SCHEMAS))("%s", async (name, schema) => {
     await using port = new TestPort();
     const { host, port: number } = await port.address();

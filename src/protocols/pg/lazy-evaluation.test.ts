@@ -1,5 +1,5 @@
 /**
- * Expressions run for the same rows as in PostgreSQL 15. A probe that counts its calls, or fails for one row, is put
+ * Expressions run for the same rows as in PostgreSQL 17. A probe that counts its calls, or fails for one row, is put
  * into each place of a query, and the consumer stops in each way just before, at and after that row. Guarding
  * conditions are combined with each way to nest a query. `ALTHING_LONG=1` runs more seeds.
  */
@@ -103,7 +103,7 @@ const guardingReaders = [
   "SELECT count(*), sum(n) FILTER (WHERE kind = 'número') FROM ? s",
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "side effects and guards (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "side effects and guards (PostgreSQL 17)", () => {
   test.each(seeds)("a consumer that stops early causes no further side effect or error, seed %i", async (seed) => {
     const random = new Prng(seed);
     await using pair = await ServerPair.open({ ...rowByRow, jit: "off" });

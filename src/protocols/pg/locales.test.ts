@@ -76,7 +76,7 @@ const QUERIES = [
   "delete from k where v < 'b'; select count(*) from child",
   `alter table k alter v type varchar(9) collate "C"; select v from k where v > 'Z' order by v limit 9`,
   `alter table k alter v type text; select v from k where v > 'Z' order by v limit 9`,
-  "select datcollate, datctype, datlocprovider, daticulocale, current_setting('lc_collate') from pg_database where datname = current_database()",
+  "select datcollate, datctype, datlocprovider, datlocale from pg_database where datname = current_database()",
 ];
 
 const ANY_CASE = `
@@ -123,10 +123,10 @@ const ANY_CASE_STATEMENTS = [
   `create table l (v text collate any_case) partition by list (v); create table la partition of l for values in ('a');
     insert into l values ('A'); select v from l where v = 'a'`,
   "create table w (v text unique); insert into w values ('a'), ('A'); alter table w alter v type text collate any_case",
-  "select collisdeterministic, colliculocale from pg_collation where collname = 'any_case'",
+  "select collisdeterministic, colllocale from pg_collation where collname = 'any_case'",
 ];
 
-whenInstalled(isInstalled, "locales (PostgreSQL and glibc's locales, Debian: postgresql locales)", () => {
+whenInstalled(isInstalled, "locales (PostgreSQL 17 and glibc's locales, Debian: locales)", () => {
   const directory = join(tmpdir(), "althing-locales-");
   const clients: pg.Client[] = [];
   let [locales, urls] = ["", ["", ""]];

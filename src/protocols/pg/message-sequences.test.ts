@@ -1,5 +1,5 @@
 /**
- * Random message sequences get the same responses from Althing and from PostgreSQL 15, with Sync and with Flush.
+ * Random message sequences get the same responses from Althing and from PostgreSQL 17, with Sync and with Flush.
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
 import { connect } from "node:net";
@@ -15,7 +15,7 @@ const seedCount = process.env["ALTHING_LONG"] === "1" ? 60 : 6;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => i + 1);
 const EXCHANGES = 250;
 
-whenInstalled(postgresBinDirectory !== undefined, "message sequences (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "message sequences (PostgreSQL 17)", () => {
   test.each(seeds)("random message sequences, seed %i", async (seed) => {
     const { hostname: host, port } = new URL((await sharedPostgres()).url);
     const reference = new RawClient(connect({ host, port: Number(port), noDelay: true }));

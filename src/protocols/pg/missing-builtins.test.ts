@@ -1,4 +1,4 @@
-/** A name that PostgreSQL 15 has never gets "does not exist" here, and a name that it lacks never gets 0A000. */
+/** A name that PostgreSQL 17 has never gets "does not exist" here, and a name that it lacks never gets 0A000. */
 import pg from "pg";
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
@@ -15,7 +15,7 @@ const OPERANDS = [
   "(select row(1, 'ü'))",
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "missing built-in objects (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "missing built-in objects (PostgreSQL 17)", () => {
   test("operators, functions, types and settings are unknown exactly if PostgreSQL does not know them", async () => {
     const reference = new pg.Client({ connectionString: (await sharedPostgres()).url });
     await reference.connect();

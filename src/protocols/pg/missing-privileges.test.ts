@@ -1,4 +1,4 @@
-/** A role that lacks one privilege gets the same SQLSTATE as on PostgreSQL 15, for each statement that names an object. */
+/** A role that lacks one privilege gets the same SQLSTATE as on PostgreSQL 17, for each statement that names an object. */
 import pg from "pg";
 import { expect, test } from "vitest";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
@@ -190,7 +190,7 @@ async function outcomesOf(client: pg.Client, loss: string): Promise<readonly str
   return outcomes;
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "missing privileges (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "missing privileges (PostgreSQL 17)", () => {
   test.each(Object.entries(losses))("a role that has lost %s", async (_, loss) => {
     const { url } = await sharedPostgres();
     await using owner = await connect({ connectionString: url });

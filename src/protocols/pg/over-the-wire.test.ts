@@ -1,5 +1,5 @@
 /**
- * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries
+ * The client `pg` gets from us what it gets from PostgreSQL 17: for all files of `test/sql/`, and for random queries
  * over random tables, which here go through sessions, transactions and tablets. Those of TLP and NoREC are among them.
  * Random programs change rows and schemas.
  *
@@ -321,9 +321,8 @@ async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Pr
   return [columns.join(), ...(isOrdered ? lines : lines.sort())];
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, Debian: postgresql)", () => {
-  // The others were recorded from PostgreSQL 17.
-  test.each(files.filter((name) => !name.includes("pg17-")))("%s is what PostgreSQL answers", async (name) => {
+whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL 17)", () => {
+  test.each(files.filter((name) => !name.includes("pg15-")))("%s is what PostgreSQL answers", async (name) => {
     const { url } = await sharedPostgres();
     await using owner = await TextClient.open({ connectionString: url });
     const database = `corpus_${files.indexOf(name)}`;

@@ -1,5 +1,5 @@
 /**
- * After each of a series of random migrations, all stored SQL yields the same as on PostgreSQL 15: views, routines,
+ * After each of a series of random migrations, all stored SQL yields the same as on PostgreSQL 17: views, routines,
  * defaults, checks, index expressions, policies and trigger conditions. A statement that Althing rejects with 0A000 is
  * not run on PostgreSQL, so it must have changed nothing. A second test migrates tables while their rows change, and
  * compares those rows: by scan, through indexes and views, and under row security.
@@ -140,7 +140,7 @@ async function withDatabase(name: string, use: (theirs: pg.Client) => Promise<vo
   }
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL 17)", () => {
   test.each(seedsOf(3))("bindings/same-meaning, bindings/before-change: seed %i", async (seed) => {
     const name = `migrations_${seed}`;
     // Cluster version 3 is active from the start, from the first migration on, or never.

@@ -1,5 +1,5 @@
 /**
- * Random programs of grants, policies and changes of rows give the same tags, rows and SQLSTATEs as on PostgreSQL 15.
+ * Random programs of grants, policies and changes of rows give the same tags, rows and SQLSTATEs as on PostgreSQL 17.
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
 import pg from "pg";
@@ -35,7 +35,7 @@ async function outcomeOf(client: pg.Client, text: string): Promise<string> {
   }
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "random privileges (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random privileges (PostgreSQL 17)", () => {
   test.each(seeds)("row-security/default-deny, acl/grant-chain: seed %i", async (seed) => {
     const { url } = await sharedPostgres();
     const name = `privileges_${seed}`;

@@ -1,5 +1,5 @@
 /**
- * Random statements on partitioned tables, and random queries with mixed collations and domains, against PostgreSQL 15.
+ * Random statements on partitioned tables, and random queries with mixed collations and domains, against PostgreSQL 17.
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
 import { expect, test } from "vitest";
@@ -31,7 +31,7 @@ function linesOf(sql: string, outcome: string): readonly string[] {
   return /order by [^()]*$/.test(sql) ? lines : lines.sort();
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "random schemas (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random schemas (PostgreSQL 17)", () => {
   test.each(seeds)("partitioned tables: seed %i", async (seed) => {
     await using pair = await open(seed);
     const generator = new PartitionGenerator(new Prng(seed));

@@ -60,6 +60,8 @@ function createSlot(tokens: Tokens): ReplicationCommand {
   let snapshot = "export";
   for (const [option, value] of options) {
     if (option === "snapshot" && ["export", "use", "nothing"].includes(value)) snapshot = value;
+    else if (option === "failover" && booleanOf(value) !== undefined)
+      continue; // every node serves every slot
     else if (option !== "two_phase" || booleanOf(value) === undefined)
       throw new SqlError("22023", `unrecognized option or value for CREATE_REPLICATION_SLOT: ${option} "${value}"`);
     else if (booleanOf(value) === true) throw notSupported("a slot for two-phase commit");

@@ -1,5 +1,5 @@
 /**
- * Random PL/pgSQL functions and triggers have the same results, errors, notices and effects as in PostgreSQL 15.
+ * Random PL/pgSQL functions and triggers have the same results, errors, notices and effects as in PostgreSQL 17.
  * A run ends early if a statement meets a row that its own trigger has written. With ON CONFLICT DO UPDATE, only
  * PostgreSQL fails (21000). Otherwise it reports 27000 before the row's BEFORE triggers fire, and Althing after them.
  *
@@ -39,7 +39,7 @@ async function theirOutcome(client: pg.Client, text: string): Promise<readonly u
   }
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "random routines (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random routines (PostgreSQL 17)", () => {
   test.each(seeds)("seed %i", async (seed) => {
     const server = new MemoryServer();
     const isEven = seed % 2 === 0;

@@ -1,4 +1,4 @@
-/** Parameters and literals that nothing gives a type, compared with PostgreSQL 15. */
+/** Parameters and literals that nothing gives a type, compared with PostgreSQL 17. */
 import { expect, test } from "vitest";
 import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -21,7 +21,7 @@ const calls = [
   "(SELECT json_object_agg('é', ?))",
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "untyped values (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "untyped values (PostgreSQL 17)", () => {
   test("an argument of any type gives a parameter no type", async () => {
     await using pair = await ServerPair.open();
     await pair.prepare("CREATE TABLE t (id int, v text); INSERT INTO t VALUES (7, 'é')");

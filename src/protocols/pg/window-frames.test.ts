@@ -1,5 +1,5 @@
 /**
- * Window frames against PostgreSQL 15: every mode, pair of bounds and EXCLUDE, with all kinds of window functions, over
+ * Window frames against PostgreSQL 17: every mode, pair of bounds and EXCLUDE, with all kinds of window functions, over
  * sort columns with ties, nulls and the extreme values of their types. `ALTHING_LONG=1` runs more seeds.
  */
 import { expect, test } from "vitest";
@@ -101,7 +101,7 @@ function queryOf(frame: string, { type, offsets }: SortColumn, random: Prng): st
     ORDER BY ${list.map((_, i) => i + 1).join()}`;
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "window frames (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "window frames (PostgreSQL 17)", () => {
   test.each(seeds)("window frames return what PostgreSQL returns, seed %i", async (seed) => {
     const random = new Prng(seed);
     await using pair = await ServerPair.open();

@@ -81,7 +81,7 @@ function behaves(service: () => Service): void {
   });
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL 17)", () => {
   describe("pgBarrier()", () => {
     let pool: Pool;
     let service: Service;

@@ -8,7 +8,7 @@ import type { SqlClient } from "../context.ts";
 import { UsageError } from "../failure.ts";
 import { doOnce, type SqlStep, undoOnce } from "./sql-step.ts";
 
-whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (PostgreSQL 17)", () => {
   describe("a step in PostgreSQL", () => {
     let pool: Pool;
     const { signal } = new AbortController();

@@ -1,6 +1,6 @@
 /**
  * Access control lists.
- * Source  PostgreSQL 15, section 5.7 of its documentation (privileges), for the letters and the defaults.
+ * Source  PostgreSQL 17, section 5.7 of its documentation (privileges), for the letters and the defaults.
  */
 
 /** The grantee that stands for every role. No role has this name. */
@@ -33,6 +33,7 @@ export const privilegeNames = {
   C: "CREATE",
   T: "TEMPORARY",
   c: "CONNECT",
+  m: "MAINTAIN",
 } as const;
 
 export type Privilege = keyof typeof privilegeNames;
@@ -44,7 +45,7 @@ export type AclKind = "table" | "column" | "sequence" | "schema" | "function" | 
 
 /** The privileges that each kind has, and those that PUBLIC has by default. */
 export const privilegesOf: Readonly<Record<AclKind, { readonly all: string; readonly public: string }>> = {
-  table: { all: "arwdDxt", public: "" },
+  table: { all: "arwdDxtm", public: "" },
   column: { all: "arwx", public: "" },
   sequence: { all: "rwU", public: "" },
   schema: { all: "UC", public: "" },

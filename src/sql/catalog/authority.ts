@@ -10,7 +10,7 @@
  */
 
 import { DATABASE_OWNER } from "../../access/role-oids.ts";
-import type { SqlRole } from "../../access/sql-roles.ts";
+import type { Membership, SqlRole } from "../../access/sql-roles.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { type Acl, aclKindOf, aclOf, type Owned, type Privilege, PUBLIC } from "./acl.ts";
 import type { Catalog } from "./catalog.ts";
@@ -71,7 +71,7 @@ export class Authority {
     this.key = JSON.stringify(parts);
     // A guest under another name, or a user who has been removed, may have created the view.
     this.isSuperuser = known === undefined ? invoker?.isSuperuser === true : known.isSuperuser || known.isAdmin;
-    this.#inherited = this.#closure(true);
+    this.#inherited = this.#closure((member, { inherits = member.inherits }) => inherits);
     const holds = (action: "read" | "write" | "ddl"): boolean => roles.holds(user, action, database.name);
     const invokerHolds = (action: "read" | "write"): boolean =>
       invoker !== undefined && roles.holds(invoker.user, action, database.name);
@@ -90,14 +90,15 @@ export class Authority {
     return view.owner === this.user ? this : new Authority(this.scope, view.owner, this);
   }
 
-  #closure(isInherited: boolean): ReadonlySet<string> {
+  #closure(
+    follows: (member: SqlRole, membership: Pick<Membership, "inherits" | "canSet">) => boolean,
+  ): ReadonlySet<string> {
     const { roles, database } = this.scope;
     const found = new Set([this.user]);
     for (const name of found) {
       const role = roles.role(name) ?? plainRole(name);
-      if (isInherited && !role.inherits) continue;
-      for (const membership of roles.membershipsOf(role)) found.add(membership.role);
-      if (name === database.owner) found.add(DATABASE_OWNER);
+      for (const membership of roles.membershipsOf(role)) if (follows(role, membership)) found.add(membership.role);
+      if (name === database.owner && follows(role, {})) found.add(DATABASE_OWNER);
     }
     return found;
   }
@@ -109,7 +110,7 @@ export class Authority {
 
   /** The role itself, and the roles of which it is a direct or indirect member. */
   get memberships(): ReadonlySet<string> {
-    return this.#closure(false);
+    return this.#closure(() => true);
   }
 
   hasPrivilegesOf(role: string): boolean {
@@ -118,12 +119,12 @@ export class Authority {
 
   /** Whether SET ROLE may select the role. */
   isMemberOf(role: string): boolean {
-    return this.isSuperuser || this.memberships.has(role);
+    return this.isSuperuser || this.#closure((_, { canSet = true }) => canSet).has(role);
   }
 
   /** Fails with 42501. */
   requireMember(role: string): void {
-    if (!this.isMemberOf(role)) throw new SqlError("42501", `must be member of role "${role}"`);
+    if (!this.isMemberOf(role)) throw new SqlError("42501", `must be able to SET ROLE "${role}"`);
   }
 
   isAdminOf(role: string): boolean {
@@ -141,6 +142,16 @@ export class Authority {
     if (!this.owns(object)) throw new SqlError("42501", `must be owner of ${noun} ${object.name}`);
   }
 
+  /** For ANALYZE, REINDEX and REFRESH. Unlike in PostgreSQL, an owner cannot lose this. */
+  maintains(relation: Owned): boolean {
+    return this.owns(relation) || this.has(relation, "m");
+  }
+
+  /** Fails with 42501. */
+  requireMaintainer(relation: Owned, noun?: string): void {
+    if (!this.maintains(relation)) throw permissionDenied(relation, noun);
+  }
+
   /** For what PostgreSQL allows only to superusers, and what affects only this database. Fails with 42501. */
   requireAdministrator(message: string, hint?: string): void {
     if (!this.ownsAll) throw new SqlError("42501", message, { hint });
@@ -154,6 +165,7 @@ export class Authority {
     const kind = aclKindOf(object);
     if (kind === "table" || kind === "sequence") {
       if (privilege === "r") return this.#readsAll;
+      if (privilege === "m" && this.#inherited.has("pg_maintain")) return true;
       if ("awdU".includes(privilege)) return this.#writesAll;
     }
     return this.ownsAll || (kind === "schema" && privilege === "U" && (this.#readsAll || this.#writesAll));

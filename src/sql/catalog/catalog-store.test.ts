@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { fromUtf8 } from "../../base/bytes.ts";
 import { supportedVersions } from "../../config/cluster-version.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 import { CHUNK_STORAGES } from "../storage/row-keys.ts";
@@ -6,12 +7,26 @@ import {
   CLUSTER,
   decodeObject,
   encodeCatalogValue,
+  encodeObject,
   FIRST_OID,
   headerKey,
   objectKey,
   publicSchema,
 } from "./catalog-store.ts";
 import { type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
+
+test("maintain/implied-by-all: a stored list with the seven other privileges has MAINTAIN", () => {
+  const withAcl = (privileges: string) => ({
+    ...publicSchema,
+    acl: [{ grantee: "", grantor: "a", privileges, grantable: "" }],
+  });
+  const stored = (privileges: string): unknown => JSON.parse(fromUtf8(encodeObject(withAcl(privileges))));
+  expect(stored("arwdDxtm")).toEqual(withAcl("arwdDxt"));
+  expect(stored("rw")).toEqual(withAcl("rw"));
+  for (const privileges of ["arwdDxt", "rm"]) expect(stored(privileges)).toMatchObject({ clusterVersion: 3 });
+  for (const privileges of ["arwdDxt", "arwdDxtm", "rm"])
+    expect(decodeObject(encodeObject(withAcl(privileges)))).toEqual(withAcl(privileges));
+});
 
 test("catalog/known-formats: a table that 0.1.0 has stored with its cluster version is read without it", () => {
   const logged = { kind: "table", name: "stock", changeLog: 7 } as Table;

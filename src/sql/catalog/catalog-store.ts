@@ -45,6 +45,7 @@ import { changedSince } from "./catalog-indexes.ts";
 import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
 import { DEFAULT_COLLATION, databaseLocaleIn } from "./collations.ts";
 import { FIRST_OID, PUBLIC_SCHEMA, partsOf } from "./descriptor-parts.ts";
+import { withMaintainReversed } from "./maintain-privilege.ts";
 import { newerBuiltinIn } from "./newer-builtins.ts";
 import type { CatalogObject, DatabaseLocale, Oid, Schema } from "./relation.ts";
 import { EVENT_TRIGGER_TYPE } from "./routine.ts";
@@ -117,11 +118,11 @@ export const garbageKey = (storage: number): Uint8Array => objectKey(garbageData
 /** The header and all objects of a database. */
 export const databaseRange = (database: Oid): KeyRange => prefixRange(objectKey(database, 0).subarray(0, -4));
 
-export const encodeCatalogValue = (value: unknown): Uint8Array => utf8(JSON.stringify(value));
+export const encodeCatalogValue = (value: unknown): Uint8Array => utf8(withMaintainReversed(JSON.stringify(value)));
 
 /** Decodes what `encodeCatalogValue` wrote for the same type of row. */
 export function decodeCatalogValue<T>(bytes: Uint8Array): T {
-  return JSON.parse(fromUtf8(bytes)) as T; // only SQL's own modules write such rows
+  return JSON.parse(withMaintainReversed(fromUtf8(bytes))) as T; // only SQL's own modules write such rows
 }
 
 /** catalog/known-formats */
@@ -135,7 +136,9 @@ export function encodeObject(object: CatalogObject): Uint8Array {
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions["vectors-and-ranges"] });
   if (usesCollations(object, text))
     return encodeCatalogValue({ ...object, clusterVersion: featureVersions.collations });
-  return hasBindings ? encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] }) : utf8(text);
+  return hasBindings
+    ? encodeCatalogValue({ ...object, clusterVersion: featureVersions["safe-defaults"] })
+    : utf8(withMaintainReversed(text));
 }
 
 const usesSqlObjects = (object: CatalogObject): boolean =>

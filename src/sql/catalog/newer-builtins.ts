@@ -1,5 +1,6 @@
 /** The gate of the feature `builtins`: the types, extensions and fields that a node of cluster version 2 lacks. */
 import { SqlError } from "../sql-error.ts";
+import { storesMaintain } from "./maintain-privilege.ts";
 import type { CatalogObject } from "./relation.ts";
 
 const EXTENSIONS: ReadonlySet<string> = new Set(["fuzzystrmatch", "ltree"]);
@@ -16,6 +17,8 @@ function newerPartOf(descriptor: object): string | undefined {
   for (const [field, value] of Object.entries(descriptor) as readonly (readonly [string, unknown])[]) {
     if (TYPES.has(value) && /type$|^base$/i.test(field)) return `the type ${TYPES.get(value)}`;
     if (field === "statisticsTarget" && "isDescending" in descriptor) return "the statistics target of an index";
+    if ((field === "privileges" || field === "grantable") && typeof value === "string" && storesMaintain(value))
+      return "the privilege MAINTAIN";
     const found = typeof value === "object" && value !== null ? newerPartOf(value) : undefined;
     if (found !== undefined) return found;
   }

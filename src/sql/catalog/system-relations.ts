@@ -1,5 +1,5 @@
 /**
- * The tables and views of `pg_catalog` and `information_schema`, with the OIDs and columns of PostgreSQL 15. The list
+ * The tables and views of `pg_catalog` and `information_schema`, with the OIDs and columns of PostgreSQL 17. The list
  * is parsed on first use. `system/` computes their rows.
  */
 import type { Oid } from "./relation.ts";

@@ -159,6 +159,13 @@ export async function alterDomain(ddl: DdlContext, statement: AlterDomainStmt): 
     const check = checkFrom(ddl, type, constraint);
     await validate(ddl, type, check);
     putDomain(ddl, type, { checks: [...checks, check] });
+  } else if (
+    subtype === "X" &&
+    type.domain.isNotNull &&
+    name === `${type.name}_not_null` &&
+    !checks.some((it) => it.name === name)
+  ) {
+    putDomain(ddl, type, { isNotNull: false });
   } else {
     const check = checks.find((it) => it.name === name);
     if (check === undefined) {

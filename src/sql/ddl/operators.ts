@@ -85,7 +85,7 @@ function linked(ddl: DdlContext, operator: UserOperator, link: "commutator" | "n
   const [name = "", schemaName] = names.toReversed();
   const { left, right } = link === "negator" ? operator : { left: operator.right, right: operator.left };
   const oid = lookUp(ddl, names, { left, right }) ?? ddl.change.newOid();
-  if (oid === operator.oid && link === "negator") throw invalid("operator cannot be its own negator or sort operator");
+  if (oid === operator.oid && link === "negator") throw invalid("operator cannot be its own negator");
   const other = ddl.change.catalog.objectOf(oid);
   if (other?.kind === "operator") {
     if (oid === operator.oid || ddl.change.catalog.objectOf(other[link] ?? 0) !== undefined) return oid;

@@ -60,7 +60,7 @@ function namedIndex(ddl: DdlContext, { relation }: ReindexStmt): readonly Reinde
     throw other === undefined
       ? ddl.missing({ ...relation, location: -1 })
       : ddl.error("42809", `"${other.name}" is not an index`);
-  ddl.authority.requireOwner({ ...found.table, name: found.index.name }, "index");
+  ddl.authority.requireMaintainer({ ...found.table, name: found.index.name }, "index");
   const targets: ReindexTarget[] = [{ table: found.table, indexes: [found.index] }];
   const oids = new Set([found.index.oid]);
   for (const table of descendantsOf(ddl.change.catalog, found.table)) {
@@ -79,7 +79,7 @@ async function namedTables(ddl: DdlContext, statement: ReindexStmt): Promise<rea
     if ((table ?? ddl.findIndex(relation)) === undefined) throw ddl.missing({ ...relation, location: -1 });
     if (table?.kind !== "table")
       throw ddl.error("42809", `"${relation?.relname ?? ""}" is not a table or materialized view`);
-    ddl.authority.requireOwner(table);
+    ddl.authority.requireMaintainer(table);
     return [table, ...descendantsOf(catalog, table)];
   }
   if (kind === "REINDEX_OBJECT_SCHEMA") {

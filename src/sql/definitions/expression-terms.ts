@@ -174,6 +174,7 @@ function column(p: Printer, { fields = [] }: ColumnRef, node: Node): Term {
   const table = p.trace.tables.get(fields);
   if (table?.name === undefined || table.value !== undefined)
     return word(p, parameterText(p, fields, e) ?? parts.join("."));
+  if (!p.qualifiesColumns && parts.length > 1 && parts.at(-1) === "xmin") return word(p, "xmin");
   return word(
     p,
     `${quoteIdentifier(p.tables.get(table.columns) ?? table.name)}.${parts.length > 1 ? parts.at(-1) : "*"}`,

@@ -1,6 +1,6 @@
 /**
  * The text of views and subqueries.
- * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
+ * Source  PostgreSQL 17, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
  */
 import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types";
 import type { StoredExpression } from "../catalog/relation.ts";
@@ -32,25 +32,27 @@ export function viewText(
   if (select === undefined) throw new SqlError("XX000", `the catalog has no query in "${query.sql}"`);
   const p = new Printer(options, query, query.sql, printers);
   withinSteps(() => p.binding.binders.query(p.binding, new NameScope(undefined), select));
-  writeQuery(p, select, { isNamed: true, names: columns.map(({ name }) => name) });
+  writeQuery(p, select, { isNamed: true, isOutermost: true, names: columns.map(({ name }) => name) });
   return `${p.text};`;
 }
 
 interface Output {
   /** Whether the names of the result columns matter. */
   readonly isNamed: boolean;
+  readonly isOutermost?: boolean;
   /** Replaces those names. */
   readonly names?: readonly string[] | undefined;
 }
 
 const isSetOperation = ({ op }: SelectStmt): boolean => op !== undefined && op !== "SETOP_NONE";
 
-export function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
+export function writeQuery(p: Printer, select: SelectStmt, { isOutermost = false, ...output }: Output): void {
   const { level, tableNames, cteNames, qualifiesColumns } = p;
-  p.qualifiesColumns = true;
+  const [first, ...others] = select.fromClause ?? [];
+  p.qualifiesColumns = !isOutermost || first === undefined || "JoinExpr" in first || others.length > 0;
   const from = new FromClause(p, select.fromClause ?? []);
   if (select.withClause !== undefined) writeWith(p, select.withClause);
-  const key = (node: Node): void => writeTargetKey(p, select, node);
+  const key = (node: Node): void => writeSortKey(p, select, node, output);
   if (isSetOperation(select)) writeSetOperation(p, select, output);
   else writeSelect(p, select, from, output);
   if (select.sortClause !== undefined) {
@@ -129,7 +131,8 @@ function writeSelect(p: Printer, select: SelectStmt, from: FromClause, output: O
   p.write(" SELECT");
   const on = distinctClause?.filter((node) => Object.keys(node).length > 0);
   if (on !== undefined) p.write(on.length === 0 ? " DISTINCT" : " DISTINCT ON ");
-  if (on !== undefined && on.length > 0) p.parenthesized(() => p.list(on, (node) => writeTargetKey(p, select, node)));
+  if (on !== undefined && on.length > 0)
+    p.parenthesized(() => p.list(on, (node) => writeSortKey(p, select, node, output)));
   writeTargets(p, select.targetList, output);
   from.write();
   if (whereClause !== undefined) {
@@ -173,19 +176,23 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
   p.write(' "*VALUES*"');
 }
 
+function expandedTargets(
+  p: Printer,
+  list: readonly Node[] | undefined,
+): readonly { name: string | undefined; node: Node }[] {
+  return nodesOf(list, "ResTarget").flatMap(({ name, val }): readonly { name: string | undefined; node: Node }[] => {
+    // A `*` that was not stored expanded would now include other columns.
+    const expanded = p.trace.stars.get(as(val, "ColumnRef") ?? {})?.map((column) => {
+      const fields = [{ String: { sval: column.name } }];
+      p.trace.columns.set(fields, column.expression);
+      return { name: column.name, node: { ColumnRef: { fields } } };
+    });
+    return expanded ?? [{ name, node: val as Node }];
+  });
+}
+
 export function writeTargets(p: Printer, list: readonly Node[] | undefined, { names, isNamed }: Output): void {
-  const targets = nodesOf(list, "ResTarget").flatMap(
-    ({ name, val }): readonly { name: string | undefined; node: Node }[] => {
-      // A `*` that was not stored expanded would now include other columns.
-      const expanded = p.trace.stars.get(as(val, "ColumnRef") ?? {})?.map((column) => {
-        const fields = [{ String: { sval: column.name } }];
-        p.trace.columns.set(fields, column.expression);
-        return { name: column.name, node: { ColumnRef: { fields } } };
-      });
-      return expanded ?? [{ name, node: val as Node }];
-    },
-  );
-  for (const [i, { name, node }] of targets.entries()) {
+  for (const [i, { name, node }] of expandedTargets(p, list).entries()) {
     p.write(i === 0 ? " " : ", ");
     p.listItem(i === 0, () => writeTarget(p, node, names?.[i] ?? name, isNamed));
   }
@@ -200,6 +207,22 @@ function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed:
     "ColumnRef" in node ? (p.columnOf(node)?.text ?? (p.text.endsWith(written) ? written : "")) : undefined;
   if (isWholeRow || (implied === undefined ? isNamed || name !== "?column?" : implied !== quoteIdentifier(name)))
     p.write(` AS ${quoteIdentifier(name)}`);
+}
+
+/** A column is qualified if another column of the select list has its name. */
+function writeSortKey(p: Printer, select: SelectStmt, node: Node, { names = [] }: Output): void {
+  const start = p.text.length;
+  writeTargetKey(p, select, node);
+  if (p.qualifiesColumns) return;
+  const text = p.text.slice(start);
+  const isHidden = expandedTargets(p, select.targetList).some(
+    (it, i) =>
+      quoteIdentifier(names[i] ?? "") === text && (!("ColumnRef" in it.node) || p.columnOf(it.node)?.text !== text),
+  );
+  if (!isHidden) return;
+  Object.assign(p, { text: p.text.slice(0, start), qualifiesColumns: true });
+  writeTargetKey(p, select, node);
+  p.qualifiesColumns = false;
 }
 
 /** A key that may name a column of the select list, by its alias or position. */

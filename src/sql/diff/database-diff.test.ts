@@ -77,7 +77,7 @@ const CATALOGS = [
   "select pg_get_statisticsobjdef(oid) from pg_statistic_ext",
   "select defaclrole::regrole, defaclnamespace::regnamespace, defaclobjtype, defaclacl from pg_default_acl",
   "select mapcfg::regconfig, maptokentype, mapdict::regdictionary from pg_ts_config_map where mapcfg >= 16384",
-  "select collname, colliculocale from pg_collation where oid >= 16384",
+  "select collname, colllocale from pg_collation where oid >= 16384",
   "select setconfig from pg_db_role_setting",
 ];
 

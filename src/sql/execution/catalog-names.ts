@@ -198,13 +198,11 @@ export class SessionNames implements CatalogNames {
     return [...this.#users(), ...owners];
   }
 
-  /** 3F000 for a schema that does not exist. */
   #builtinsNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
     const members = [...this.#membersNamed(kind, name, schema), ...this.#routinesNamed(kind, name, schema)];
     if (schema === undefined || schema === "pg_catalog")
       return [...(builtins(kind).byName.get(name) ?? []), ...members];
-    if (this.#catalog?.schema(schema) !== undefined || builtins("schemas").byName.has(schema)) return members;
-    throw new SqlError("3F000", `schema "${schema}" does not exist`);
+    return members;
   }
 
   #relationOid(name: string, schema: string | undefined): number | undefined {

@@ -58,7 +58,7 @@ export const availableExtensions: readonly AvailableExtension[] = [
   },
   {
     name: "pg_stat_statements",
-    version: "1.10",
+    version: "1.11",
     comment: "track planning and execution statistics of all SQL statements executed",
     firstOid: range(6),
     isTrusted: false,

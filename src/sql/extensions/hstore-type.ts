@@ -94,9 +94,12 @@ class HstoreParser {
   /** PostgreSQL 15 has no specific SQLSTATE for these. */
   #error(): SqlError {
     const code = this.#text.codePointAt(this.#at);
-    if (code === undefined) return new SqlError("XX000", "Unexpected end of string");
+    if (code === undefined) return new SqlError("42601", "syntax error in hstore: unexpected end of string");
     const position = utf8Length(this.#text.slice(0, this.#at));
-    return new SqlError("XX000", `Syntax error near "${String.fromCodePoint(code)}" at position ${position}`);
+    return new SqlError(
+      "42601",
+      `syntax error in hstore, near "${String.fromCodePoint(code)}" at position ${position}`,
+    );
   }
 }
 

@@ -50,7 +50,7 @@ const cases: readonly (readonly [expression: string, a: () => string, b: () => s
   ["a::lquery", () => damaged(query()), path],
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "random texts (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random texts (PostgreSQL 17)", () => {
   let session: TestSession;
   let control: pg.Client;
   beforeAll(async () => {

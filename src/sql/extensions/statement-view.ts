@@ -7,7 +7,7 @@ const timesOf = (phase: string): readonly string[] =>
 const blocksOf = (kind: string, events: string): readonly string[] =>
   events.split(" ").map((event) => `${kind}_blks_${event} int8!`);
 
-/** Those of version 1.10. Planning, blocks, WAL and JIT are not measured: they are zero, as when tracking is off. */
+/** Those of version 1.11. Planning, blocks, WAL and JIT are not measured: they are zero, as when tracking is off. */
 const columns = (): string =>
   [
     "userid oid, dbid oid, toplevel bool, queryid int8, query text, plans int8!",
@@ -17,9 +17,12 @@ const columns = (): string =>
     "rows int8",
     ...["shared", "local"].flatMap((kind) => blocksOf(kind, "hit read dirtied written")),
     ...blocksOf("temp", "read written"),
-    ...listOf("float8!", "blk_read_time blk_write_time temp_blk_read_time temp_blk_write_time"),
+    ...["shared", "local", "temp"].flatMap((kind) => listOf("float8!", `${kind}_blk_read_time ${kind}_blk_write_time`)),
     "wal_records int8!, wal_fpi int8!, wal_bytes numeric, jit_functions int8!, jit_generation_time float8!",
-    ...["inlining", "optimization", "emission"].map((step) => `jit_${step}_count int8!, jit_${step}_time float8!`),
+    ...["inlining", "optimization", "emission", "deform"].map(
+      (step) => `jit_${step}_count int8!, jit_${step}_time float8!`,
+    ),
+    "stats_since timestamptz, minmax_stats_since timestamptz",
   ].join(", ");
 
 export const statementView = (): ExtensionContents => ({

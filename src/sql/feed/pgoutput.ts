@@ -1,6 +1,6 @@
 /**
  * Encodes the changes of a slot as the messages of the output plugin `pgoutput`. Transactions are sent after their
- * commit, so protocol versions 1 to 3 have the same messages.
+ * commit, so protocol versions 1 to 4 have the same messages.
  * Source  PostgreSQL's documentation, sections 55.5 and 55.9.
  */
 
@@ -28,6 +28,9 @@ export function publicationsInOptions(options: readonly (readonly [name: string,
   if (values.size < options.length) throw new SqlError("42601", "conflicting or redundant options");
   for (const [name, value] of values) {
     if (name === "proto_version" || name === "publication_names") continue;
+    if (name === "streaming" && value === "parallel") continue;
+    if (name === "origin" && value === "any") continue;
+    if (name === "origin") throw notSupported(`the pgoutput option origin = ${value}`);
     if (!["binary", "messages", "streaming", "two_phase"].includes(name))
       throw new SqlError("22023", `unrecognized pgoutput option: ${name}`);
     const isOn = booleanOf(value);
@@ -35,8 +38,8 @@ export function publicationsInOptions(options: readonly (readonly [name: string,
     if (isOn && (name === "binary" || name === "two_phase")) throw notSupported(`the pgoutput option ${name}`);
   }
   const version = values.get("proto_version") ?? "0";
-  if (!/^[123]$/.test(version))
-    throw new SqlError("0A000", `client sent proto_version=${version} but we only support protocols 1 to 3`);
+  if (!/^[1-4]$/.test(version))
+    throw new SqlError("0A000", `client sent proto_version=${version} but we only support protocols 1 to 4`);
   const list = values.get("publication_names");
   if (list === undefined) throw new SqlError("22023", "publication_names parameter missing");
   return identifiersIn(list);

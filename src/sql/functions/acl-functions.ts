@@ -4,8 +4,9 @@ import { type FunctionDefinition, setOf, stable } from "./define-function.ts";
 
 const [BOOL, TEXT, OID] = [16, 25, 26];
 
-const PRIVILEGES = "INSERT SELECT UPDATE DELETE TRUNCATE REFERENCES TRIGGER EXECUTE USAGE CREATE TEMPORARY CONNECT";
-const LETTERS = "arwdDxtXUCTc";
+const PRIVILEGES =
+  "INSERT SELECT UPDATE DELETE TRUNCATE REFERENCES TRIGGER EXECUTE USAGE CREATE TEMPORARY CONNECT MAINTAIN";
+const LETTERS = "arwdDxtXUCTcm";
 
 export const aclFunctions = (): readonly FunctionDefinition[] => [
   setOf(

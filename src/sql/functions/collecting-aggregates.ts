@@ -155,7 +155,7 @@ function jsonMembers({ typeOf }: CallTypes, variant = PLAIN): AggregateBody {
 function jsonbMembers({ typeOf }: CallTypes, variant = PLAIN): AggregateBody {
   return collecting<readonly [string, isPresent: true | null, JsonNode]>(
     (env, [key = null, value = null]) => [
-      toJsonKey(key, typeOf(0), env),
+      toJsonKey(key, typeOf(0), env, "field name"),
       value === null ? null : true,
       toJsonNode(value, typeOf(1), env),
     ],

@@ -13,6 +13,7 @@ import type { FunctionDefinition } from "./define-function.ts";
 import { allFunctions } from "./function-catalog.ts";
 import { resolveFunction } from "./function-resolution.ts";
 import { evaluateExpression } from "./testing/evaluate-expression.ts";
+import { isSameWhenRounded } from "./testing/known-differences.ts";
 
 const expressions = readFileSync(new URL("./testing/expressions.txt", import.meta.url), "utf8")
   .split("\n")
@@ -42,7 +43,7 @@ it.each([
   expect(outcomeOf(() => evaluateExpression(expression, testEnvironment()))).toBe(wanted);
 });
 
-whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL 17)", () => {
   describe("functions", () => {
     let oracle: Oracle;
     beforeAll(async () => {
@@ -56,6 +57,9 @@ whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL, Debian
       const wanted = await oracle.outcomes(expressions);
       const differences = expressions.flatMap((expression, i) => {
         const got = outcomeOf(() => evaluateExpression(expression, environment));
+        // `integerPower` has the scale of PostgreSQL 15.
+        const isIntegerPower = /::numeric\^\(?-?\d+\)?$|^power\(.*, -?\d+::numeric\)$/.test(expression);
+        if (isIntegerPower && isSameWhenRounded(wanted[i] ?? "", got)) return [];
         return got === wanted[i] ? [] : [{ expression, got, wanted: wanted[i] }];
       });
       expect(differences).toEqual([]);

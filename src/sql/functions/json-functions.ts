@@ -283,7 +283,8 @@ function pairsOf(name: string, args: readonly SqlValue[], { typeOf }: CallTypes,
   }
   const pairs: (readonly [string, SqlValue, SqlType])[] = [];
   for (let i = 0; i < args.length; i += 2) {
-    pairs.push([toJsonKey(args[i] ?? null, typeOf(i), environment, i + 1), args[i + 1] ?? null, typeOf(i + 1)]);
+    const ofJsonb = name.startsWith("jsonb") ? `argument ${i + 1}: key` : undefined;
+    pairs.push([toJsonKey(args[i] ?? null, typeOf(i), environment, ofJsonb), args[i + 1] ?? null, typeOf(i + 1)]);
   }
   return pairs;
 }

@@ -17,8 +17,9 @@ import { folding } from "./aggregates.ts";
 import { randomUuid } from "./bytea-functions.ts";
 import { jsonAggregateVariants } from "./collecting-aggregates.ts";
 import { localTimeFunctions } from "./date-functions.ts";
-import { aggregate, type FunctionDefinition, fn, type Options, stable } from "./define-function.ts";
+import { aggregate, type FunctionDefinition, fn, type Options, setOf, stable } from "./define-function.ts";
 import { addToInstant, negateUnchecked } from "./interval-arithmetic.ts";
+import { instants } from "./series-functions.ts";
 
 const volatile: Options = { volatility: "volatile" };
 
@@ -154,6 +155,11 @@ export const newerFunctions = (): readonly FunctionDefinition[] =>
       ...folding((first) => first),
       ...(resultType.length < 0 && { bytesOf: (state: unknown) => sizeOf(state as SqlValue) }), // as `folding` keeps it
     })),
+    setOf(
+      "generate_series(timestamptz, timestamptz, interval, text) timestamptz",
+      () => (environment, from: bigint, to: bigint, step: Interval, zone: string) =>
+        instants(inZone(environment, zone), from, to, step),
+    ),
     ...jsonAggregateVariants,
     ...dateFunctions,
     ...radixFunctions,

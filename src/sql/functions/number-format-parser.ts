@@ -4,9 +4,8 @@
  */
 import { listOf } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
-import type { Numeric } from "../values/numeric.ts";
-import { multiplyNumeric, numericOf } from "../values/numeric-arithmetic.ts";
-import { powerNumeric } from "../values/numeric-roots.ts";
+import { Numeric } from "../values/numeric.ts";
+import { multiplyNumeric } from "../values/numeric-arithmetic.ts";
 import { fitNumeric, parseNumeric } from "../values/numeric-text.ts";
 import { type Pattern, prepare } from "./number-format.ts";
 
@@ -20,7 +19,8 @@ export function parseFormattedNumber(text: string, patternText: string): Numeric
   if (parsed === undefined) throw new SqlError("22P02", `invalid input syntax for type numeric: "${digits}"`);
   const precision = pattern.pre + pattern.multi + parsed.scale;
   const value = fitNumeric(parsed, ((precision << 16) | parsed.scale) + 4);
-  return pattern.hasMulti ? multiplyNumeric(value, powerNumeric(numericOf(10), numericOf(-pattern.multi))) : value;
+  // Ten to the power of −multi, with PostgreSQL's 16 significant digits.
+  return pattern.hasMulti ? multiplyNumeric(value, new Numeric(10n ** 16n, 16 + pattern.multi)) : value;
 }
 
 const isDigit = (character: string): boolean => character >= "0" && character <= "9";

@@ -1,5 +1,5 @@
 /**
- * Every function, operator, aggregate and cast of the catalog, with generated arguments, against PostgreSQL 15: once
+ * Every function, operator, aggregate and cast of the catalog, with generated arguments, against PostgreSQL 17: once
  * with literals and once with stored values. The result or the SQLSTATE must be the same.
  *
  * `ALTHING_LONG=1` runs more seeds and more calls. `SQL_SEED=17` runs one seed.
@@ -33,7 +33,7 @@ const profiles: readonly Readonly<Record<string, string>>[] = [
   { timezone: "America/New_York", datestyle: "Postgres, YMD", intervalstyle: "iso_8601" },
 ];
 
-whenInstalled(postgresBinDirectory !== undefined, "random calls (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "random calls (PostgreSQL 17)", () => {
   describe("random calls", () => {
     let url: string;
     beforeAll(async () => {

@@ -54,6 +54,9 @@ function* timestamps(
   }
 }
 
+export const instants = (environment: SqlEnvironment, from: bigint, to: bigint, step: Interval): Iterable<bigint> =>
+  timestamps(from, to, step, addToInstant, environment);
+
 // The signatures guarantee the types of the optional steps.
 export const seriesFunctions: readonly FunctionDefinition[] = [
   setOf(
@@ -78,9 +81,5 @@ export const seriesFunctions: readonly FunctionDefinition[] = [
     "generate_series(timestamp, timestamp, interval) timestamp",
     () => (env, from: bigint, to: bigint, step: Interval) => timestamps(from, to, step, addToTimestamp, env),
   ),
-  setOf(
-    "generate_series(timestamptz, timestamptz, interval) timestamptz",
-    () => (env, from: bigint, to: bigint, step: Interval) => timestamps(from, to, step, addToInstant, env),
-    stable,
-  ),
+  setOf("generate_series(timestamptz, timestamptz, interval) timestamptz", () => instants, stable),
 ];

@@ -43,10 +43,9 @@ export const objectConstructor =
   (environment, ...args) => {
     const all: (readonly [string, SqlValue, SqlType])[] = [];
     for (let i = 0; i < args.length; i += 2) {
-      const key = args[i] ?? null;
-      if (key === null && options.isBinary) throw new SqlError("22023", `argument ${i + 1}: key must not be null`);
-      if (key === null) throw new SqlError("22004", "null value not allowed for object key");
-      all.push([toJsonKey(key, types[i] as SqlType, environment), args[i + 1] ?? null, types[i + 1] as SqlType]);
+      const ofJsonb = options.isBinary ? `argument ${i + 1}: key` : undefined;
+      const key = toJsonKey(args[i] ?? null, types[i] as SqlType, environment, ofJsonb);
+      all.push([key, args[i + 1] ?? null, types[i + 1] as SqlType]);
     }
     const members = keptMembers(all, options);
     if (options.isBinary)

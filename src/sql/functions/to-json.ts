@@ -118,12 +118,12 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
   return value instanceof Numeric ? value : (parseNumeric(type.textOf(value, environment)) ?? null);
 }
 
-/** Converts a value to an object key. It must be a non-null scalar. */
-export function toJsonKey(value: SqlValue, type: SqlType, environment: SqlEnvironment, position?: number): string {
-  if (type.base !== undefined) return toJsonKey(value, type.base, environment, position);
+/** Converts a value to an object key. It must be a non-null scalar. `ofJsonb`: what an error of jsonb calls it. */
+export function toJsonKey(value: SqlValue, type: SqlType, environment: SqlEnvironment, ofJsonb?: string): string {
+  if (type.base !== undefined) return toJsonKey(value, type.base, environment, ofJsonb);
   if (value === null) {
-    if (position === undefined) throw new SqlError("22023", "field name must not be null");
-    throw new SqlError("22023", `argument ${position} cannot be null`, { hint: "Object keys should be text." });
+    if (ofJsonb === undefined) throw new SqlError("22004", "null value not allowed for object key");
+    throw new SqlError("22023", `${ofJsonb} must not be null`);
   }
   const name = builtinNameOf(type);
   if (isStructured(type) || name === "json" || name === "jsonb") {

@@ -1,7 +1,7 @@
 /**
  * Random queries over random small tables, here and in PostgreSQL (as WASM, in this process): the same rows, types and
  * SQLSTATEs. Also TLP and NoREC.
- * `protocols/pg/over-the-wire.test.ts` does the same with PostgreSQL 15, which decides.
+ * `protocols/pg/over-the-wire.test.ts` does the same with PostgreSQL 17, which decides.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */

@@ -215,7 +215,8 @@ async function attemptDdl<T>(
   // Any other role gets an error, or changes something else, without making the owner wait.
   const target = (catalog: CatalogVersion): CatalogObject | undefined => {
     const relation = range && setup.uncheckedRelation(catalog, range);
-    return relation !== undefined && session.roles.authority.owns(relation) ? relation : undefined;
+    const right = "ReindexStmt" in statement.node ? "maintains" : "owns";
+    return relation !== undefined && session.roles.authority[right](relation) ? relation : undefined;
   };
   let change: CatalogChange;
   if (lock === undefined) {

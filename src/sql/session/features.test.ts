@@ -31,7 +31,7 @@ test.each(testedFeatures)("$name has the test that the page names", ({ file, tit
   expect(source.replaceAll(/\btestSeeds\(\s*/g, "test(")).toContain(`test("${title}"`);
 });
 
-whenInstalled(postgresBinDirectory !== undefined, "examples of SQL (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "examples of SQL (PostgreSQL 17)", () => {
   test("each example works on PostgreSQL", async () => {
     const { url } = await sharedPostgres();
     const client = new pg.Client({ connectionString: url });

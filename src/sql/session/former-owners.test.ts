@@ -148,7 +148,7 @@ test("a rewrite does not run as a new owner of whom the user is no member", asyn
   await succeeds(admin, "create role chief superuser");
   await succeeds(eve, indexedTable("null"));
   expect(await eve.run("alter table c owner to chief, alter id type bigint")).toEqual([
-    '42501 must be member of role "chief"',
+    '42501 must be able to SET ROLE "chief"',
   ]);
 });
 

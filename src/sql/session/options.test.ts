@@ -79,7 +79,7 @@ describe("a session", () => {
 describe("COPY", () => {
   it.for([
     ["copy (select 1) to stdout (delimiter 'é')", "0A000"],
-    [`copy (select 1) to stdout (format csv, null '"')`, "0A000"],
+    [`copy (select 1) to stdout (format csv, null '"')`, "22023"],
     ["copy (select 1) to stdout (freeze 'maybe')", "42601"],
     ["create table twice (a int); copy twice (a, a) to stdout", "42701"],
   ] as const)("rejects %s", async ([sql, state]) => {

@@ -65,7 +65,7 @@ function define(name: string, kind: Kind, value: string, description = "Has no e
 }
 
 /** The version reported to clients. Its catalogs and behaviour are the reference. */
-export const serverVersion = "15.0";
+export const serverVersion = "17.0";
 
 export const extensionSettings: readonly Definition[] = availableExtensions.flatMap(({ settings = [] }) => settings);
 
@@ -162,7 +162,7 @@ export const settingDefinitions: readonly Definition[] = [
   define("search_path", { type: "path" }, '"$user", public', "Schemas where names are looked up."),
   define("server_encoding", text, "UTF8", "Text is stored as UTF-8.", reportedFixed),
   define("server_version", text, serverVersion, "The PostgreSQL version that Althing follows.", reportedFixed),
-  define("server_version_num", integer(0, INT_MAX), "150000", "The server version as an integer.", fixed),
+  define("server_version_num", integer(0, INT_MAX), "170000", "The server version as an integer.", fixed),
   define("session_authorization", text, "", "The session user.", reported),
   define("ssl", boolean, "off", "Whether this connection uses TLS.", fixed),
   define("standard_conforming_strings", boolean, "on", "A backslash in '…' is a backslash. Always on.", reported),

@@ -122,6 +122,7 @@ const preparedRows = ({ execution: { owner } }: SystemCall): readonly SystemRow[
       statement: sqlText ?? text,
       prepare_time: timestampOf(preparedAtMs),
       parameter_types: description.parameterTypes.map(({ oid }) => oid),
+      result_types: description.columns?.map(({ type }) => type.oid),
       from_sql: sqlText !== undefined,
     }));
 
@@ -155,6 +156,14 @@ async function blockingIds(call: SystemCall, id: number): Promise<SqlArray> {
 }
 
 export const activityPart: SystemPart = {
+  builtinRows: {
+    pg_wait_events: () => [
+      { type: "Client", name: "ClientRead", description: "Waiting to read data from the client" },
+      { type: "Lock", name: "advisory", description: "Waiting to acquire an advisory user lock" },
+      { type: "Lock", name: "relation", description: "Waiting to acquire a lock on a relation" },
+      { type: "Lock", name: "transactionid", description: "Waiting for a transaction to finish" },
+    ],
+  },
   liveRows: {
     pg_stat_activity: async (call) => (await sessionsOf(call)).map((session) => activityRow(call.execution, session)),
     pg_locks: async ({ execution }) =>
@@ -163,7 +172,12 @@ export const activityPart: SystemPart = {
     pg_stat_gssapi: async (call) =>
       (await sessionsOf(call))
         .filter((it) => isVisible(call.execution, it))
-        .map(({ processId }) => ({ pid: processId, gss_authenticated: false, encrypted: false })),
+        .map(({ processId }) => ({
+          pid: processId,
+          gss_authenticated: false,
+          encrypted: false,
+          credentials_delegated: false,
+        })),
     pg_stat_database: databaseRows,
     pg_prepared_statements: preparedRows,
     pg_prepared_xacts: preparedTransactionRows,

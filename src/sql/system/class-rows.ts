@@ -182,7 +182,7 @@ export function attributeRow(relation: Oid, column: Attribute, type: SqlType): S
     attrelid: relation,
     attname: column.name,
     atttypid: type.oid,
-    attstattarget: column.statisticsTarget ?? -1,
+    attstattarget: column.statisticsTarget === -1 ? undefined : column.statisticsTarget,
     attoptions: optionsOf(column.parameters),
     attlen: length,
     attnum: column.number,

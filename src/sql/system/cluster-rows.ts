@@ -33,23 +33,24 @@ async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
     dattablespace: DEFAULT_TABLESPACE,
     datcollate: locale.collate,
     datctype: locale.ctype,
-    daticulocale: locale.provider === "icu" ? locale.locale : undefined,
+    ...(locale.provider === "icu" && { datlocale: locale.locale, daticulocale: locale.locale }),
   }));
 }
 
 const collationRows = (): readonly SystemRow[] =>
   [...builtins("collations").byOid.values()].map(({ oid, name }) => {
-    const locale = name === "default" ? undefined : name === "POSIX" ? name : "C";
+    const locale = name === "C" || name === "POSIX" ? name : undefined;
     return {
       oid,
       collname: name,
       collnamespace: PG_CATALOG,
       collowner: BOOTSTRAP_USER,
-      collprovider: name === "default" ? "d" : "c",
+      collprovider: name === "default" ? "d" : name === "ucs_basic" ? "b" : "c",
       collisdeterministic: true,
       collencoding: name === "ucs_basic" ? UTF8 : -1,
       collcollate: locale,
       collctype: locale,
+      colllocale: name === "ucs_basic" ? "C" : undefined,
     };
   });
 

@@ -18,7 +18,13 @@ const localeColumns = ({
   isNondeterministic,
 }: Locale & Pick<UserCollation, "ctype">): SystemRow =>
   provider === "icu"
-    ? { collisdeterministic: isNondeterministic !== true, collprovider: "i", collencoding: -1, colliculocale: locale }
+    ? {
+        collisdeterministic: isNondeterministic !== true,
+        collprovider: "i",
+        collencoding: -1,
+        colllocale: locale,
+        colliculocale: locale,
+      }
     : { collisdeterministic: true, collprovider: "c", collencoding: UTF8, collcollate: locale, collctype: ctype };
 
 export const collationPart: SystemPart = {

@@ -56,8 +56,17 @@ function checkRow({ oid, schema, domain }: Domain, check: DomainCheck): SystemRo
     ...{ confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: check.isValidated },
     conbin: nodeTree({ expressions: [check.expression], value: domain.base }),
     definition: definition(false),
-    clause: (execution) => definition(false)(execution).slice("CHECK ".length),
+    clause: (execution) => expressionText(definitionOptions(execution), check.expression, { value: domain.base }),
     prettyDefinition: definition(true),
+  };
+}
+
+/** The descriptor has only a flag, so the constraint has the OID of the domain. */
+function notNullRow({ oid, name, schema }: Domain): SystemRow {
+  return {
+    ...{ oid, conname: `${name}_not_null`, connamespace: schema, contype: "n", contypid: oid },
+    ...{ conislocal: true, confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: true },
+    ...{ definition: () => "NOT NULL", clause: "VALUE IS NOT NULL" },
   };
 }
 
@@ -131,7 +140,10 @@ export const domainPart: SystemPart = {
     pg_type: userTypeRows,
     pg_range: userRangeRows,
     pg_constraint: (catalog) =>
-      domainsOf(catalog).flatMap((it) => it.domain.checks.map((check) => checkRow(it, check))),
+      domainsOf(catalog).flatMap((it) => [
+        ...(it.domain.isNotNull ? [notNullRow(it)] : []),
+        ...it.domain.checks.map((check) => checkRow(it, check)),
+      ]),
     pg_description: (catalog) =>
       domainsOf(catalog).flatMap(({ domain }) => domain.checks.flatMap((it) => descriptionRows("pg_constraint", it))),
   },

@@ -34,7 +34,7 @@ export const extendedStatisticsPart: SystemPart = {
         stxname: name,
         stxnamespace: schema,
         stxowner: oidOfRole(owner),
-        stxstattarget: target,
+        stxstattarget: target === -1 ? undefined : target,
         stxkeys: columns,
         stxkind: kinds.map((kind) => CODES[kind] ?? ""),
       })),

@@ -1,5 +1,5 @@
 /**
- * The functions that test whether a string is valid for a type.
+ * The functions of PostgreSQL 16 and 17 on types, such as those that test whether a string is valid for one.
  * Source  PostgreSQL 17, section 9.27.9 of its documentation.
  */
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
@@ -8,8 +8,9 @@ import { Binding } from "../query/bind/binding.ts";
 import { type InputCheck, inputCheck } from "../query/bind/domain-checks.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
-import { isInputError, type SqlError } from "../sql-error.ts";
+import { hasState, isInputError, type SqlError } from "../sql-error.ts";
 import { parseTypeName } from "../syntax/stored-text.ts";
+import { baseTypeOf } from "../values/sql-type.ts";
 import { planContextOf } from "./plan-context.ts";
 import { type SystemCall, type SystemPart, systemFunction, tableFunction } from "./system-part.ts";
 
@@ -52,6 +53,18 @@ export const inputPart: SystemPart = {
     systemFunction("pg_input_is_valid(text, text) bool", (call, text: string, type: string) =>
       andThen(errorIn(call, text, type), (error) => error === undefined),
     ),
+    systemFunction("to_regtypemod(text) int4", (call, type: string) => {
+      try {
+        return inputOf(call, type).typmod;
+      } catch (error) {
+        if (hasState(error, "42704") || hasState(error, "3F000")) return null;
+        throw error;
+      }
+    }),
+    systemFunction("pg_basetype(regtype) regtype", ({ catalog }, oid: number) => {
+      const type = catalog.types.byOid(oid);
+      return type && baseTypeOf(type).oid;
+    }),
     tableFunction(
       "pg_input_error_info(text, text)",
       "message text, detail text, hint text, sql_error_code text",

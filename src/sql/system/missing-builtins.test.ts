@@ -30,20 +30,22 @@ const FUNCTIONS: Reasons = {
     d(exp|log1|log10|round|trunc) numeric_(div_trunc|exp|ln|log|sqrt) textlen (not)?like like_escape nameconcatoid`,
   "obsolete, or without a known user": String.raw`
     acl(contains|insert|remove) cash_words currtid2 tid(larger|smaller) to_ascii overlaps\(timetz ts_stat ts_rewrite
-    pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage`,
-  "other encodings, and versions of collations": String.raw`convert length\(bytea pg_\w*collation_actual_version`,
+    system_user pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage erfc?
+    jsonb_populate_record_valid`,
+  "other encodings, and versions of collations": String.raw`(icu_)?unicode_\w+ convert length\(bytea pg_\w*collation_actual_version`,
   "only an xid8 is ordered by snapshots, and no outcome is kept after a transaction": String.raw`
     txid_\w+ xid\(xid8 pg_xact_\w+ pg_last_committed_xact pg_get_multixact_members`,
   "a node has no data directory, configuration files, shared memory or TOAST in PostgreSQL's sense": String.raw`
     pg_(ls|read|control)_\w+ pg_stat_file pg_relation_filepath pg_config pg_(hba|ident)_file_\w+ pg_show_all_file_settings
-    pg_rotate_logfile\w* pg_\w+_memory_contexts pg_get_shmem_allocations pg_column_compression`,
+    pg_rotate_logfile\w* pg_\w+_memory_contexts pg_get_shmem_allocations pg_column_(compression|toast_chunk_id)`,
   "there is no physical WAL, and the change feed has only pgoutput": String.raw`
-    pg_backup_\w+ pg_create_restore_point pg_switch_wal pg_walfile_\w+ pg_promote pg_get_wal_resource_managers
+    pg_backup_\w+ pg_create_restore_point pg_switch_wal pg_\w*walfile_\w+ pg_promote pg_get_wal_resource_managers
     pg_(copy_\w+|create_physical)_replication_slot pg_\w*replication_origin_\w+ pg_logical_emit_message
-    pg_logical_slot_(get|peek)_changes`,
+    pg_logical_slot_(get|peek)_changes pg_\w*wal_summar\w+ pg_log_standby_snapshot pg_sync_replication_slots`,
   "their view has the data, or no node counts it": String.raw`
     pg_stat_get_(activity|archiver|(backend|bgwriter|buf|checkpoint|db|function|xact|wal|subscription)\w*)
-    pg_stat_get_(progress_info|recovery_prefetch|replication_slot|slru|snapshot_timestamp)
+    pg_stat_get_(progress_info|recovery_prefetch|replication_slot|slru|snapshot_timestamp|io|lastscan)
+    pg_stat_get_tuples_newpage_updated pg_get_wait_events
     pg_stat_(reset_\w+|have_stats|force_next_flush) pg_get_replication_slots pg_prepared_xact`,
   "the addresses of objects": String.raw`
     pg_identify_object\w* pg_get_object_address`,
@@ -60,7 +62,7 @@ const RELATIONS: Reasons = {
   "parts of PostgreSQL's indexes, planner and encodings": "pg_(amop|amproc|statistic|conversion)",
   "a node has no such files or memory": String.raw`
     pg_(file_settings|hba_file_rules|config|shmem_allocations|backend_memory_contexts)`,
-  "no node counts it": String.raw`pg_stat_(slru|recovery_prefetch|wal|xact_\w+)`,
+  "no node counts it": String.raw`pg_stat_(io|slru|recovery_prefetch|wal|xact_\w+)`,
   "claims of conformance to the standard": String.raw`information_schema\.sql_\w+`,
 };
 
@@ -79,7 +81,7 @@ function unexplained(missing: readonly string[], reasons: Reasons): readonly str
 const SIGNATURE = `proname || '(' || array_to_string(array(select typname from unnest(proargtypes::oid[]) with ordinality
   u (t, i) join pg_type on oid = t order by i), ',') || ') ' || (select typname from pg_type where oid = prorettype)`;
 
-whenInstalled(postgresBinDirectory !== undefined, "missing built-ins (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "missing built-ins (PostgreSQL 17)", () => {
   let session: TestSession;
   let oracle: Oracle;
   const theirs = async (sql: string): Promise<readonly string[]> =>

@@ -12,6 +12,7 @@ import {
   ownedDatabase,
   type Privilege,
   PUBLIC,
+  ALL_PRIVILEGES,
   privilegeNames,
   privilegesOf,
   union,
@@ -198,9 +199,10 @@ const roleFunctions = withRoles("pg_has_role", ["name", "oid"], (call, member, [
   const authority = authorityOf(call, member === undefined ? member : nameOfRole(call, member));
   const role = nameOfRole(call, key);
   const results = listOf(text).map((item) => {
-    const [, mode, option] = /^(USAGE|MEMBER)( WITH (?:GRANT|ADMIN) OPTION)?$/.exec(item.toUpperCase()) ?? [];
+    const [, mode, option] = /^(USAGE|MEMBER|SET)( WITH (?:GRANT|ADMIN) OPTION)?$/.exec(item.toUpperCase()) ?? [];
     if (mode === undefined) throw unrecognized(item);
     if (option !== undefined) return authority.isAdminOf(role);
+    if (mode === "MEMBER") return authority.isSuperuser || authority.memberships.has(role);
     return mode === "USAGE" ? authority.hasPrivilegesOf(role) : authority.isMemberOf(role);
   });
   return results.includes(true);
@@ -230,7 +232,7 @@ function aclDefault(call: SystemCall, letter: string, oid: number): SqlArray {
 
 function makeAclItem(call: SystemCall, grantee: number, grantor: number, text: string, isGrantable: boolean): string {
   const nameOf = (oid: number): string => (oid === 0 ? PUBLIC : (rolesOf(call).get(oid)?.name ?? String(oid)));
-  const privileges = wantedOf(text, "arwdDxtXUCTc").reduce((all, { privilege }) => union(all, privilege), "");
+  const privileges = wantedOf(text, ALL_PRIVILEGES).reduce((all, { privilege }) => union(all, privilege), "");
   return aclItemText({
     grantee: nameOf(grantee),
     grantor: nameOf(grantor),

@@ -48,7 +48,8 @@ async function slotRows({ catalog, execution: { owner } }: SystemCall): Promise<
         active_pid: holder,
       },
       ...{ confirmed_flush_lsn: lsn, two_phase: false, wal_status: isInvalid ? "lost" : "reserved" },
-      ...(isInvalid ? {} : { restart_lsn: lsn, safe_wal_size: bytesMax - bytes }),
+      ...{ conflicting: false, failover: false, synced: false },
+      ...(isInvalid ? { invalidation_reason: "wal_removed" } : { restart_lsn: lsn, safe_wal_size: bytesMax - bytes }),
     });
   }
   return rows;
@@ -111,13 +112,24 @@ async function binaryChanges(
   }
 }
 
+function publishedRows(catalog: Catalog, name: SqlValue): readonly SqlRow[] {
+  const publication = findPublication(catalog, typeof name === "string" ? name : "");
+  if (publication instanceof SqlError) throw publication;
+  return publishedTables(catalog, publication).map(({ publishedAs: table, columns }) => [
+    publication.oid,
+    table.oid,
+    vectorOf(columns ?? table.columns.flatMap(({ number, generated }) => (generated === undefined ? number : []))),
+    null,
+  ]);
+}
+
 const withEffects = (definition: SystemFunction): SystemFunction => ({ ...definition, hasSideEffects: true });
 
 /** The variadic options are an array, or up to six pairs. */
 const optionLists = [", text[]", ...Array.from({ length: 7 }, (_, pairs) => ", text, text".repeat(pairs))];
 
 const slotFunctions: readonly SystemFunction[] = [
-  ...["", ", bool", ", bool, bool"].map((more) =>
+  ...["", ", bool", ", bool, bool", ", bool, bool, bool"].map((more) =>
     tableFunction(
       `pg_create_logical_replication_slot(name, name${more})`,
       "slot_name name, lsn pg_lsn",
@@ -205,19 +217,13 @@ export const publicationPart: SystemPart = {
     systemFunction("pg_export_snapshot() text", async ({ execution }) =>
       lsnText(endLsn(await execution.statement.timestamp())),
     ),
-    tableFunction(
-      "pg_get_publication_tables(text)",
-      "relid oid, attrs int2vector, qual pg_node_tree",
-      ({ catalog }, name: string) => {
-        const publication = findPublication(catalog, name);
-        if (publication instanceof SqlError) throw publication;
-        const tables = publishedTables(catalog, publication);
-        return tables.map(({ publishedAs, columns }) => [
-          publishedAs.oid,
-          columns === undefined ? null : vectorOf(columns),
-          null,
-        ]);
-      },
+    ...["text", "text[]"].map((type) =>
+      tableFunction(
+        `pg_get_publication_tables(${type})`,
+        "pubid oid, relid oid, attrs int2vector, qual pg_node_tree",
+        ({ catalog }, names) =>
+          (names instanceof SqlArray ? names.items : [names]).flatMap((name) => publishedRows(catalog, name)),
+      ),
     ),
   ],
 };

@@ -73,7 +73,11 @@ const canLogIn = (row: SystemRow): boolean => row["rolcanlogin"] === true;
 
 function membershipsOf(call: SystemCall): readonly (SqlRole["memberOf"][number] & { readonly member: string })[] {
   const { catalog } = call.execution.owner.roles;
-  return catalog.list().flatMap((role) => catalog.membershipsOf(role).map((it) => ({ ...it, member: role.name })));
+  return catalog
+    .list()
+    .flatMap((role) =>
+      catalog.membershipsOf(role).map((it) => ({ ...it, inherits: it.inherits ?? role.inherits, member: role.name })),
+    );
 }
 
 function groupRows(call: SystemCall): readonly SystemRow[] {
@@ -114,11 +118,14 @@ export const rolePart: SystemPart = {
     pg_user: (call) => publicRows(call).filter(canLogIn),
     pg_group: groupRows,
     pg_auth_members: (call) =>
-      membershipsOf(call).map(({ role, member, grantor, hasAdminOption }) => ({
+      membershipsOf(call).map(({ role, member, grantor, hasAdminOption, inherits, canSet = true }) => ({
+        oid: oidOfRole(JSON.stringify([role, member])),
         roleid: oidOfRole(role),
         member: oidOfRole(member),
         grantor: oidOfRole(grantor),
         admin_option: hasAdminOption,
+        inherit_option: inherits,
+        set_option: canSet,
       })),
     pg_db_role_setting: settingRows,
     pg_shdescription: (call) =>

@@ -29,16 +29,17 @@ function reloadSettings({ execution }: SystemCall): boolean {
 
 export const serverPart: SystemPart = {
   liveRows: {
-    pg_stat_bgwriter: idleRow(
-      "checkpoints_timed checkpoints_req checkpoint_write_time checkpoint_sync_time buffers_checkpoint buffers_clean " +
-        "maxwritten_clean buffers_backend buffers_backend_fsync buffers_alloc",
+    pg_stat_bgwriter: idleRow("buffers_clean maxwritten_clean buffers_alloc"),
+    pg_stat_checkpointer: idleRow(
+      "num_timed num_requested restartpoints_timed restartpoints_req restartpoints_done write_time sync_time " +
+        "buffers_written",
     ),
     pg_stat_archiver: idleRow("archived_count failed_count"),
     pg_stat_database_conflicts: async ({ execution }) =>
       (await execution.owner.services.store.databases()).map(({ oid, name }) => ({
         datid: oid,
         datname: name,
-        ...zeros("confl_tablespace confl_lock confl_snapshot confl_bufferpin confl_deadlock"),
+        ...zeros("confl_tablespace confl_lock confl_snapshot confl_bufferpin confl_deadlock confl_active_logicalslot"),
       })),
   },
   functions: [

@@ -72,7 +72,7 @@ const constraintRows = each((catalog, table, constraint) => {
 const checkRows = each((catalog, table, constraint) => {
   if (constraint.type !== "check") return [];
   const check_clause: SystemRow[string] = (execution) =>
-    constraintText(definitionOptions(execution), table, constraint).slice("CHECK ".length);
+    constraintText(definitionOptions(execution), table, constraint).replace(/^CHECK \((.*)\)[ A-Z]*$/s, "$1");
   return [{ ...namesOf(catalog, table, constraint.name), check_clause }];
 });
 

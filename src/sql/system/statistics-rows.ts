@@ -78,7 +78,9 @@ function shownRows({ catalog, execution }: SystemCall, table: Table, rows: numbe
 async function tableRows(call: SystemCall): Promise<readonly SystemRow[]> {
   const { catalog, execution } = call;
   const [all, counters] = [await activitiesOf(execution), await clusterCounters(execution)];
-  const uncounted = zeros("n_tup_hot_upd n_dead_tup n_ins_since_vacuum vacuum_count autovacuum_count");
+  const uncounted = zeros(
+    "n_tup_hot_upd n_tup_newpage_upd n_dead_tup n_ins_since_vacuum vacuum_count autovacuum_count",
+  );
   return tablesOf(catalog).map((table) => {
     const { analyzed, changed = 0, grown = 0, manual, automatic } = all.get(table.rows.storage) ?? {};
     const { scans, rows, inserted, updated, deleted } = counters.of(table.oid);

@@ -36,13 +36,19 @@ export const subscriptionPart: SystemPart = {
       ...{ oid: it.oid, subdbid: owner.database.oid, subowner: oidOfRole(it.owner), subenabled: it.isEnabled },
       ...{ subskiplsn: parseLsn(it.skipLsn ?? "0/0"), subtwophasestate: "d", subdisableonerr: it.disablesOnError },
       ...{ subslotname: it.slot, subsynccommit: "off", subpublications: it.publications },
+      ...{ substream: "f", suborigin: "any", subrunasowner: true, subpasswordrequired: true },
       subconninfo: owner.roles.authority.isSuperuser ? it.connection : "",
     })),
     pg_subscription_rel: tableRows,
     pg_stat_subscription: each(({ lsn, streamedAtMs }) => {
       if (lsn === null || streamedAtMs === undefined) return {};
       const time = BigInt(streamedAtMs - POSTGRES_EPOCH_MS) * 1_000n;
-      return { received_lsn: parseLsn(lsn), latest_end_lsn: parseLsn(lsn), latest_end_time: time };
+      return {
+        worker_type: "apply",
+        received_lsn: parseLsn(lsn),
+        latest_end_lsn: parseLsn(lsn),
+        latest_end_time: time,
+      };
     }),
     pg_stat_subscription_stats: each(({ errors }) => ({
       apply_error_count: errors.apply,

@@ -42,6 +42,22 @@ function zeroOf({ representation }: SqlType): SqlValue {
   return representation === "text" ? "" : 0;
 }
 
+/**
+ * Columns of PostgreSQL 15 that version 17 has renamed or removed. Stored views and applications may name them, so they
+ * remain as hidden columns.
+ */
+const FORMER_COLUMNS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    pg_database: "daticulocale text",
+    pg_collation: "colliculocale text",
+    pg_stat_bgwriter: `checkpoints_timed int8!, checkpoints_req int8!, checkpoint_write_time float8!,
+      checkpoint_sync_time float8!, buffers_checkpoint int8!, buffers_backend int8!, buffers_backend_fsync int8!`,
+    pg_stat_progress_vacuum: "max_dead_tuples int8, num_dead_tuples int8",
+    pg_stat_statements: "blk_read_time float8!, blk_write_time float8!",
+    element_types: "domain_default varchar",
+  }),
+);
+
 export function cellValue(value: Value, type: SqlType, absent: SqlValue = null): SqlValue {
   if (value === undefined) return absent;
   if (typeof value === "number") return type.representation === "bigint" ? BigInt(Math.round(value)) : value;
@@ -62,10 +78,12 @@ export class SystemTable implements MemoryTable {
     this.schema = relation.schema;
     this.name = relation.name;
     this.#source = source;
-    const own = columnsOf(relation).map(({ name, type: typeName, isNotNull }): Column => {
-      const type = typeOfColumn(typeName);
-      return { name, type, isHidden: false, absent: isNotNull ? zeroOf(type) : null };
-    });
+    const parsed = (columns: string, isHidden: boolean): readonly Column[] =>
+      columnsOf({ columns }).map(({ name, type: typeName, isNotNull }) => {
+        const type = typeOfColumn(typeName);
+        return { name, type, isHidden, absent: isNotNull ? zeroOf(type) : null };
+      });
+    const own = [...parsed(relation.columns, false), ...parsed(FORMER_COLUMNS.get(relation.name) ?? "", true)];
     const hidden: readonly Column[] = [
       { name: "tableoid", type: typeOfColumn("oid"), isHidden: true, absent: relation.oid },
       { name: "xmin", type: typeOfColumn("xid"), isHidden: true, absent: 1 },

@@ -106,6 +106,8 @@ function lastingColumns({ rows, columns }: Table, committed: Table | undefined):
 function mayAnalyze({ roles, database }: SessionContext, table: Table): boolean {
   const { authority } = roles;
   return (
-    authority.owns(table) || authority.owns(database) || roles.catalog.holds(authority.user, "write", database.name)
+    authority.maintains(table) ||
+    authority.owns(database) ||
+    roles.catalog.holds(authority.user, "write", database.name)
   );
 }

@@ -30,11 +30,10 @@ export function checkFormat(format: CopyFormat, { options = [], is_from: isFrom 
   const { isCsv, delimiter, quote } = format;
   for (const node of options) {
     const { defname = "" } = as(node, "DefElem") ?? {};
-    const what = `COPY ${defname.replaceAll("_", " ")}`;
-    if (!isCsv && /^(quote|escape|force_)/.test(defname))
-      throw new SqlError("0A000", `${what} available only in CSV mode`);
+    const what = `COPY ${defname.toUpperCase()}`;
+    if (!isCsv && /^(quote|escape|force_)/.test(defname)) throw new SqlError("0A000", `${what} requires CSV mode`);
     if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
-      throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
+      throw new SqlError(isFrom ? "0A000" : "22023", `${what} cannot be used with COPY ${isFrom ? "FROM" : "TO"}`);
   }
   if (format.isBinary === true && format.hasHeader) throw new SqlError("0A000", "cannot specify HEADER in BINARY mode");
   if (format.isHeaderMatched === true && !isFrom)
@@ -45,9 +44,9 @@ export function checkFormat(format: CopyFormat, { options = [], is_from: isFrom 
   if (!isCsv && /[\\.a-z0-9]/.test(delimiter)) throw new SqlError("22023", `COPY delimiter cannot be "${delimiter}"`);
   if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
   if (format.null.includes(delimiter))
-    throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
+    throw new SqlError("22023", "COPY delimiter character must not appear in the NULL specification");
   if (isCsv && format.null.includes(quote))
-    throw new SqlError("0A000", "CSV quote character must not appear in the NULL specification");
+    throw new SqlError("22023", "CSV quote character must not appear in the NULL specification");
 }
 
 export function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {

@@ -40,7 +40,7 @@ const tableLockStrengths: readonly LockStrength[] = [
 
 /** A mode needs one of these. */
 const SHARE_PRIVILEGES = ["r"] as const;
-const EXCLUSIVE_PRIVILEGES = ["w", "d", "D"] as const;
+const EXCLUSIVE_PRIVILEGES = ["w", "d", "D", "m"] as const;
 const ROW_EXCLUSIVE_PRIVILEGES = ["a", ...EXCLUSIVE_PRIVILEGES] as const;
 
 export async function lockTables(

@@ -33,7 +33,7 @@ export async function refreshMaterializedView(
   const find = (catalog: Catalog): RefreshedView => {
     const view = runner.setup.relation(catalog, relation);
     if (view === undefined) throw missingRelation(relation);
-    session.roles.authority.requireOwner(view);
+    session.roles.authority.requireMaintainer(view);
     if (view.kind !== "table" || view.materialized === undefined)
       throw new SqlError("0A000", `"${view.name}" is not a materialized view`);
     return refreshedView(view, catalog);

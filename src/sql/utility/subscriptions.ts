@@ -19,13 +19,15 @@ import { lsnText, parseLsn } from "../values/lsn-type.ts";
 
 /** They choose how changes are sent or committed, and change no result. */
 const TRANSPORT = ["binary", "streaming", "synchronous_commit"];
-/** Options of which only the default is implemented. */
+/** Options of which only one value is implemented. */
 const FIXED: Readonly<Record<string, RegExp>> = {
   two_phase: /^(false|off|0)$/i,
   failover: /^(false|off|0)$/i,
   origin: /^any$/i,
+  run_as_owner: /^(true|on|1)$/i,
 };
-const SETTABLE = [...TRANSPORT, ...Object.keys(FIXED), "slot_name", "disable_on_error"];
+/** `password_required` does not apply to superusers, who own all subscriptions. */
+const SETTABLE = [...TRANSPORT, ...Object.keys(FIXED), "password_required", "slot_name", "disable_on_error"];
 
 class Options {
   readonly #values = new Map<string, string>();

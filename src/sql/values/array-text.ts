@@ -207,17 +207,17 @@ class ArrayReader {
         checkDimensions(counts.length);
         last = "open";
       } else if (character === "}") {
-        const isEmpty = last === "open" && counts.length === 1 && items.length === 0;
+        const isEmpty = last === "open" && items.length === 0;
         if (last !== "member" && !isEmpty) throw this.#unexpected("}");
         this.#at++;
-        if (isEmpty) return { items, lengths: [], end: this.#at };
         const count = counts.pop() ?? 0;
         const known = lengths[counts.length];
         if (known !== undefined && known !== count) {
           throw this.#malformed("Multidimensional arrays must have sub-arrays with matching dimensions.");
         }
         lengths[counts.length] = count;
-        if (counts.length === 0) return { items, lengths: lengths.map((length) => length ?? 0), end: this.#at };
+        if (counts.length === 0)
+          return { items, lengths: items.length === 0 ? [] : lengths.map((length) => length ?? 0), end: this.#at };
         counts[counts.length - 1] = (counts.at(-1) ?? 0) + 1;
         last = "member";
       } else if (character === ",") {
@@ -228,7 +228,7 @@ class ArrayReader {
         if (last === "member") throw this.#malformed("Unexpected array element.");
         itemDepth ??= counts.length;
         if (itemDepth > counts.length) throw this.#malformed("Unexpected array element.");
-        if (itemDepth < counts.length) {
+        if (itemDepth < counts.length || (items.length === 0 && lengths.length > 0)) {
           throw this.#malformed("Multidimensional arrays must have sub-arrays with matching dimensions.");
         }
         items.push(this.#item());

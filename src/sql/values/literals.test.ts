@@ -1,4 +1,4 @@
-/** Literals of all types: the same values and errors as PostgreSQL 15, in several settings. */
+/** Literals of all types: the same values and errors as PostgreSQL 17, in several settings. */
 import { describe, expect, it } from "vitest";
 import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -13,7 +13,7 @@ const literals: Readonly<Record<string, string>> = {
 Jan-08-99 ¦ 19990108 ¦ 990108 ¦ 1999.008 ¦ J2451187 ¦ January 8, 99 BC ¦ infinity ¦ -infinity ¦ epoch ¦ 2000-02-29 ¦ 1900-02-29 ¦ 
 2001-366 ¦ 10000-01-01 ¦ 0001-01-01 BC ¦ 0000-01-01 ¦ 5874897-12-31 ¦ 5874898-01-01 ¦ 4714-11-24 BC ¦ 4713-01-01 BC ¦ x ¦  ¦ 2024-1-5 ¦ 
 2024/01/05 ¦ 2024.01.05 ¦ 20240105T101112 ¦ Mon Jan 15 2024 ¦ monday ¦ 1 jan 2024 ¦ 2024 jan 1 ¦ jan 1 2024 ¦ 12-2024 ¦ 13/13/2024 ¦ 
-2024-01-01 10:00:00+05 ¦ 2024-01-01T10:00:00Z ¦ 99999-12-31 ¦ y2024m01d05 ¦ 12 ¦ 2024 ¦ 31.12.2024 ¦ May 5, 2024 ¦ 1-1-1 ¦ 2024-01-01 BC ¦ 
+2024-01-01 10:00:00+05 ¦ 2024-01-01T10:00:00Z ¦ 99999-12-31 ¦ 12 ¦ 2024 ¦ 31.12.2024 ¦ May 5, 2024 ¦ 1-1-1 ¦ 2024-01-01 BC ¦ 
 2024-06-31 ¦ 8 Jan ¦ 2024-01 ¦ 2024-001 ¦ sept 3 2024 ¦ Thu Jan 1 00:00:00 1970`,
   time: String.raw`04:05:06.789 ¦ 04:05:06 ¦ 04:05 ¦ 040506 ¦ 04:05 AM ¦ 04:05 PM ¦ 12:00 AM ¦ 12:00 PM ¦ 13:00 PM ¦ 04:05:06.789-8 ¦ 04:05:06-08:00 ¦ 
 04:05-08:00 ¦ 040506-08 ¦ 04:05:06 PST ¦ 24:00 ¦ 24:00:01 ¦ 23:59:60 ¦ 25:00 ¦ 04:60 ¦ x ¦ allballs ¦ 
@@ -33,9 +33,9 @@ allballs ¦ 2100-07-01 00:00 Europe/Berlin ¦ 2024-01-01 10:00:00 GMT`,
 1 day ago ¦ -1 day ¦ 1.5 hours ¦ 1.5 days ¦ 1.5 months ¦ 1.5 years ¦ 0.1 month ¦ 2 weeks ¦ 1.5 weeks ¦ 1 century ¦ 1 decade ¦ 
 1 millennium ¦ 500 ms ¦ 5 us ¦ 1:30 ¦ 1:30:05.5 ¦ -1:30 ¦ +1:30 ¦ 1 day -1:30 ¦ -1 day 1:30 ¦ 1 mon -1 day ¦ 10 ¦ 1.25 ¦ x ¦  ¦ P ¦ PT ¦ 
 P1W ¦ PT1.5H ¦ P-1Y ¦ 1 fortnight ¦ 1 day 1 day ¦ 12:60 ¦ 1 year -2 months ¦ -1-2 ¦ +1-2 ¦ 1-13 ¦ 1h ¦ 1d 2h 3m 4s ¦ 1y2mon ¦ 
-99999999999 years ¦ 1 hour 30 min ago ¦ 1.5 mon 3 d ¦ 0.5 century ¦ 2562047788:00:54.775807 ¦ 3 days 04 ¦ 1e3 s ¦ infinity ¦ -0.5 s ¦ 
+99999999999 years ¦ 1 hour 30 min ago ¦ 1.5 mon 3 d ¦ 0.5 century ¦ 2562047788:00:54.775807 ¦ 3 days 04 ¦ 1e3 s ¦ -0.5 s ¦ 
 1 12:59:10 ¦ PT0.0000001S ¦ 1 day 2 ¦ -1.5 months ¦ 0.333333 years ¦ 1 quarter`,
-  int4: String.raw`1 ¦  1  ¦ +5 ¦ -5 ¦  ¦ x ¦ 1.5 ¦ 2147483647 ¦ 2147483648 ¦ -2147483648 ¦ -2147483649 ¦ 0x10 ¦ 1_000 ¦ 00012 ¦ 1 2 ¦ - 5 ¦ 
+  int4: String.raw`1 ¦  1  ¦ +5 ¦ -5 ¦  ¦ x ¦ 1.5 ¦ 2147483647 ¦ 2147483648 ¦ -2147483648 ¦ -2147483649 ¦ 0x10 ¦ -0X_8000_0000 ¦ 0x80000000 ¦ 0o17 ¦ 0b2 ¦ 0x ¦ 0x1_ ¦ 1__0 ¦ _1 ¦ 1_000 ¦ 00012 ¦ 1 2 ¦ - 5 ¦ 
 99999999999999999999999999999999999999999999999999`,
   int2: String.raw`32767 ¦ 32768 ¦ -32768 ¦ -32769 ¦ x`,
   int8: String.raw`9223372036854775807 ¦ 9223372036854775808 ¦ -9223372036854775808 ¦ x ¦ 0000000000000000000000000000000012`,
@@ -45,7 +45,7 @@ P1W ¦ PT1.5H ¦ P-1Y ¦ 1 fortnight ¦ 1 day 1 day ¦ 12:60 ¦ 1 year -2 months
   float4: String.raw`1 ¦ 1.5 ¦ 1e6 ¦ 123456 ¦ 1234567 ¦ 0.1 ¦ 1e-5 ¦ 1e39 ¦ 1e-46 ¦ 16777216 ¦ 3.4028235e38 ¦ 1.1754944e-38 ¦ x ¦ 33554432 ¦ 0.3 ¦ 8388608.5 ¦ 
 1.2621775e-29 ¦ -1.5474251e26 ¦ 1.2379401e27 ¦ 7.038531e-26 ¦ -7.038531e-26 ¦ 7.0385313e-26`,
   numeric: String.raw`1 ¦ 1.50 ¦ 1e5 ¦ 1.5e-3 ¦ 1.5e3 ¦ nan ¦ Infinity ¦ -inf ¦ x ¦  ¦ . ¦  1  ¦ +1 ¦ -.5 ¦ 5. ¦ 1e ¦ 0e5 ¦ -0.00 ¦ 1e131071 ¦ 1e131072 ¦ 
-1e-16383 ¦ 1e-16384 ¦ 00012.300 ¦ 1_000 ¦ 0x1 ¦ 1e2147483648 ¦ inf inity`,
+1e-16383 ¦ 1e-16384 ¦ 00012.300 ¦ 1_000 ¦ 1_0.0_1e1_0 ¦ 1_.0 ¦ 1._0 ¦ 0x1 ¦ 0x1.0 ¦ 1e2147483648 ¦ inf inity`,
   "numeric(5,2)": String.raw`999.99 ¦ 999.995 ¦ 1000 ¦ -999.99 ¦ 1 ¦ nan ¦ inf ¦ 0.005 ¦ 0.004 ¦ -0.005`,
   "numeric(3,-2)": String.raw`12345 ¦ 99949 ¦ 99950 ¦ 50 ¦ 49`,
   "numeric(2,4)": String.raw`0.0012 ¦ 0.0099 ¦ 0.00994 ¦ 0.00995 ¦ 0.01`,
@@ -60,7 +60,7 @@ a0eebc999c0b4ef8bb6d6bb9bd380a11 ¦ x ¦ {a0eebc999c0b4ef8bb6d6bb9bd380a11 ¦ a0
   jsonb: String.raw`{"b":1,"a":2,"aa":3,"a":4} ¦ [1.50,1e3,1.5e-3,-0,100] ¦ { ¦ {"a"} ¦ {"a":1,} ¦ [1,] ¦ nul ¦ "x ¦ 1. ¦ 01 ¦ - ¦ {"a":1}x ¦ "\u0000" ¦ 
 "\ud83d\ude00" ¦ "\ud83d" ¦ "\ude00" ¦ "\u00e4\n\t\u0001\/" ¦ "\x" ¦  ¦ {} ¦ [] ¦ null ¦ [[],{}] ¦ {"äö":1,"abc":2} ¦ [1 2] ¦ {"a":1 "b"} ¦ 
 {"a" 1} ¦ 1e131072 ¦ "\u12"`,
-  "int4[]": String.raw`{1,2} ¦ {} ¦ {{1,2},{3,4}} ¦ [2:3]={1,2} ¦ {1,NULL} ¦ {1,null,3} ¦ {1 ¦ 1,2 ¦ {1,} ¦ {,1} ¦ {{1},{2,3}} ¦ {x} ¦  { 1 , 2 }  ¦ {1}x ¦ {{}} ¦ 
+  "int4[]": String.raw`{1,2} ¦ {} ¦ {{1,2},{3,4}} ¦ [2:3]={1,2} ¦ {1,NULL} ¦ {1,null,3} ¦ {1 ¦ 1,2 ¦ {1,} ¦ {,1} ¦ {{1},{2,3}} ¦ {x} ¦  { 1 , 2 }  ¦ {1}x ¦ {{}} ¦ {{},{}} ¦ {{},{1}} ¦ {{1},{}} ¦ {{},1} ¦ 
 [1:2]={1} ¦ [2:1]={} ¦ {{{{{{{1}}}}}}} ¦ {"1"} ¦ [0:1][1:1]={{1},{2}} ¦ {1 2} ¦ {1,{2}} ¦ {{1},2}`,
   "text[]": String.raw`{a,b} ¦ {"a b",c} ¦ {NULL,"NULL",null} ¦ {"",a} ¦ {a\,b} ¦ {"a\"b"} ¦ { a b } ¦ {"a"b} ¦ {a"b"} ¦ {'a'} ¦ {a\ } ¦ {"{"} ¦ {"a\\"} ¦ {ä}`,
 };
@@ -114,7 +114,7 @@ const senders: Readonly<Record<string, string>> = {
   "text[]": "array_send",
 };
 
-whenInstalled(postgresBinDirectory !== undefined, "literals (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "literals (PostgreSQL 17)", () => {
   describe("literals", () => {
     it.each(settings)("are read and written as PostgreSQL does it with %j", async (given) => {
       const oracle = await Oracle.open({

@@ -3,6 +3,7 @@ import { SqlError } from "../sql-error.ts";
 import { trimSpaces } from "./ascii.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import { float4Text, float8Text, parseFloatText } from "./float-text.ts";
+import { decimalSpelling } from "./number-spelling.ts";
 import type { Numeric } from "./numeric.ts";
 import {
   fitNumeric,
@@ -70,7 +71,7 @@ function plainInteger(text: string): number | undefined {
 }
 
 export function parseInteger(text: string, typeName: "smallint" | "integer"): number {
-  const value = plainInteger(text) ?? Number(integer.exec(text)?.[1]);
+  const value = plainInteger(text) ?? Number(integer.exec(decimalSpelling(text))?.[1]);
   if (Number.isNaN(value)) throw new SqlError("22P02", `invalid input syntax for type ${typeName}: "${text}"`);
   const range = INT_RANGES[typeName];
   if (value < range[0] || value > range[1]) {
@@ -110,7 +111,7 @@ export const int4Type: SqlType = defineType({
 export function parseBigint(text: string): bigint {
   const plain = plainInteger(text);
   if (plain !== undefined) return BigInt(plain);
-  const digits = integer.exec(text)?.[1];
+  const digits = integer.exec(decimalSpelling(text))?.[1];
   if (digits === undefined) throw new SqlError("22P02", `invalid input syntax for type bigint: "${text}"`);
   // A megabyte of digits must not become a bigint
   const short = digits.replace(/^([+-]?)0+(?=\d)/, "$1").replace("+", "");
@@ -172,7 +173,7 @@ export const numericType: SqlType = defineType({
   arrayOid: 1231,
   textOf: (value: Numeric) => numericText(value),
   parse(text, typmod) {
-    const value = parseNumeric(text);
+    const value = parseNumeric(text) ?? parseNumeric(decimalSpelling(text));
     if (value === undefined) throw new SqlError("22P02", `invalid input syntax for type numeric: "${text}"`);
     return typmod < 0 ? value : fitNumeric(value, typmod);
   },

@@ -233,6 +233,10 @@ function realPower(base: Numeric, exponent: Numeric, isInteger: boolean): Numeri
   return checkedNumeric(isNegative ? -result : result, scale);
 }
 
+/**
+ * The scale is that of PostgreSQL 15. Version 16 chooses another, but indexes on expressions and generated columns
+ * have stored the rounded results.
+ */
 function integerPower(base: Numeric, exponent: number): Numeric {
   const digits = digitCount(base.coefficient);
   const leadingDigits = Math.min(digits, 17);

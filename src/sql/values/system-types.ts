@@ -62,7 +62,7 @@ function nodeTreeType(): SqlType {
 }
 
 const ROLE_NAME = String.raw`(?:"(?:[^"]|"")*"|[\w\u0080-\uffff]*)`;
-const ACL_ITEM = new RegExp(`^${ROLE_NAME}=(?:[arwdDxtXUCTcsA]\\*?)*/${ROLE_NAME}$`);
+const ACL_ITEM = new RegExp(`^${ROLE_NAME}=(?:[arwdDxtXUCTcsAm]\\*?)*/${ROLE_NAME}$`);
 const ACL_ITEM_LENGTH_MAX = 400;
 
 /** `grantee=privileges/grantor`, kept as that text. An empty grantee is PUBLIC. */

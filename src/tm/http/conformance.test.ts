@@ -142,7 +142,7 @@ describe("participant() with databaseStore()", () => {
   conforms(() => serve(databaseStore(db), stockOperations(keyspaceRows)));
 });
 
-whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL 17)", () => {
   describe("participant() with postgresStore()", () => {
     let pool: Pool;
     const table = "stock_service.branch";

@@ -157,7 +157,7 @@ export const contents: Readonly<Record<string, Content>> = {
     async verify(node) {
       assert.equal(await sql(node, "table greetings"), "Grüß anna\nGrüß Émile");
       await sql(node, "alter table people rename name to n; alter function greet rename to hello");
-      assert.match(await sql(node, "select pg_get_viewdef('greetings')"), /hello\(people\.n\) AS greet/);
+      assert.match(await sql(node, "select pg_get_viewdef('greetings')"), /hello\(n\) AS greet/);
       assert.equal(await sql(node, "table greetings"), "Grüß anna\nGrüß Émile");
       await sql(node, "alter table people rename n to name; alter function hello rename to greet");
       const byIndex = (condition: string): Promise<string> =>

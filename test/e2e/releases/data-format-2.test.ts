@@ -176,7 +176,7 @@ async function verify(endpoint: string): Promise<void> {
 }
 
 whenLong(() => {
-  const postgres = { name: "PostgreSQL (Debian: postgresql)", isMet: () => postgresBinDirectory !== undefined };
+  const postgres = { name: "PostgreSQL 17", isMet: () => postgresBinDirectory !== undefined };
   describeWithNeeds("data of format 2", [postgres], () => {
     const steps = pageBlocks(readFileSync(join(root, PAGE), "utf8")).map(({ script }) => script);
     const [build = "", serveDirectory = "", serveBackup = "", listRuns = "", serveRelease = "", copy = ""] = steps;

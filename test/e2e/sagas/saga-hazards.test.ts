@@ -69,16 +69,12 @@ it("a step that blocks the event loop keeps its run, with an embedded node", asy
   await expectLeaseIsKept(worker, client);
 });
 
-whenInstalled(
-  postgresBinDirectory !== undefined,
-  "a blocking step on PostgreSQL (PostgreSQL, Debian: postgresql)",
-  () => {
-    it("a step that blocks the event loop keeps its run, on PostgreSQL", async () => {
-      const worker = workerOn((await sharedPostgres()).url);
-      await expectLeaseIsKept(worker, await addressOf(worker));
-    });
-  },
-);
+whenInstalled(postgresBinDirectory !== undefined, "a blocking step on PostgreSQL (PostgreSQL 17)", () => {
+  it("a step that blocks the event loop keeps its run, on PostgreSQL", async () => {
+    const worker = workerOn((await sharedPostgres()).url);
+    await expectLeaseIsKept(worker, await addressOf(worker));
+  });
+});
 
 it("a step that kills its process is parked, and the next worker lives", async () => {
   await using node = await start({ memory: true });

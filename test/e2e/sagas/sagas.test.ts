@@ -122,7 +122,7 @@ async function survive(
   }
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "sagas on PostgreSQL (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "sagas on PostgreSQL (PostgreSQL 17)", () => {
   describe("sagas on PostgreSQL", () => {
     it("end as they should although processes are killed and the server restarts", async () => {
       const server = await PostgresServer.start();

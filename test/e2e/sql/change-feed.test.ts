@@ -1,5 +1,5 @@
 /**
- * Three subscribers follow tables on three real nodes, while the node that serves them is killed: PostgreSQL 15 with
+ * Three subscribers follow tables on three real nodes, while the node that serves them is killed: PostgreSQL 17 with
  * CREATE SUBSCRIPTION, npm's `pg-logical-replication`, and `sql.changes()`.
  */
 import { connect as connectTcp } from "node:net";

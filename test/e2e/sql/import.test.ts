@@ -1,4 +1,4 @@
-/** `althing import` and CREATE SUBSCRIPTION, from a real PostgreSQL. `ALTHING_TEST_POSTGRES` selects its version. */
+/** `althing import` and CREATE SUBSCRIPTION, from a real PostgreSQL. `ALTHING_POSTGRES_BIN` selects its version. */
 import { execFileSync } from "node:child_process";
 import { chownSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 const POLL = { timeout: 20_000 };
 const LONG = "(select string_agg(md5(i::text), '') from generate_series(1, 400) i)";
 
-whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () => {
   let rig: ImportRig;
   beforeAll(async () => {
     rig = await ImportRig.start(1);

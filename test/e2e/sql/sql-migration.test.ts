@@ -17,7 +17,7 @@ const run = promisify(execFile);
 const page = readFileSync(join(root, "docs/guide/migrating.md"), "utf8");
 const commands = [...page.matchAll(/^```sh\n(.*?)^```/gms)].map(([, code = ""]) => code);
 
-whenInstalled(postgresBinDirectory !== undefined, "migration (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "migration (PostgreSQL 17)", () => {
   let rig: ImportRig;
   beforeAll(async () => {
     rig = await ImportRig.start(3);

@@ -79,7 +79,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     await psql("shop", "create table big as select n, repeat('x', 1000) from generate_series(1, 2000) n");
     await psql("shop?user=ann", "create index on big (n); alter table big owner to ann; analyze big");
     expect(await psql("shop", "\\dt+ big")).toMatch(/\|ann\|.*\|20\d\d kB\|/);
-    expect(await psql("shop", "\\du")).toMatch(/^althing\|Superuser.*\nann\|Cannot login\|.*\n$/); // ann is a guest
+    expect(await psql("shop", "\\du")).toMatch(/^althing\|Superuser.*\nann\|Cannot login\n$/); // ann is a guest
     const facts = `select reltuples, pg_indexes_size(oid) / 20000, pg_total_relation_size(oid) - pg_indexes_size(oid) = pg_relation_size('big'),
       pg_database_size('shop') > pg_total_relation_size(oid) from pg_class where relname = 'big'`;
     expect(await psql("shop", facts)).toBe("2000|2|t|t\n");

@@ -84,7 +84,9 @@ export function probesOf(objects: readonly Described[], reader: string): readonl
     const { kind, qualified, columns } = object;
     const rows = `select to_json(r.*)::text from ${qualified} r`;
     if (kind === "view") return [rows];
-    if (kind === "materialized view") return [`refresh materialized view ${qualified}; ${rows}`];
+    // PostgreSQL refreshes with this search path, and Althing with that of the session.
+    if (kind === "materialized view")
+      return [`set local search_path = pg_catalog, pg_temp; refresh materialized view ${qualified}; ${rows}`];
     if (kind === "domain") return [`select 'probe'::${qualified}`];
     if (kind === "function") {
       const call = `select ${qualified}(${typedSamplesOf(object)})`;

@@ -61,7 +61,7 @@ async function open(database: string, held: string) {
   return { journal: new PostgresJournal(link), arrive: () => late?.() ?? Promise.reject(new Error("none was held")) };
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "late statements (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "late statements (PostgreSQL 17)", () => {
   it("saga-journal/atomic-write: a late write does not take a run from the worker that executes it", async () => {
     const { journal, arrive } = await open("late_write", '"parked"');
     await journal.join("one");

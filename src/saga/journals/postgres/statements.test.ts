@@ -35,7 +35,7 @@ async function scansOf(link: PgLink): Promise<readonly string[]> {
   return scans;
 }
 
-whenInstalled(postgresBinDirectory !== undefined, "plans of the journal (PostgreSQL, Debian: postgresql)", () => {
+whenInstalled(postgresBinDirectory !== undefined, "plans of the journal (PostgreSQL 17)", () => {
   it("saga-pg/no-table-scan: a plan that is made while the tables are new or small reads none of them from end to end", async () => {
     const { url } = await sharedPostgres();
     const server = await PgLink.open(url);

@@ -61,7 +61,7 @@ const rules: Rules = {
   GrantStmt: ownChecks,
   IndexStmt: (ddl, { relation }) => ownsRelation(ddl, relation),
   ReassignOwnedStmt: ownChecks,
-  RefreshMatViewStmt: (ddl, { relation }) => ownsRelation(ddl, relation),
+  RefreshMatViewStmt: ownChecks,
   ReindexStmt: ownChecks,
   RenameStmt: (ddl, statement) =>
     statement.renameType === "OBJECT_ROLE" || ownsNamed(ddl, statement.renameType, statement),

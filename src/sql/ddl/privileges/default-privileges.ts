@@ -5,6 +5,7 @@
 import type { AlterDefaultPrivilegesStmt } from "@pgsql/types";
 import { oidOfRole } from "../../../access/role-oids.ts";
 import { type Acl, type AclKind, type DefaultAcl, defaultAcl, PUBLIC, privilegesOf } from "../../catalog/acl.ts";
+import { storableAcl } from "../../catalog/maintain-privilege.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../../syntax/node-tag.ts";
 import { checkDistinctOptions } from "../../syntax/option-value.ts";
@@ -42,7 +43,7 @@ export async function alterDefaultPrivileges(ddl: DdlContext, statement: AlterDe
         inheritedBy: inheritedBy(ddl.authority),
         budget: ddl.execution.environment.budget,
       };
-      const acl = sorted(changedAcl(before?.acl ?? base, privileges, request, context));
+      const acl = sorted(storableAcl(ddl.change.store, changedAcl(before?.acl ?? base, privileges, request, context)));
       const others = (entries ?? []).filter((entry) => entry !== before);
       return isSameAcl(acl, base) ? others : [...others, { role, kind, acl }];
     };

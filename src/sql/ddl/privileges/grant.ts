@@ -23,6 +23,8 @@ import { Authority, permissionDenied } from "../../catalog/authority.ts";
 import { referrersOf } from "../../catalog/catalog-indexes.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { installedExtensions } from "../../catalog/extensions.ts";
+import { storableAcl } from "../../catalog/maintain-privilege.ts";
+import { checkNewerBuiltins } from "../../catalog/newer-builtins.ts";
 import type { CatalogObject, Schema, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
@@ -86,6 +88,7 @@ export function requestOf(ddl: DdlContext, statement: GrantStmt, isDefault = fal
     const letter = name === undefined ? undefined : letterOf(name);
     if (letter !== undefined && !(cols === undefined ? valid : privilegesOf.column.all).includes(letter))
       throw invalid(letter, cols === undefined ? noun : "column");
+    if (letter === "m") checkNewerBuiltins(ddl.change.store, "the privilege MAINTAIN");
     if (cols === undefined) privileges = union(privileges ?? "", letter ?? "");
     for (const column of namesOf(cols)) columns.push({ name: column, privileges: letter });
   }
@@ -322,7 +325,7 @@ class Grants {
       inheritedBy: inheritedBy(authority),
       budget: this.#ddl.execution.environment.budget,
     };
-    return changedAcl(before, options, this.#request, context);
+    return storableAcl(this.#ddl.change.store, changedAcl(before, options, this.#request, context));
   }
 }
 

@@ -161,7 +161,9 @@ function checkMayAlter({ roles, user }: DdlContext, role: SqlRole, options: Opti
   const isOwnPassword = role.name === user && options.size === 1 && options.has("password");
   if (!roles.isUnrestricted) {
     if (isPowerful(role) || options.has("superuser"))
-      throw denied("must be superuser to alter superuser roles or change superuser attribute");
+      throw new SqlError("42501", "permission denied to alter role", {
+        detail: "Only roles with the SUPERUSER attribute may alter superusers or change that attribute.",
+      });
     if (role.isReplication || options.has("isreplication"))
       throw denied("must be superuser to alter replication roles or change replication attribute");
     if (options.has("bypassrls")) throw denied("must be superuser to change bypassrls attribute");

@@ -1,4 +1,6 @@
-/** The differences from PostgreSQL 15 that generated calls may show (docs/reference/postgresql-differences.md). */
+/** The differences from PostgreSQL 17 that generated calls may show (docs/reference/postgresql-differences.md). */
+import { parseNumeric } from "../../values/numeric-text.ts";
+import { divideRounded, pow10 } from "../../values/powers-of-ten.ts";
 import type { Outcomes } from "./compare-calls.ts";
 
 const isValue = (outcome: string): boolean => outcome.startsWith("(");
@@ -9,11 +11,21 @@ function isClose(expected: string, got: string): boolean {
   return isValue(expected) && isValue(got) && Math.abs(a - b) <= 1e-14 * Math.abs(a) + 1e-320;
 }
 
+/** The result with more decimal places rounds to the other. */
+export function isSameWhenRounded(expected: string, got: string): boolean {
+  const [a, b] = [expected, got].map((text) => parseNumeric(text.replace(/[()]/g, "")));
+  if (a?.kind !== "finite" || b?.kind !== "finite") return false;
+  const [short, long] = a.scale < b.scale ? [a, b] : [b, a];
+  return divideRounded(long.coefficient, pow10(long.scale - short.scale)) === short.coefficient;
+}
+
 const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   // V8 and the C library round these differently, and a C compiler may fuse a multiplication with an addition.
   ({ name, expected, literal }) =>
     /^(a?(sin|cos|tan|cot)[hd2]*|cbrt|\|\|\/|exp|ln|log\d*|pow\w*|\^|var\w+|stddev\w*)\(float/.test(name) &&
     isClose(expected, literal),
+  // A numeric power with an integer exponent is rounded to 16 decimal places, and not to 16 significant digits.
+  ({ name, expected, literal }) => /^(pow\w*|\^)\(numeric/.test(name) && isSameWhenRounded(expected, literal),
   // PostgreSQL overflows without an error.
   ({ name, sql, expected, literal }) =>
     isValue(expected) &&
@@ -57,7 +69,13 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     name.startsWith("jsonb_path_") && /\.\*\*\.\w+\(\)/.test(sql) && isValue(expected) && literal.includes("null"),
   // Our `pg_lsn` has 63 bits.
   ({ name, sql, literal }) => name === "cast(text) pg_lsn" && literal === "22003" && /'[89a-f][\da-f]{7}\//i.test(sql),
+  // The excerpt for a conjunction or a phrase is chosen as in PostgreSQL 15.
+  ({ name, sql, expected, literal }) =>
+    name.startsWith("ts_headline") && /&|<[-\d]>/.test(sql) && isValue(expected) && isValue(literal),
+  // An interval cannot be infinite.
+  ({ expected, literal }) => /^\(-?infinity\)$/.test(expected) && literal === "22008",
   // These are reported as not supported.
+  ({ name, sql, literal }) => /^to_(date|timestamp)/.test(name) && literal === "0A000" && /OF|TZ/i.test(sql),
   ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
 ];
 

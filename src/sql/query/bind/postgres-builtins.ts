@@ -1,5 +1,5 @@
 /**
- * Whether PostgreSQL 15 has a function, operator or type that a lookup has not found here. If so, the error is 0A000
+ * Whether PostgreSQL 17 has a function, operator or type that a lookup has not found here. If so, the error is 0A000
  * and not 42883 or 42704, so that the user does not search for a spelling mistake.
  */
 import { builtins } from "../../catalog/builtin-names.ts";
