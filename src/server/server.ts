@@ -414,7 +414,7 @@ function etcdStats(
     committed: commit,
     applied,
     pending: pendingCommands,
-    keys: holdsState ? store.keyCount : 0,
+    keys: holdsState ? store.mvcc.liveKeyCount : 0,
     ...{ fileBytes, usedBytes, receivedBytes, sentBytes },
     version: ETCD_VERSION,
   };
@@ -438,7 +438,7 @@ function reportOf(
     status: () => coordination.maintenance.status(),
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
     clusterVersion,
-    keys: () => store.keyCount,
+    keys: () => store.mvcc.liveKeyCount,
     // Not the size of the storage engine, which lags until the next checkpoint.
     rowBytes: () => keyspace?.rowBytes ?? 0,
     fileBytes: async () => (await files?.state())?.bytes ?? 0,

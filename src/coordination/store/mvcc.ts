@@ -103,6 +103,7 @@ export class Mvcc {
   /** The last key that the current compaction has processed. */
   #cursor: string | undefined;
   #recordCount = 0;
+  #liveKeyCount = 0;
   /** The number of changes in the open transaction; undefined if none is open. */
   #sub: number | undefined;
   /** kv-mvcc/sliced-txn. True between two slices of a large transaction. */
@@ -136,8 +137,13 @@ export class Mvcc {
     return this.#recordCount;
   }
 
+  /** With the deleted keys that are not compacted yet. */
   get keyCount(): number {
     return this.#index.size;
+  }
+
+  get liveKeyCount(): number {
+    return this.#liveKeyCount;
   }
 
   /** What deletions and a compaction can free. The leftovers are excluded, because only a later write lets them go. */
@@ -208,7 +214,10 @@ export class Mvcc {
       entry.advance(main, sub);
       if (entry.tombstone) this.#trackLeftover(entry);
     }
-    if (entry.createRevision === 0) entry.createRevision = main;
+    if (entry.createRevision === 0) {
+      entry.createRevision = main;
+      this.#liveKeyCount++;
+    }
     entry.version++;
     entry.tombstone = false;
     if (lease !== 0n) this.#leases.attach(lease, entry);
@@ -256,6 +265,7 @@ export class Mvcc {
     this.#cache.forget(entry);
     entry.advance(main, sub);
     entry.tombstone = true;
+    this.#liveKeyCount--;
     entry.createRevision = 0;
     entry.version = 0;
     entry.lease = 0n;
@@ -474,6 +484,7 @@ export class Mvcc {
     this.#compacted = state.compacted;
     this.#cursor = undefined;
     this.#recordCount = 0;
+    this.#liveKeyCount = 0;
   }
 
   /** Adds a record of the engine to the index. Its lease must be loaded already. */
@@ -487,7 +498,9 @@ export class Mvcc {
     } else {
       this.#leases.detach(entry.lease, entry);
       entry.advance(kv.modRevision, sub);
+      if (!entry.tombstone) this.#liveKeyCount--;
     }
+    if (!tombstone) this.#liveKeyCount++;
     entry.tombstone = tombstone;
     entry.createRevision = kv.createRevision;
     entry.version = kv.version;

@@ -59,3 +59,17 @@ test("kv-store/sliced-command: a page never shows half of a deletion", async () 
   if (steps !== undefined) runToEnd(steps);
   expect(await page).toMatchObject({ rows: [], revision: 5 });
 });
+
+test("deleted keys are not counted, also after a snapshot is installed", async () => {
+  const ports = fakePorts({ clock: new ManualClock() });
+  const newStore = async (name: string) => new Store({ ...ports, engine: await memoryEngineOpener(ports).open(name) });
+  const [store, copy] = [await newStore("store"), await newStore("copy")];
+  const point = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
+  const put = (key: string) => store.apply(command(CommandTag.put, PutRequest, { key: utf8(key) }), point);
+  for (const key of ["a", "b", "c", "d", "d"]) put(key);
+  store.apply(command(CommandTag.deleteRange, DeleteRangeRequest, { key: utf8("a"), rangeEnd: utf8("d") }), point);
+  put("a");
+  copy.apply(command(CommandTag.put, PutRequest, { key: utf8("replaced") }), point);
+  await copy.restore(store.snapshot().chunks());
+  expect([store.mvcc.liveKeyCount, copy.mvcc.liveKeyCount]).toEqual([2, 2]);
+});
