@@ -2,16 +2,20 @@
 
 import type { JSX } from "preact";
 import { Component } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
+import { isBranchName } from "../src/access/branch-name.ts";
 import { Announcement } from "./components/announcement.tsx";
 import { Alert } from "./components/basics.tsx";
+import { BranchBar } from "./components/branch-bar.tsx";
+import { type Conditions, Gate } from "./components/gate.tsx";
 import { Icon, type IconName } from "./components/icon.tsx";
-import { type ClusterView, cluster } from "./data/cluster.ts";
+import { type ClusterView, cluster, nodeName, nodeNames } from "./data/cluster.ts";
 import { logOut } from "./data/login.ts";
 import { useObservable } from "./data/observable.ts";
+import { firstPlace, startOf } from "./data/places.ts";
 import { errorMessage } from "./data/request.ts";
-import { hrefOf, navigate, route } from "./data/route.ts";
-import { hasToken, mayAdminister, session } from "./data/session.ts";
+import { hrefInBranch, hrefOf, MAIN, route, useQuery } from "./data/route.ts";
+import { hasToken, linkTo, mayAdminister, session } from "./data/session.ts";
 import { switchTheme, theme } from "./data/theme.ts";
 import { Audit } from "./pages/audit.tsx";
 import { Data } from "./pages/data.tsx";
@@ -25,38 +29,44 @@ import { Sessions } from "./pages/sessions.tsx";
 import { Sql } from "./pages/sql.tsx";
 import { Users } from "./pages/users.tsx";
 
-interface Page {
+interface Page extends Conditions {
   readonly name: IconName;
   readonly title: string;
   readonly Content: () => JSX.Element;
-  /** The action on the cluster without which the page has nothing to show. */
-  readonly needs?: string;
 }
 
+const monitored: Conditions = { needs: ["monitor", "cluster"], scope: "cluster" };
+const NO_SESSIONS = "This page lists the sessions of main. For those of a branch, query pg_stat_activity there.";
+
 const pages: readonly Page[] = [
-  { name: "overview", title: "Overview", Content: Overview, needs: "monitor" },
+  { name: "overview", title: "Overview", Content: Overview, ...monitored },
   { name: "data", title: "Data", Content: Data },
   { name: "sql", title: "SQL", Content: Sql },
   { name: "files", title: "Files", Content: Files },
-  { name: "jobs", title: "Jobs", Content: Jobs },
+  { name: "jobs", title: "Jobs", Content: Jobs, scope: { onlyMain: "A branch has no jobs." } },
   { name: "sagas", title: "Sagas", Content: Sagas },
-  { name: "users", title: "Users", Content: Users, needs: "users" },
-  { name: "audit", title: "Audit", Content: Audit, needs: "audit" },
-  { name: "sessions", title: "Sessions", Content: Sessions, needs: "monitor" },
+  { name: "users", title: "Users", Content: Users, needs: ["users", "cluster"], scope: "cluster" },
+  { name: "audit", title: "Audit", Content: Audit, needs: ["audit", "cluster"], scope: "cluster" },
+  { name: "sessions", title: "Sessions", Content: Sessions, ...monitored, scope: { onlyMain: NO_SESSIONS } },
 ];
 
 /** Reached from the overview's node table, so it has no entry in the navigation. */
-const nodePage = { title: "Node", Content: NodePage, needs: "monitor" };
-const loginPage = { title: "Log in", Content: Login };
+const nodePage: Omit<Page, "name"> = { title: "Node", Content: NodePage, ...monitored };
+const loginPage: Omit<Page, "name"> = { title: "Log in", Content: Login };
 
 export function Shell(): JSX.Element {
-  const { page: current, branch } = useObservable(route);
+  const { page: current, rest, branch } = useObservable(route);
   const view = useObservable(cluster);
-  const needsLogin = useObservable(session).type === "login" || current === "login";
+  const now = useObservable(session);
+  const needsLogin = now.type === "login" || current === "login";
   const page = needsLogin ? loginPage : current === "nodes" ? nodePage : pages.find(({ name }) => name === current);
   useEffect(() => {
-    document.title = `${page?.title ?? "Not found"} · ${view.latest?.cluster ?? "Althing"}`;
-  }, [page, view.latest?.cluster]);
+    const place = branch === MAIN ? "" : `${branch} · `;
+    document.title = `${page?.title ?? "Not found"} · ${place}${view.latest?.cluster ?? "Althing"}`;
+  }, [page, branch, view.latest?.cluster]);
+  useEffect(land, [now]);
+  // The link that had the focus may have left with the previous page.
+  useEffect(() => (document.activeElement === document.body ? focusMain() : undefined), [current, rest]);
   useKeys();
   return (
     <>
@@ -70,7 +80,7 @@ export function Shell(): JSX.Element {
         {pages.map(({ name, title }, i) => (
           <a
             key={name}
-            href={hrefOf(name)}
+            href={startOf(name)}
             title={`Shortcut: ${i + 1}`}
             aria-current={name === (page === nodePage ? "overview" : current) ? "page" : undefined}
           >
@@ -83,33 +93,43 @@ export function Shell(): JSX.Element {
         <ThemeButton />
         <Account />
       </nav>
-      <main id="main" tabIndex={-1}>
-        {!needsLogin && <Notices view={view} />}
-        <ErrorBoundary key={`${current} ${branch}`}>
-          {page === undefined ? <NotFound name={current} /> : <Permitted page={page} />}
-        </ErrorBoundary>
-      </main>
+      <div class="page">
+        {now.type === "active" && !needsLogin && <BranchBar key={now.identity.user} />}
+        <main id="main" tabIndex={-1}>
+          {!needsLogin && <Notices view={view} />}
+          {now.type !== "starting" && (
+            <ErrorBoundary key={`${current} ${branch}`}>
+              <Content page={page} />
+            </ErrorBoundary>
+          )}
+        </main>
+      </div>
       <Announcement />
     </>
   );
 }
 
-function Permitted({ page: { title, Content, needs } }: { readonly page: Omit<Page, "name"> }): JSX.Element {
-  const now = useObservable(session);
-  if (now.type !== "active" || needs === undefined || mayAdminister(needs)) return <Content />;
-  const { user, credential } = now.identity;
+/** A user who may not see the overview starts at the data that they may see. */
+function land(): void {
+  if (session.value.type !== "active" || route.value.page !== "overview" || mayAdminister("monitor")) return;
+  const place = firstPlace();
+  if (place !== undefined) location.replace(place);
+}
+
+function Content({ page }: { readonly page: Omit<Page, "name"> | undefined }): JSX.Element {
+  const { page: name, branch } = useObservable(route);
+  if (page === undefined) return <NotFound name={name} />;
+  if (!isBranchName(branch)) {
+    return (
+      <Alert>
+        “{branch}” is not the name of a branch. <a href={hrefInBranch(MAIN)}>Open this page in main</a>
+      </Alert>
+    );
+  }
   return (
-    <>
-      <header>
-        <h1>{title}</h1>
-      </header>
-      <p class="notice" role="status">
-        <span>
-          {credential === "guest" ? "A guest" : user} lacks the permission <code>{needs}</code> on the cluster, which
-          this page needs. <a href={hrefOf("login")}>{credential === "guest" ? "Log in" : "Switch user"}</a>
-        </span>
-      </p>
-    </>
+    <Gate needs={page.needs} scope={page.scope} heading={page.title}>
+      <page.Content />
+    </Gate>
   );
 }
 
@@ -150,15 +170,14 @@ function NotFound({ name }: { readonly name: string }): JSX.Element {
 }
 
 function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
-  const { query, page, rest } = useObservable(route);
-  const [isClosed, setClosed] = useState(false);
-  const from = query.get("from");
-  const nameOf = (id: number): string => view.nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
+  const { page } = useObservable(route);
+  const [from, setFrom] = useQuery("from");
+  const { nodes, leadership, here } = view;
   if (!mayAdminister("monitor")) return null;
   if (view.isLost) {
     return (
       <Alert>
-        All nodes are unreachable. Retrying…
+        This browser cannot reach any node. Retrying…
         {view.latest?.dev === null ? "" : " To restart them, press r in the terminal that runs althing dev."}
       </Alert>
     );
@@ -166,34 +185,44 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
   if (view.failoverTarget !== undefined) {
     return (
       <Alert>
-        {nameOf(view.here)} is unreachable. Switching to {view.failoverTarget.member.name}…
+        This browser cannot reach {nodeName(nodes, here)}. Switching to {view.failoverTarget.member.name}…
       </Alert>
     );
   }
-  if (page !== "overview" && view.latest?.status.leader === "0") {
+  // console/majority-facts
+  if (page !== "overview" && leadership?.leader === 0) {
     return (
       <Alert>
-        The cluster has no leader. Data on this page may be stale, and writes may fail.{" "}
-        <a href={hrefOf("overview")}>See the overview</a> for the cause.
+        {leadership.isFact
+          ? "The cluster has no leader"
+          : `${nodeNames(nodes, leadership.observers)} cannot find a leader`}
+        . Data on this page may be stale, and writes may fail. <a href={hrefOf("overview")}>See the overview</a> for the
+        cause.
       </Alert>
     );
   }
-  if (from === null || !/^\d+$/.test(from) || isClosed || view.here === 0) return null;
-  const close = (): void => {
-    setClosed(true);
-    navigate(page, rest);
-  };
+  const leader = nodes.find(({ id, isUp }) => id === leadership?.leader && isUp);
+  const isLeaderless = nodes.some(({ id, isUp, report }) => id === here && isUp && report?.status.leader === "0");
+  if (page !== "overview" && leader !== undefined && isLeaderless) {
+    return (
+      <Alert>
+        {nodeName(nodes, here)}, which serves this page, has no contact with the leader. Data here may be stale, and
+        writes may fail. <a href={linkTo(leader.origin, location.hash)}>Open this page on {leader.member.name}</a>
+      </Alert>
+    );
+  }
+  if (!/^\d+$/.test(from) || here === 0) return null;
   return (
     <p class="notice" role="status">
-      {nameOf(Number(from))} was unreachable, so the console switched to {nameOf(view.here)}.
-      <button type="button" class="small" onClick={close}>
+      {nodeName(nodes, Number(from))} was unreachable, so the console switched to {nodeName(nodes, here)}.
+      <button type="button" class="small" onClick={() => setFrom("")}>
         Dismiss
       </button>
     </p>
   );
 }
 
-/** Keyboard shortcuts: digits open pages, and `/` focuses the search field. */
+/** Keyboard shortcuts: digits open pages, `b` focuses the branch switcher, and `/` the search field. */
 function useKeys(): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
@@ -203,21 +232,21 @@ function useKeys(): void {
       if (document.querySelector("dialog[open]") !== null) return;
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
       const page = pages[Number(event.key) - 1];
-      if (page !== undefined) navigate(page.name);
-      if (event.key !== "/") return;
-      const search = document.querySelector<HTMLInputElement>("input[type=search]");
-      if (search === null) return;
+      if (page !== undefined) location.assign(startOf(page.name));
+      if (event.key !== "/" && event.key !== "b") return;
+      const field = document.querySelector<HTMLElement>(event.key === "b" ? "#branch" : "input[type=search]");
+      if (field === null) return;
       event.preventDefault();
-      search.focus();
+      field.focus();
     };
     addEventListener("keydown", onKey);
     return () => removeEventListener("keydown", onKey);
   }, []);
 }
 
-function focusMain(event: Event): void {
-  event.preventDefault(); // the URL fragment is reserved for routing
-  document.getElementById("main")?.focus();
+function focusMain(event?: Event): void {
+  event?.preventDefault(); // the URL fragment is reserved for routing
+  document.getElementById("main")?.focus({ preventScroll: event === undefined });
 }
 
 /** Shows a rendering error in place of the page, so that navigation still works. */

@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
+import { Button } from "./buttons.tsx";
 
 export type Tone = "good" | "bad" | "warn" | "quiet";
 
@@ -106,13 +107,13 @@ export function Pager({ text, isAlwaysShown = false, onBack, onNext }: PagerProp
   if (!isAlwaysShown && onBack === undefined && onNext === undefined) return null;
   return (
     <div class="pager">
-      <button type="button" disabled={onBack === undefined} onClick={onBack}>
+      <Button isDisabled={onBack === undefined} onClick={onBack}>
         Previous
-      </button>
+      </Button>
       <span class="quiet">{text}</span>
-      <button type="button" disabled={onNext === undefined} onClick={onNext}>
+      <Button isDisabled={onNext === undefined} onClick={onNext}>
         Next
-      </button>
+      </Button>
     </div>
   );
 }

@@ -16,7 +16,7 @@ interface Guarded {
 interface ButtonProps extends Guarded {
   readonly type?: "button" | "submit";
   readonly "aria-label"?: string;
-  readonly onClick?: (event: MouseEvent) => void;
+  readonly onClick?: ((event: MouseEvent) => void) | undefined;
   readonly children: ComponentChildren;
 }
 
@@ -47,8 +47,11 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
     element?.showModal();
     return () => element?.close();
   }, []);
+  const closed = (): void => (dialog.current === null ? undefined : onClose()); // null: it has been unmounted
+  /** A click on the backdrop, such as the second half of a double click, does nothing. */
+  const keepFocus = (event: Event): void => (event.target === dialog.current ? event.preventDefault() : undefined);
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={dialog} aria-labelledby={id} onClose={closed} onMouseDown={keepFocus}>
       <h2 id={id}>{title}</h2>
       {children}
     </dialog>

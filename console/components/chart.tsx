@@ -123,7 +123,7 @@ function createPlot(
     height: HEIGHT,
     legend: { show: false },
     cursor: { y: false, points: { size: 5 }, sync: { key: "time" }, drag: { x: false, y: false } },
-    padding: [6, 8, 0, 0],
+    padding: [6, 18, 0, 0], // half a time label fits on the right
     scales: {
       x: { time: true },
       y: isLogarithmic

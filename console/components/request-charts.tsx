@@ -22,8 +22,9 @@ interface RequestChartsProps {
   readonly nodes: readonly NodeView[];
 }
 
-export function RequestCharts({ view: { events, latest }, nodes }: RequestChartsProps): JSX.Element {
+export function RequestCharts({ view: { events: all, latest }, nodes }: RequestChartsProps): JSX.Element {
   const [minutes, setMinutes] = useState(5);
+  const events = all.filter(({ isFact }) => isFact);
   const samples = nodes.map((node) => node.seconds);
   const { x, requests, errors, p50, p99 } = timeSeriesOf(samples, latest?.second ?? 0, 60 * minutes);
   return (

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import type { ListedSubscription } from "../../src/api/events.ts";
 import { formatBytes } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
+import { useDenial } from "../data/permissions.ts";
 import { call } from "../data/request.ts";
 import { Alert, State, type Tone } from "./basics.tsx";
 import { ConfirmButton } from "./buttons.tsx";
@@ -21,10 +22,19 @@ const OVERFLOWED = "Its events were discarded. Remove it, and subscribe again.";
 export function Subscriptions(): JSX.Element | null {
   const { value, refresh } = usePolling("GET events/subscriptions", {}, { intervalMs: POLL_MS });
   const { isBusy, error, run } = useAction(refresh);
+  const denial = useDenial(["operate", "cluster"], ["work", "saga"], ["manage", "bucket"], ["write", "database"]);
   if (value === undefined || value.subscriptions.length === 0) return null;
   const removeButton = ({ name }: ListedSubscription): JSX.Element => {
     const remove = (): void => run(() => call("POST events/unsubscribe", { name }));
-    return <ConfirmButton label="Remove" of={name} isDisabled={isBusy} onConfirm={remove} />;
+    return (
+      <ConfirmButton
+        label="Remove"
+        of={name}
+        consequence="Its undelivered events are lost."
+        isDisabled={denial ?? isBusy}
+        onConfirm={remove}
+      />
+    );
   };
   return (
     <section aria-label="Subscriptions">

@@ -35,7 +35,7 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element | null {
         <thead>
           <tr>
             {columns.map(([title, , style], i) => (
-              <th key={i} class={style === "number" ? style : undefined}>
+              <th key={i} class={style === "number" || style === "actions" ? style : undefined}>
                 {title}
               </th>
             ))}

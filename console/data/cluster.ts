@@ -7,12 +7,13 @@
  * console-poll/hung-node. A hung node does not delay the reports of the others, and has at most one request in flight.
  */
 
-import type { ClusterEvent, NodeJson, Plain } from "../../src/api/node.ts";
+import type { NodeJson, Plain } from "../../src/api/node.ts";
 import type { Member } from "../../src/coordination/messages.ts";
+import { type Happening, happeningsOf, type Leadership, leadershipOf, type Observation } from "./agreement.ts";
 import { logInAt } from "./login.ts";
 import { Observable } from "./observable.ts";
 import { API, onUnauthenticated, parseError } from "./request.ts";
-import { afterRestart, authorizationAt, hasToken, linkTo, mayAdminister, tokensByOrigin } from "./session.ts";
+import { afterRestart, authorizationAt, hasToken, linkTo, mayAdminister, session, tokensByOrigin } from "./session.ts";
 import type { Seconds } from "./timeline.ts";
 
 export interface NodeView {
@@ -30,8 +31,10 @@ export interface ClusterView {
   readonly nodes: readonly NodeView[];
   /** The id of the node that served this page, or 0 before its first response. */
   readonly here: number;
-  readonly events: readonly ClusterEvent[];
-  /** The report of the reachable node with the highest term. */
+  readonly events: readonly Happening[];
+  /** Undefined if no node is reachable. */
+  readonly leadership: Leadership | undefined;
+  /** The report of one of its observers. */
   readonly latest: NodeJson | undefined;
   /** True if all nodes are unreachable. */
   readonly isLost: boolean;
@@ -56,14 +59,13 @@ const TIMEOUT_MS = 2_000;
 /** Consecutive failed polls before the page fails over (console-poll/failover). */
 const FAILURES_MAX = 4;
 const RETAINED_SECONDS = 900;
-const RETAINED_EVENTS = 200;
-/** Equal events from different nodes within this window are shown once. */
-const SAME_EVENT_MS = 5_000;
+const RETAINED_OBSERVATIONS = 1_000;
 
 export const cluster: Observable<ClusterView> = new Observable<ClusterView>({
   nodes: [],
   here: 0,
   events: [],
+  leadership: undefined,
   latest: undefined,
   isLost: false,
   failoverTarget: undefined,
@@ -75,10 +77,13 @@ export const commandOf = (words: string): string => `${cluster.value.latest?.inv
 export const nodeName = (nodes: readonly NodeView[], id: number): string =>
   nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
 
+export const nodeNames = (nodes: readonly NodeView[], ids: readonly number[]): string =>
+  new Intl.ListFormat("en").format(ids.toSorted((a, b) => a - b).map((id) => nodeName(nodes, id)));
+
 const known = new Map<number, NodeState>();
 let here = 0;
 let hereFailures = 0;
-let events: ClusterEvent[] = [];
+let observations: Observation[] = [];
 let fastPollUntilMs = 0;
 let timer = 0;
 
@@ -92,7 +97,7 @@ export function watchCluster(): void {
     if (other !== undefined) failOverTo(other);
     return other !== undefined;
   };
-  void poll();
+  session.listen(() => void poll());
 }
 
 /** Polls at the fast interval for the next 10 seconds. */
@@ -196,14 +201,13 @@ function applyReport(report: NodeJson): void {
     node.seconds.delete(second);
   }
   for (const event of report.events) {
+    if (event.number <= node.event) continue; // two polls may overlap
     node.event = event.number;
-    if (!events.some((one) => isSame(one, event))) events.push(event);
+    observations.push({ ...event, observer: report.id });
   }
-  if (report.events.length > 0) events = events.toSorted((a, b) => a.atMs - b.atMs).slice(-RETAINED_EVENTS);
+  if (report.events.length > 0)
+    observations = observations.toSorted((a, b) => a.atMs - b.atMs).slice(-RETAINED_OBSERVATIONS);
 }
-
-const isSame = (a: ClusterEvent, b: ClusterEvent): boolean =>
-  a.type === b.type && a.node === b.node && a.term === b.term && Math.abs(a.atMs - b.atMs) < SAME_EVENT_MS;
 
 function publish(): void {
   const nodes = [...known]
@@ -222,11 +226,19 @@ function publish(): void {
   const own = known.get(here);
   const other = up.find(({ id }) => id !== here);
   const mustFailOver = own !== undefined && own.failures >= FAILURES_MAX && other !== undefined;
-  const latest = up.toSorted((a, b) => (b.report?.status.raftTerm ?? 0) - (a.report?.status.raftTerm ?? 0))[0]?.report;
+  const voters = nodes.filter(({ member }) => !member.isLearner && !member.isDataOnly).map(({ id }) => id);
+  const views = up.map(({ id, report }) => ({
+    observer: id,
+    leader: Number(report?.status.leader),
+    term: report?.status.raftTerm ?? 0,
+  }));
+  const leadership = leadershipOf(views, voters);
+  const latest = up.find(({ id }) => leadership?.observers.includes(id))?.report;
   cluster.set({
     nodes,
     here,
-    events,
+    events: happeningsOf(observations, voters),
+    leadership,
     latest: latest ?? cluster.value.latest,
     isLost: nodes.length === 0 ? hereFailures > 1 : up.length === 0,
     failoverTarget: mustFailOver ? other : undefined,

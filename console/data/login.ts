@@ -27,16 +27,19 @@ async function identify(): Promise<void> {
     // A link with another user's token can arrive while a page shows the previous user's data.
     if (before.type === "active" && before.identity.user !== user) location.reload();
   } catch (error) {
-    if (!(error instanceof RequestError && error.code === "UNAUTHENTICATED"))
-      setTimeout(() => void identify(), RETRY_MS);
+    if (error instanceof RequestError && error.code === "UNAUTHENTICATED") return;
+    if (session.value.type === "starting") session.set({ type: "unknown" });
+    setTimeout(() => void identify(), RETRY_MS);
   }
 }
 
 async function activate(): Promise<Identity> {
   const identity = await call("GET whoami", {});
+  const isLimited = !identity.admin && identity.credential !== "guest";
+  const { permissions } = isLimited ? await call("GET console/permissions", {}) : { permissions: [] };
   if (hasToken() && UNAUTHENTICATED_ORIGIN.test(location.origin))
     setToken((await call("POST console/token", {})).token); // console/token-ends-with-node
-  session.set({ type: "active", identity });
+  session.set({ type: "active", identity, permissions });
   return identity;
 }
 

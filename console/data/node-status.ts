@@ -1,6 +1,6 @@
 /** The status and role of a node, as labels. */
 import type { Tone } from "../components/basics.tsx";
-import type { ClusterView, NodeView } from "./cluster.ts";
+import { type ClusterView, type NodeView, nodeNames } from "./cluster.ts";
 
 export function statusOf({ id, report, isUp }: NodeView, { latest }: ClusterView): readonly [Tone, string] {
   const process = latest?.dev?.[id];
@@ -12,9 +12,12 @@ export function statusOf({ id, report, isUp }: NodeView, { latest }: ClusterView
   return report.status.errors.length > 0 ? ["warn", "degraded"] : ["good", "healthy"];
 }
 
-export function roleOf({ id, member }: NodeView, { latest }: ClusterView): string {
-  if (String(id) === latest?.status.leader) return "leader";
+/** A voter that is down, or that does not follow the leader, has no role. */
+export function roleOf({ id, member }: NodeView, { leadership, nodes }: ClusterView): string {
+  if (id === leadership?.leader)
+    return leadership.isFact ? "leader" : `leader according to ${nodeNames(nodes, leadership.observers)}`;
   if (member.isDataOnly) return "data-only";
   if (member.isLearner) return "learner";
-  return member.isAcceptor ? "acceptor" : "follower";
+  if (member.isAcceptor) return "acceptor";
+  return leadership !== undefined && leadership.leader > 0 && leadership.observers.includes(id) ? "follower" : "none";
 }

@@ -24,13 +24,14 @@ const verdicts = new Map<string, { readonly askedMs: number; readonly isAllowed:
 const responses = new Observable(0);
 const unasked = new Map<string, AccessCheck>();
 
-/** Why the user may not do this, as a sentence. Undefined if it is allowed, and until that is known. */
-export function useDenial(need: Need | undefined): string | undefined {
+/** Why the user may not do this, as a sentence. Undefined if one of the needs is met, and until that is known. */
+export function useDenial(need: Need | undefined, ...alternatives: readonly Need[]): string | undefined {
   const now = useObservable(session);
   useObservable(responses);
   if (need === undefined || now.type !== "active" || now.identity.admin) return undefined;
   const { user, credential } = now.identity;
-  if (need[1] === "cluster" ? mayAdminister(need[0]) : verdictOn(user, need) !== false) return undefined;
+  const isMet = (one: Need): boolean => (one[1] === "cluster" ? mayAdminister(one[0]) : verdictOn(user, one) !== false);
+  if ([need, ...alternatives].some(isMet)) return undefined;
   return `${credential === "guest" ? "A guest" : user} lacks the permission ${need[0]} on ${resourceOf(need)}.`;
 }
 

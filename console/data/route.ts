@@ -1,5 +1,5 @@
 /** Hash routing. Every view has a shareable URL, such as `#/files/photos/2024/?branch=pr-142`. */
-import { Observable } from "./observable.ts";
+import { Observable, useObservable } from "./observable.ts";
 
 export const MAIN = "main";
 
@@ -29,6 +29,24 @@ export function hrefOf(page: string, rest = "", query: Readonly<Record<string, s
 
 export function navigate(page: string, rest = "", query: Readonly<Record<string, string>> = {}): void {
   location.hash = hrefOf(page, rest, query);
+}
+
+/** The current view in another branch. */
+export function hrefInBranch(branch: string): string {
+  const { page, rest, query } = route.value;
+  return hrefOf(page, rest, { ...Object.fromEntries(query), branch });
+}
+
+/** A filter or a selection that is kept in the URL, so that a link, a reload and Back restore it. Empty: absent. */
+export function useQuery(name: string): readonly [value: string, set: (value: string) => void] {
+  const set = (value: string): void => {
+    const { page, rest, query } = route.value;
+    const entries = Object.entries({ ...Object.fromEntries(query), [name]: value });
+    const href = hrefOf(page, rest, Object.fromEntries(entries.filter(([, text]) => text !== "")));
+    history.replaceState(null, "", href); // typing adds no entries to the history
+    route.set(read(href));
+  };
+  return [useObservable(route).query.get(name) ?? "", set];
 }
 
 function read(hash: string): Route {

@@ -9,19 +9,22 @@
  *     accepts (design/security.md#browsers). Those are not stored, because the next program on this port can read the
  *     storage.
  */
+import type { PermissionJson } from "../../src/api/permission-json.ts";
 import type { Identity } from "../../src/api/users.ts";
 import { Observable } from "./observable.ts";
 import { MAIN, route } from "./route.ts";
 
 export type Session =
+  | { readonly type: "starting" }
+  /** The node has not said who the user is. An acceptor never does. */
   | { readonly type: "unknown" }
   /** `reason`: why the previous credentials are no longer accepted. */
   | { readonly type: "login"; readonly reason?: string }
-  | { readonly type: "active"; readonly identity: Identity };
+  | { readonly type: "active"; readonly identity: Identity; readonly permissions: readonly PermissionJson[] };
 
 const STORAGE_KEY = "althing-token";
 
-export const session: Observable<Session> = new Observable<Session>({ type: "unknown" });
+export const session: Observable<Session> = new Observable<Session>({ type: "starting" });
 
 let token: string | undefined;
 
@@ -94,7 +97,7 @@ export function requireLogin({ message, reason }: { readonly message: string; re
   setToken(undefined);
 }
 
-/** Whether the user may perform this action on the cluster. True until that is known. */
+/** Whether the user may perform this action on the cluster. True if the node does not tell. */
 export function mayAdminister(action: string): boolean {
   const now = session.value;
   return now.type === "unknown" || (now.type === "active" && now.identity.cluster.includes(action));

@@ -4,10 +4,12 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type AuditOutcome, auditCategories, auditOutcomes } from "../../src/access/audit/audit-log.ts";
 import { Alert, Filter, State, type Tone } from "../components/basics.tsx";
+import { Button } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { formatCount, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { call, type ResponseAt } from "../data/request.ts";
+import { useQuery } from "../data/route.ts";
 
 type Listing = ResponseAt<"GET audit">;
 type Verification = ResponseAt<"GET audit/verify">;
@@ -18,9 +20,9 @@ const RECORDS_MAX = 200;
 const tones: Readonly<Record<AuditOutcome, Tone>> = { success: "good", failure: "warn", denied: "bad" };
 
 export function Audit(): JSX.Element {
-  const [category, setCategory] = useState("");
-  const [outcome, setOutcome] = useState("");
-  const [user, setUser] = useState("");
+  const [category, setCategory] = useQuery("category");
+  const [outcome, setOutcome] = useQuery("outcome");
+  const [user, setUser] = useQuery("user");
   const [verification, setVerification] = useState<Verification>();
   const filter = Object.fromEntries(Object.entries({ category, outcome, user }).filter(([, value]) => value !== ""));
   const { value, error } = usePolling("GET audit", { ...filter, limit: RECORDS_MAX }, { intervalMs: POLL_MS });
@@ -34,13 +36,14 @@ export function Audit(): JSX.Element {
           type="search"
           aria-label="User"
           placeholder="user, then Enter"
+          defaultValue={user}
           onChange={({ currentTarget }) => setUser(currentTarget.value.trim())}
         />
         <Filter label="Category" choices={auditCategories} value={category} onChange={setCategory} />
         <Filter label="Outcome" choices={auditOutcomes} value={outcome} onChange={setOutcome} />
-        <button type="button" disabled={isBusy} onClick={verify}>
+        <Button isDisabled={isBusy} onClick={verify}>
           Verify
-        </button>
+        </Button>
       </header>
       <Alert>{failure ?? error}</Alert>
       {verification !== undefined && <Verdict verification={verification} />}

@@ -6,11 +6,12 @@ import type { InDoubtJson } from "../../src/api/two-phase-commit.ts";
 import { inDoubtAdvice, nextSafeAction, preparedAction } from "../../src/client/health/in-doubt-advice.ts";
 import type { TransactionReport } from "../../src/tm/log/operator-reports.ts";
 import { Alert, Pager, Problems, State } from "../components/basics.tsx";
-import { ConfirmButton } from "../components/buttons.tsx";
+import { Button, ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
 import { commandOf } from "../data/cluster.ts";
 import { formatDuration, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
+import { useDenial } from "../data/permissions.ts";
 import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
@@ -24,6 +25,9 @@ export function InDoubt({ rest }: { readonly rest: string }): JSX.Element {
   const [namespace = "", id = ""] = rest.split("/");
   return id === "" ? <InDoubtList /> : <Explanation key={rest} namespace={namespace} id={id} />;
 }
+
+const useWorkDenial = (namespace: string): string | undefined =>
+  useDenial(["work", "saga", `${namespace}/*`], ["operate", "cluster"]);
 
 /** Returns one sentence about the result. */
 async function scan(namespace: string, dryRun: boolean): Promise<string> {
@@ -114,16 +118,16 @@ function Managers({ log, onScanned }: ManagersProps): JSX.Element {
   const { namespace, managers, unreachable, liveManagers } = log;
   const { isBusy, error, run } = useAction();
   const [result, setResult] = useState<string | undefined>(undefined);
+  const denial = useWorkDenial(namespace);
   const button = (label: string, dryRun: boolean): JSX.Element => (
-    <button
-      type="button"
+    <Button
       class="small"
       aria-label={`${label} ${namespace}`}
-      disabled={isBusy || liveManagers === 0}
+      isDisabled={denial ?? (isBusy || (liveManagers === 0 && "No manager is live."))}
       onClick={() => run(() => scan(namespace, dryRun).then(setResult).then(onScanned))}
     >
       {label}
-    </button>
+    </Button>
   );
   return (
     <>
@@ -162,12 +166,13 @@ function Explanation({ namespace, id }: { readonly namespace: string; readonly i
   const { isBusy, error: failure, run } = useAction();
   const [reason, setReason] = useState("");
   const [result, setResult] = useState<string | undefined>(undefined);
+  const denial = useWorkDenial(namespace);
   const resolve = (label: string, decision: "commit" | "abort"): JSX.Element => {
     const work = async (): Promise<void> => {
       await call("POST two-phase-commit/transactions/{txid}/resolve", { ...named, decision, reason });
       setResult(`The decision is stored. ${await scan(namespace, false)}`);
     };
-    const isDisabled = isBusy || reason.trim() === "";
+    const isDisabled = denial ?? (isBusy || (reason.trim() === "" && "Enter a reason."));
     return (
       <ConfirmButton
         label={label}
@@ -199,7 +204,7 @@ function Explanation({ namespace, id }: { readonly namespace: string; readonly i
           </>
         )}
         {value?.state === "heuristic" && (
-          <ConfirmButton label="Forget" of={id} isDisabled={isBusy} onConfirm={forget} />
+          <ConfirmButton label="Forget" of={id} isDisabled={denial ?? isBusy} onConfirm={forget} />
         )}
         <span role="status">{result}</span>
       </div>

@@ -1,27 +1,35 @@
 /** The etcd key browser. It shows one level of the `/` hierarchy and highlights rows that change. */
 
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef } from "preact/hooks";
 import type { KeyPage, KeyRow } from "../../src/api/console-pages.ts";
 import { Alert, usePages } from "../components/basics.tsx";
-import { ConfirmButton } from "../components/buttons.tsx";
+import { Button } from "../components/buttons.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Table } from "../components/table.tsx";
-import { formatBytes, formatCount } from "../data/format.ts";
-import { useAction, usePolling } from "../data/hooks.ts";
+import { plural } from "../data/format.ts";
+import { usePolling } from "../data/hooks.ts";
 import { formatName, keyIn, nameOf } from "../data/names.ts";
-import { callEtcd } from "../data/request.ts";
-import { hrefOf } from "../data/route.ts";
+import { hrefOf, useQuery } from "../data/route.ts";
+import { KeyPanel } from "./key-panel.tsx";
 
 const ROWS = 100;
 
 /** `prefix` is a byte string (one character per byte) that is empty or ends in `/`. */
 export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
   const pages = usePages();
-  const [selected, setSelected] = useState<string>();
-  const query = { prefix, limit: ROWS, from: pages.from };
+  const [search, setSearch] = useQuery("find");
+  const [selected, setSelected] = useQuery("key");
+  const [creating, setCreating] = useQuery("new");
+  /** The search is a full name, or one in this folder. */
+  const sought = search.startsWith(formatName(prefix)) ? keyIn(prefix, search) : prefix + nameOf(search);
+  const query = { prefix: sought, limit: ROWS, from: pages.from };
   const { value: page, error, refresh } = usePolling("GET console/keys", query, { keepPrevious: true });
   const changed = useChanged(page);
+  const open = (name: string, isNew = false): void => {
+    setSelected(name);
+    setCreating(isNew ? "key" : "");
+  };
   const link = ({ name, isFolder }: KeyRow): JSX.Element => {
     const shown = formatName(name.slice(prefix.length));
     return (
@@ -30,37 +38,54 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
         {isFolder ? (
           <a href={hrefOf("data", `keys/${name}`)}>{shown}</a>
         ) : (
-          <button type="button" class="plain" onClick={() => setSelected(name)}>
+          <button type="button" class="plain" onClick={() => open(name)}>
             {shown === "" ? "(empty)" : shown}
           </button>
         )}
       </>
     );
   };
+  const noMatch = (
+    <>
+      No key begins with “{formatName(sought)}”.{" "}
+      {sought !== keyIn(prefix, search) && <a href={hrefOf("data", "keys", { find: search })}>Search from the top</a>}
+    </>
+  );
+  const hasPanel = selected !== "" || creating !== "";
   return (
     <section aria-label="Keys">
       <header>
         <Path prefix={prefix} />
         <span class="quiet">
-          {page !== undefined && `${formatCount(page.total)} keys in total · revision ${page.revision}`}
+          {typeof page?.total === "number" && `${plural(page.total, "key")} in total · `}
+          {page !== undefined && `revision ${page.revision}`}
         </span>
         <input
           type="search"
           aria-label="Jump to key"
           placeholder="Jump to key…"
-          onInput={({ currentTarget: { value } }) => pages.restart(value === "" ? undefined : prefix + nameOf(value))}
+          value={search}
+          onInput={({ currentTarget }) => {
+            setSearch(currentTarget.value);
+            pages.restart();
+          }}
+          onKeyDown={(event) => {
+            if (event.key !== "Enter" || search === "") return;
+            event.preventDefault(); // the key must not reach the editor, which gets the focus
+            open(sought);
+          }}
         />
-        <button type="button" onClick={() => setSelected("")}>
+        <Button needs={["write", "etcd"]} onClick={() => open("", true)}>
           New key
-        </button>
+        </Button>
       </header>
       <Alert>{error}</Alert>
-      <div class={selected === undefined ? "" : "with-panel"}>
+      <div class={hasPanel ? "with-panel" : ""}>
         <div>
           <Table
             rows={page?.rows}
             keyOf={({ name }) => name}
-            empty="No keys with this prefix."
+            empty={emptyText(page) ?? (search === "" ? "No keys with this prefix." : noMatch)}
             attributesOf={({ name, isFolder }) => ({
               class: changed.has(name) ? "changed" : "",
               "aria-selected": name === selected && !isFolder,
@@ -74,19 +99,17 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
           />
           {pages.pager(page?.next)}
         </div>
-        {selected !== undefined && (
-          <KeyPanel
-            key={selected}
-            name={selected}
-            prefix={prefix}
-            onChanged={refresh}
-            onClose={() => setSelected(undefined)}
-          />
+        {hasPanel && (
+          <KeyPanel key={selected} name={selected} prefix={prefix} onChanged={refresh} onClose={() => open("")} />
         )}
       </div>
     </section>
   );
 }
+
+/** folder-page/bounded-cost */
+const emptyText = (page: KeyPage | undefined): string | undefined =>
+  typeof page?.next === "string" ? "This page has only deleted keys. The next page continues the list." : undefined;
 
 /** Breadcrumbs for the prefix. */
 function Path({ prefix }: { readonly prefix: string }): JSX.Element {
@@ -119,114 +142,4 @@ function useChanged(page: KeyPage | undefined): ReadonlySet<string> {
     );
   }
   return changed.current;
-}
-
-interface FoundKey {
-  readonly kvs?: readonly { readonly value?: string; readonly mod_revision: string }[];
-}
-
-interface TxnResult {
-  readonly header: { readonly revision: string };
-  readonly succeeded?: boolean;
-}
-
-interface KeyPanelProps {
-  /** Empty for a new key. */
-  readonly name: string;
-  readonly prefix: string;
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
-}
-
-/** Larger values are truncated and read-only. */
-const EDITABLE_BYTES_MAX = 100_000;
-
-/** Returns undefined if a `<textarea>` preserves this byte string. */
-function readOnlyReasonOf(value: string): string | undefined {
-  if (value.length > EDITABLE_BYTES_MAX || nameOf(formatName(value)) !== value)
-    return "it is binary or larger than 100 KB";
-  return value.includes("\r") ? "it contains a carriage return, which the editor would not preserve" : undefined;
-}
-
-function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Element {
-  const isNew = name === "";
-  const [newName, setNewName] = useState(formatName(prefix));
-  const [text, setText] = useState("");
-  const [found, setFound] = useState<{ readonly bytes: number; readonly readOnlyReason: string | undefined }>();
-  const { isBusy, error, run } = useAction();
-
-  /** The `mod_revision` of the value shown. That of a key that does not exist is 0. */
-  const revision = useRef("0");
-
-  useEffect(() => {
-    if (isNew) return;
-    run(async () => {
-      const { kvs = [] } = await callEtcd<FoundKey>("kv/range", { key: btoa(name) });
-      if (kvs[0] === undefined) throw new Error("Cannot read the key: it was deleted");
-      revision.current = kvs[0].mod_revision;
-      const value = atob(kvs[0].value ?? "");
-      setText(formatName(value.slice(0, EDITABLE_BYTES_MAX)));
-      setFound({ bytes: value.length, readOnlyReason: readOnlyReasonOf(value) });
-    });
-  }, [name]);
-
-  const key = isNew ? keyIn(prefix, newName) : name;
-  const writeIfUnchanged = async (verb: string, operation: object): Promise<void> => {
-    const compare = [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: revision.current }];
-    const { succeeded, header } = await callEtcd<TxnResult>("kv/txn", { compare, success: [operation] });
-    onChanged();
-    if (succeeded !== true) {
-      const reason = isNew ? "it already exists" : "it was changed or deleted after it was opened";
-      throw new Error(`Cannot ${verb} the key: ${reason}; nothing was changed. Close this panel and open the key`);
-    }
-    revision.current = header.revision;
-  };
-  const save = (): void =>
-    run(async () => {
-      const put = { key: btoa(key), value: btoa(nameOf(text)), ignore_lease: !isNew };
-      await writeIfUnchanged("save", { request_put: put });
-      if (isNew) onClose();
-    });
-  const remove = (): void =>
-    run(async () => {
-      await writeIfUnchanged("delete", { request_delete_range: { key: btoa(key) } });
-      onClose();
-    });
-  const canEdit = isNew || (found !== undefined && found.readOnlyReason === undefined);
-  return (
-    <aside class="panel" aria-label={isNew ? "New key" : "Key details"}>
-      <header>
-        <h3>{isNew ? "New key" : formatName(name)}</h3>
-        <button type="button" class="small" onClick={onClose}>
-          Close
-        </button>
-      </header>
-      {isNew && (
-        <label>
-          Name
-          <input value={newName} onInput={(event) => setNewName(event.currentTarget.value)} />
-        </label>
-      )}
-      <label>
-        Value {found !== undefined && <span class="quiet">{formatBytes(found.bytes)}</span>}
-        <textarea
-          rows={12}
-          spellcheck={false}
-          readOnly={!canEdit}
-          value={text}
-          onInput={(event) => setText(event.currentTarget.value)}
-        />
-      </label>
-      {found?.readOnlyReason !== undefined && (
-        <p class="quiet">This value is read-only because {found.readOnlyReason}.</p>
-      )}
-      <Alert>{error}</Alert>
-      <div class="buttons">
-        <button type="button" class="main" disabled={isBusy || !canEdit || key === ""} onClick={save}>
-          Save
-        </button>
-        {!isNew && <ConfirmButton label="Delete" of={formatName(name)} isDisabled={isBusy} onConfirm={remove} />}
-      </div>
-    </aside>
-  );
 }

@@ -17,7 +17,16 @@ export function Leases(): JSX.Element {
 
   const revokeButton = ({ id }: LeaseRow): JSX.Element => {
     const revoke = (): void => run(() => callEtcd("lease/revoke", { ID: id }));
-    return <ConfirmButton label="Revoke" of={hexOf(id)} isDisabled={isBusy} onConfirm={revoke} />;
+    return (
+      <ConfirmButton
+        label="Revoke"
+        of={hexOf(id)}
+        consequence="Its keys are deleted, and its locks are released."
+        needs={["write", "etcd"]}
+        isDisabled={isBusy}
+        onConfirm={revoke}
+      />
+    );
   };
   return (
     <>

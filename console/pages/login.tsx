@@ -5,8 +5,9 @@ import { Alert } from "../components/basics.tsx";
 import { useAction } from "../data/hooks.ts";
 import { logIn } from "../data/login.ts";
 import { useObservable } from "../data/observable.ts";
-import { navigate, route } from "../data/route.ts";
-import { session } from "../data/session.ts";
+import { firstPlace } from "../data/places.ts";
+import { hrefOf, route } from "../data/route.ts";
+import { mayAdminister, session } from "../data/session.ts";
 
 export function Login(): JSX.Element {
   const now = useObservable(session);
@@ -19,7 +20,8 @@ export function Login(): JSX.Element {
     event.preventDefault();
     run(async () => {
       await logIn(name.trim(), secret);
-      if (route.value.page === "login") navigate("overview");
+      if (route.value.page !== "login") return;
+      location.assign((mayAdminister("monitor") ? undefined : firstPlace()) ?? hrefOf("overview"));
     });
   };
   const problem = error ?? (now.type === "login" ? now.reason : undefined);

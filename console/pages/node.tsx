@@ -9,6 +9,7 @@ import { formatBytes, formatDuration, formatPercent } from "../data/format.ts";
 import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
 import { hrefOf, route } from "../data/route.ts";
+import { linkTo } from "../data/session.ts";
 
 export function NodePage(): JSX.Element {
   const view = useObservable(cluster);
@@ -17,7 +18,7 @@ export function NodePage(): JSX.Element {
   if (view.latest === undefined) return <p class="quiet">Connecting…</p>;
   if (node === undefined) return <Alert>Node “{rest}” not found.</Alert>;
   const { id, member, origin, report, isUp } = node;
-  const url = `${origin}${location.pathname}${hrefOf("nodes", rest)}`;
+  const url = linkTo(origin, hrefOf("nodes", rest));
   const [tone, status] = statusOf(node, view);
   return (
     <>

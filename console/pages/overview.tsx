@@ -5,28 +5,28 @@ import type { DevAction } from "../../src/api/dev-actions.ts";
 import type { NodeJson } from "../../src/api/node.ts";
 import { Backups } from "../components/backups.tsx";
 import { Problems, State, Stats } from "../components/basics.tsx";
+import { Button } from "../components/buttons.tsx";
 import { EventList } from "../components/event-list.tsx";
 import { RequestCharts } from "../components/request-charts.tsx";
 import { Table } from "../components/table.tsx";
 import { adviceFor } from "../data/advice.ts";
-import { type ClusterView, cluster, type NodeView, pollSoon } from "../data/cluster.ts";
+import { type ClusterView, cluster, type NodeView, nodeName, nodeNames, pollSoon } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatMs, formatPercent } from "../data/format.ts";
 import { useAction } from "../data/hooks.ts";
 import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
 import { call } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
-import { linkTo, mayAdminister } from "../data/session.ts";
+import { linkTo } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
 import { useReplication } from "./replication.tsx";
 
 export function Overview(): JSX.Element {
   const view = useObservable(cluster);
-  const { nodes, events, latest } = view;
+  const { nodes, events, latest, leadership } = view;
   const replication = useReplication();
   if (latest === undefined) return <p class="quiet">Connecting…</p>;
   const problems = adviceFor(view, replication.error === undefined ? replication.value : undefined);
-  const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
   const live = nodes.filter(({ isUp }) => isUp);
   const { requests, p50, p99 } = summaryOf(
     nodes.map((node) => node.seconds),
@@ -36,11 +36,13 @@ export function Overview(): JSX.Element {
     <>
       <header>
         <h1>Overview</h1>
-        {problems.length === 0 && (
+        {leadership !== undefined && leadership.leader > 0 && (
           <span class="health" role="status">
-            <State tone="good">
-              {nodes.length === 1 ? "The node is healthy" : `All ${nodes.length} nodes are healthy`}. Leader:{" "}
-              <b>{leader?.member.name ?? "none"}</b>, term {latest.status.raftTerm}.
+            <State tone={problems.length === 0 ? "good" : "warn"}>
+              {problems.length === 0 &&
+                (nodes.length === 1 ? "The node is healthy. " : `All ${nodes.length} nodes are healthy. `)}
+              Leader: <b>{nodeName(nodes, leadership.leader)}</b>, term {leadership.term}
+              {!leadership.isFact && `, according to ${nodeNames(nodes, leadership.observers)}`}.
             </State>
           </span>
         )}
@@ -101,7 +103,7 @@ function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
         ["Data size", live(({ rowBytes, fileBytes }) => formatBytes(rowBytes + fileBytes)), "number"],
         ["Log lag", live((report) => formatCount(Math.max(0, committed - report.status.raftAppliedIndex))), "number"],
         ["Uptime", live(({ upMs }) => formatDuration(upMs)), "number"],
-        view.latest?.dev !== null && mayAdminister("operate") && ["Fault injection", controls, "actions"],
+        view.latest?.dev !== null && ["Fault injection", controls, "actions"],
       ]}
     />
   );
@@ -132,16 +134,16 @@ function NodeButtons({ node, state }: { readonly node: NodeView; readonly state:
   return (
     <>
       {(buttons[state] ?? []).map(([action, label]) => (
-        <button
+        <Button
           key={action}
-          type="button"
           class="small"
-          disabled={isBusy}
+          needs={["operate", "cluster"]}
+          isDisabled={isBusy}
           aria-label={`${label} ${node.member.name}`}
           onClick={() => act(action)}
         >
           {label}
-        </button>
+        </Button>
       ))}
       {error !== undefined && <span class="bad"> {error}</span>}
     </>

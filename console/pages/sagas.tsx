@@ -1,20 +1,20 @@
 /** The Sagas page: the list of runs, and each run's timeline with operator actions. */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 import { shellWord } from "../../src/base/shell-word.ts";
-import type { RunJson } from "../../src/saga/run-json.ts";
+import { type RunJson, runJson } from "../../src/saga/run-json.ts";
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
 import { Alert, Filter, State, type Tone, usePages } from "../components/basics.tsx";
-import { ConfirmButton } from "../components/buttons.tsx";
+import { Button, ConfirmButton } from "../components/buttons.tsx";
 import { Subscriptions } from "../components/subscriptions.tsx";
 import { Table } from "../components/table.tsx";
 import { formatMs, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
+import type { Need } from "../data/permissions.ts";
 import { call } from "../data/request.ts";
-import { hrefOf, navigate, route } from "../data/route.ts";
+import { hrefOf, navigate, route, useQuery } from "../data/route.ts";
 import { ScheduleList } from "./schedules.tsx";
 
 const tones: Readonly<Record<RunStatus, Tone>> = {
@@ -51,10 +51,13 @@ export function Sagas(): JSX.Element {
 /** The query of links and requests. Empty for the default namespace. */
 type Scope = Readonly<Record<string, string>>;
 
+/** A link to a run or to the list. It keeps the namespace and the filters, for the way back. */
+const withFilters = (run: string): string => hrefOf("sagas", run, Object.fromEntries(route.value.query));
+
 function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
-  const [status, setStatus] = useState("");
-  const [saga, setSaga] = useState("");
-  const [attribute, setAttribute] = useState("");
+  const [status, setStatus] = useQuery("status");
+  const [saga, setSaga] = useQuery("saga");
+  const [attribute, setAttribute] = useQuery("attribute");
   const pages = usePages();
   const given = Object.entries({ from: pages.from ?? "", status, saga }).filter(([, text]) => text !== "");
   const [, name, wanted = ""] = /^([^=]+)=?(.*)$/.exec(attribute) ?? [];
@@ -95,7 +98,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
         keyOf={({ id }) => id}
         empty={emptyText(status, saga !== "" || name !== undefined, next !== null)}
         columns={[
-          ["Run", ({ id }) => <a href={hrefOf("sagas", id, scope)}>{id}</a>, "header"],
+          ["Run", ({ id }) => <a href={withFilters(id)}>{id}</a>, "header"],
           ["Saga", (run) => run.saga],
           ["Status", (run) => <State tone={tones[run.status]}>{run.status}</State>],
           ["Started", ({ createdMs }) => formatTime(createdMs)],
@@ -130,23 +133,32 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
     runAction(() => call(`POST console/sagas/{run}/${verb}`, named));
   const compensate = (): void =>
     runAction(() => call("POST saga-runs/{run}/cancel", { ...named, reason: "cancelled from the console" }));
+  const needs: Need = ["signal", "saga", `${scope["namespace"] ?? "default"}/${run.saga}`];
+  const { input, result, error: cause } = runJson(run);
   const isSuspended = run.status === "paused" || run.status === "parked";
   return (
     <>
       <section aria-label="Run">
         <header>
           <h1 class="path">
-            <a href={hrefOf("sagas", "", scope)}>Sagas</a> / {run.id}
+            <a href={withFilters("")}>Sagas</a> / {run.id}
           </h1>
           {!hasEnded(run.status) && (
             <div class="buttons">
-              <button type="button" disabled={isBusy} onClick={() => act("retry")}>
+              <Button needs={needs} isDisabled={isBusy} onClick={() => act("retry")}>
                 Retry now
-              </button>
-              <button type="button" disabled={isBusy} onClick={() => act(isSuspended ? "resume" : "pause")}>
+              </Button>
+              <Button needs={needs} isDisabled={isBusy} onClick={() => act(isSuspended ? "resume" : "pause")}>
                 {isSuspended ? "Resume" : "Pause"}
-              </button>
-              <ConfirmButton label="Compensate" of={run.id} isDisabled={isBusy} onConfirm={compensate} />
+              </Button>
+              <ConfirmButton
+                label="Compensate"
+                of={run.id}
+                consequence="The run is canceled, and its finished steps are undone."
+                needs={needs}
+                isDisabled={isBusy}
+                onConfirm={compensate}
+              />
             </div>
           )}
         </header>
@@ -165,12 +177,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
         {stack !== undefined && <pre tabIndex={0}>{stack}</pre>}
         {run.attributes !== undefined && <p>Attributes: {attributesOf(run)}</p>}
       </section>
-      {state !== undefined && (
-        <section aria-label="Published state">
-          <h2>Published state</h2>
-          <pre tabIndex={0}>{pretty(state)}</pre>
-        </section>
-      )}
+      <Payload title="Published state" value={state === undefined ? undefined : (JSON.parse(state) as unknown)} />
       <section aria-label="Steps">
         <h2>Steps</h2>
         {isTruncated && (
@@ -186,6 +193,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             rows={timeline}
             isOver={hasEnded(run.status)}
             isBusy={isBusy}
+            needs={needs}
             onSkip={(step) => runAction(() => call("POST console/sagas/{run}/skip", { ...named, path: step }))}
             onDecide={(step, ok) =>
               runAction(() => call("POST console/sagas/{run}/decide", { ...named, path: step, ok }))
@@ -193,13 +201,20 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
           />
         )}
       </section>
-      <section aria-label="Data">
-        <h2>Input{run.data === undefined ? "" : " and result"}</h2>
-        <pre tabIndex={0}>
-          {[run.input, run.data].flatMap((text) => (text === undefined ? [] : [pretty(text)])).join("\n\n")}
-        </pre>
-      </section>
+      <Payload title="Input" value={input} />
+      <Payload title="Result" value={result} />
+      <Payload title="Error" value={cause} />
     </>
+  );
+}
+
+function Payload({ title, value }: { readonly title: string; readonly value: unknown }): JSX.Element | null {
+  if (value === undefined) return null;
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      <pre tabIndex={0}>{JSON.stringify(value, undefined, 2)}</pre>
+    </section>
   );
 }
 
@@ -207,12 +222,13 @@ interface TimelineProps {
   readonly rows: readonly TimelineRow[];
   readonly isOver: boolean;
   readonly isBusy: boolean;
+  readonly needs: Need;
   readonly onSkip: (path: string) => void;
   readonly onDecide: (path: string, ok: boolean) => void;
 }
 
 /** A Gantt chart with one bar per operation. */
-function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JSX.Element {
+function Timeline({ rows, isOver, isBusy, needs, onSkip, onDecide }: TimelineProps): JSX.Element {
   const first = Math.min(...rows.map(({ startedMs }) => startedMs));
   const ends = rows.map(({ startedMs, endedMs }) => endedMs ?? (isOver ? startedMs : Date.now()));
   const span = Math.max(1, Math.max(...ends) - first);
@@ -226,9 +242,9 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
       type === "signal" &&
       state === "open" &&
       reason !== undefined && (
-        <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(path, ok)}>
+        <Button class="small" needs={needs} isDisabled={isBusy} onClick={() => onDecide(path, ok)}>
           {label}
-        </button>
+        </Button>
       );
     return (
       <>
@@ -238,6 +254,8 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
           <ConfirmButton
             label="Skip"
             of={`the compensation of ${path}`}
+            consequence="The effect of the step stays, and the run continues with the other compensations."
+            needs={needs}
             isDisabled={isBusy}
             onConfirm={() => onSkip(path)}
           />
@@ -292,12 +310,4 @@ function toneOf({ state, undo, failures }: TimelineRow): Tone {
   if (undo === "done" || undo === "skipped" || state === "cancelled") return "warn";
   if (state === "open") return failures > 0 ? "warn" : "quiet";
   return "good";
-}
-
-function pretty(text: string): string {
-  try {
-    return JSON.stringify(JSON.parse(text), undefined, 2);
-  } catch {
-    return text;
-  }
 }

@@ -1,17 +1,18 @@
 /** The schedules of sagas: their next times and missed starts, and a form that creates or changes one. */
 
 import type { ComponentChildren, JSX } from "preact";
-import { useState } from "preact/hooks";
 import { parseJsonWith } from "../../src/formats/text/json-lines.ts";
 import { containsTagged } from "../../src/saga/payload.ts";
 import type { OverlapPolicy, ScheduleView } from "../../src/saga/schedules/schedule-rows.ts";
 import { Alert, State, usePages } from "../components/basics.tsx";
-import { ConfirmButton } from "../components/buttons.tsx";
+import { Button, ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
+import { useDraft } from "../data/drafts.ts";
 import { formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
+import type { Need } from "../data/permissions.ts";
 import { call } from "../data/request.ts";
-import { hrefOf } from "../data/route.ts";
+import { hrefOf, route } from "../data/route.ts";
 
 const POLL_MS = 4_000;
 const policies: readonly OverlapPolicy[] = ["allow", "skip", "buffer", "cancel"];
@@ -21,17 +22,21 @@ const blank: Draft = { id: "", cron: "", timeZone: "UTC", saga: "", input: "", o
 
 export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string, string>> }): JSX.Element {
   const pages = usePages();
-  const [edited, setEdited] = useState<ScheduleView | undefined>(undefined);
-  const [draft, setDraft] = useState(blank);
+  const form = `${route.value.branch} ${scope["namespace"] ?? ""}`;
+  const [edited, setEdited] = useDraft(`schedule as it was ${form}`);
+  const [typed, setDraft] = useDraft(`schedule ${form}`);
+  const draft: Draft = { ...blank, ...typed };
 
   const query = { ...scope, from: pages.from };
   const { value, error, refresh } = usePolling("GET console/schedules", query, { intervalMs: POLL_MS });
   const { isBusy, error: failure, run } = useAction(refresh);
+  const needs: Need = ["work", "saga", `${scope["namespace"] ?? "default"}/*`];
 
   const edit = (schedule: ScheduleView | undefined): void => {
     const { id, cron, timeZone, saga, input = "", overlap } = schedule ?? blank;
-    setEdited(schedule);
-    setDraft({ id, cron, timeZone, saga, input, overlap });
+    const fields = schedule && { id, cron, timeZone, saga, input, overlap };
+    setEdited(fields);
+    setDraft(fields);
   };
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -40,7 +45,7 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
       // an input may hold more than JSON.
       const names = (["cron", "timeZone", "saga", "overlap"] as const).filter((name) => draft[name] !== edited?.[name]);
       const changes = Object.fromEntries(names.map((name) => [name, draft[name]]));
-      const input = draft.input === (edited?.input ?? "") ? undefined : jsonOrText(draft.input);
+      const input = draft.input === (edited?.["input"] ?? "") ? undefined : jsonOrText(draft.input);
       if (containsTagged(input)) {
         const reason = "an object with $type and value is the stored form of a type that JSON lacks, such as bigint";
         throw new Error(`Cannot use the input: ${reason}; nothing was changed. Write plain JSON, or use a program`);
@@ -66,13 +71,18 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
       run(() => call(`POST console/schedules/${verb}`, { ...scope, id }));
     return (
       <div class="buttons">
-        <button type="button" class="small" disabled={isBusy} onClick={act(paused ? "resume" : "pause")}>
+        <Button class="small" needs={needs} isDisabled={isBusy} onClick={act(paused ? "resume" : "pause")}>
           {paused ? "Resume" : "Pause"}
-        </button>
-        <button type="button" class="small" disabled={declared} onClick={() => edit(schedule)}>
+        </Button>
+        <Button
+          class="small"
+          needs={needs}
+          isDisabled={declared && "A program declares this schedule. Change it there."}
+          onClick={() => edit(schedule)}
+        >
           Edit
-        </button>
-        <ConfirmButton label="Delete" of={id} isDisabled={isBusy} onConfirm={act("delete")} />
+        </Button>
+        <ConfirmButton label="Delete" of={id} needs={needs} isDisabled={isBusy} onConfirm={act("delete")} />
       </div>
     );
   };
@@ -98,9 +108,15 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
             <option key={policy}>{policy}</option>
           ))}
         </select>
-        <button type="submit" disabled={isBusy || [draft.id, draft.saga, draft.cron].includes("")}>
+        <Button
+          type="submit"
+          needs={needs}
+          isDisabled={
+            isBusy || ([draft.id, draft.saga, draft.cron].includes("") && "Enter an id, a saga and a cron expression.")
+          }
+        >
           {edited === undefined ? "Create schedule" : "Save"}
-        </button>
+        </Button>
         {edited !== undefined && (
           <button type="button" onClick={() => edit(undefined)}>
             Cancel

@@ -9,7 +9,6 @@ import { formatCount, formatDuration, formatMs, plural } from "../data/format.ts
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatKeyName } from "../data/names.ts";
 import { call } from "../data/request.ts";
-import { mayAdminister } from "../data/session.ts";
 
 /** Each poll calls every node. */
 const POLL_MS = 3_000;
@@ -22,7 +21,15 @@ export function Sessions(): JSX.Element {
   const actions = ({ pid, state }: SessionJson): JSX.Element => {
     const button = (label: string, action: "cancel" | "terminate"): JSX.Element => {
       const signal = (): void => run(() => call(`POST sessions/{pid}/${action}`, { pid }));
-      return <ConfirmButton label={label} of={`session ${pid}`} isDisabled={isBusy} onConfirm={signal} />;
+      return (
+        <ConfirmButton
+          label={label}
+          of={`session ${pid}`}
+          needs={["operate", "cluster"]}
+          isDisabled={isBusy}
+          onConfirm={signal}
+        />
+      );
     };
     return (
       <>
@@ -53,7 +60,7 @@ export function Sessions(): JSX.Element {
             ],
             ["State", stateOf, "wrap"],
             ["Current or last statement", ({ statement }) => <code>{statement}</code>, "wrap"],
-            mayAdminister("operate") && ["", actions, "number"],
+            ["", actions, "number"],
           ]}
         />
         {total > sessions.length && (

@@ -1,7 +1,6 @@
 /** The database's tablets in key order. */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 import type { TabletJson } from "../../src/api/tablets.ts";
 import { Alert, Pager, State } from "../components/basics.tsx";
 import { Table } from "../components/table.tsx";
@@ -10,11 +9,14 @@ import { formatBytes, formatCount, plural } from "../data/format.ts";
 import { usePolling } from "../data/hooks.ts";
 import { formatKey } from "../data/names.ts";
 import { useObservable } from "../data/observable.ts";
+import { useQuery } from "../data/route.ts";
 
 const ROWS = 50;
 
 export function Tablets(): JSX.Element {
-  const [offset, setOffset] = useState(0);
+  const [position, setPosition] = useQuery("offset");
+  const offset = /^\d{1,9}$/.test(position) ? Number(position) : 0;
+  const setOffset = (next: number): void => setPosition(next === 0 ? "" : String(next));
   const { nodes } = useObservable(cluster);
   const { value, error } = usePolling("GET tablets", { offset, limit: ROWS }, { keepPrevious: true });
   const { tablets = [], total = 0 } = value ?? {};

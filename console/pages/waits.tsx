@@ -30,7 +30,15 @@ export function Transactions(): JSX.Element {
   const { isBusy, error: failure, run } = useAction(refresh);
   const resolveButton = ({ transaction }: TransactionJson): JSX.Element => {
     const resolve = (): void => run(() => call("POST transactions/{transaction}/resolve", { transaction }));
-    return <ConfirmButton label="Resolve" of={short(transaction)} isDisabled={isBusy} onConfirm={resolve} />;
+    return (
+      <ConfirmButton
+        label="Resolve"
+        of={short(transaction)}
+        needs={["operate", "cluster"]}
+        isDisabled={isBusy}
+        onConfirm={resolve}
+      />
+    );
   };
   const { transactions = [], silentNodes = [] } = value ?? {};
   return (

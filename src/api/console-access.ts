@@ -11,7 +11,7 @@ const CHECKS_MAX = 200;
 const check = fields({
   action: oneOf<readonly Action[]>([...new Set(Object.values(actionsOn).flat())]),
   type: oneOf(["etcd", "database", "bucket", "saga", "queue"]),
-  /** A key with one character per byte, `BUCKET/PATH`, `NAMESPACE/SAGA` or a name. Default: any resource of the type. */
+  /** A key with one character per byte, `BUCKET/PATH`, `NAMESPACE/SAGA` or a name. Default: any resource. */
   name: optional(textUpTo(8_192)),
 });
 export type AccessCheck = v.InferOutput<typeof check>;

@@ -20,8 +20,8 @@ export interface KeyPage {
   readonly rows: readonly KeyRow[];
   readonly next: string | null;
   readonly revision: number;
-  /** The key count of the whole store, including deleted keys that are not compacted yet. */
-  readonly total: number;
+  /** The key count of the whole store. Null unless the caller may read all keys. */
+  readonly total: number | null;
 }
 
 export interface LeaseRow {

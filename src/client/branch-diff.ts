@@ -13,7 +13,8 @@ export async function awaitDiff(
   to: string,
   { onProgress, signal }: DiffOptions,
 ): Promise<BranchDiff> {
-  for (const id = crypto.randomUUID(); ;) {
+  // A page that is served without TLS has no `randomUUID`.
+  for (const id = crypto.getRandomValues(new Uint32Array(4)).join("-"); ;) {
     signal?.throwIfAborted();
     const { progress, result } = await admin.diff({ from, to, id });
     onProgress?.(progress);

@@ -21,18 +21,49 @@ export interface FolderPage {
   readonly next: string | undefined;
 }
 
-/** Names have one character per byte. `range` is the range scan of the index. */
-export function folderPage(
-  range: (from: string, to: string | undefined) => Iterable<KeyEntry>,
-  { prefix, from, limit }: { readonly prefix: string; readonly from?: string | undefined; readonly limit: number },
-): FolderPage {
+/** Names have one character per byte. */
+export interface FolderRequest {
+  readonly prefix: string;
+  readonly from?: string | undefined;
+  readonly limit: number;
+  /** Only these keys are listed, and only the folders that contain one. Sorted by `from`. Default: all. */
+  readonly within?: readonly NameRange[] | undefined;
+}
+
+/** `to` is exclusive. Undefined: no upper bound. */
+export interface NameRange {
+  readonly from: string;
+  readonly to: string | undefined;
+}
+
+type Scan = (from: string, to: string | undefined) => Iterable<KeyEntry>;
+
+/** The ranges may overlap. */
+function* scanWithin(
+  range: Scan,
+  ranges: readonly NameRange[],
+  from: string,
+  to: string | undefined,
+): Iterable<KeyEntry> {
+  let at = from;
+  for (const part of ranges) {
+    const end = part.to === undefined || (to !== undefined && to < part.to) ? to : part.to;
+    if (end !== undefined && end <= at) continue;
+    yield* range(part.from > at ? part.from : at, end);
+    if (end === undefined) return;
+    at = end;
+  }
+}
+
+/** `range` is the range scan of the index. */
+export function folderPage(range: Scan, { prefix, from, limit, within }: FolderRequest): FolderPage {
   const rows: FolderRow[] = [];
   const end = after(prefix);
   let at = from === undefined || from < prefix ? prefix : from;
   let tombstones = 0;
   let bytes = 0;
   walk: for (;;) {
-    for (const entry of range(at, end)) {
+    for (const entry of within === undefined ? range(at, end) : scanWithin(range, within, at, end)) {
       if (entry.tombstone) {
         if (++tombstones > TOMBSTONES_MAX) return { rows, next: entry.name }; // folder-page/bounded-cost
         continue;

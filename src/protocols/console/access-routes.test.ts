@@ -46,6 +46,38 @@ test("a narrowed token lists only the permissions that it can use", async () => 
   expect(listed["permissions"]).toEqual([{ actions: ["read"], resource: "etcd:/app/a/*" }]);
 });
 
+test("a listing of keys has only those that the user may read, and counts no deleted ones", async () => {
+  const etcd = (path: string, body: object): Promise<Response> =>
+    fetch(`${node.endpoint}/v3/kv/${path}`, {
+      ...{ method: "POST", headers: { authorization: node.root.token } },
+      body: JSON.stringify(body),
+    });
+  const keys = ["/app/a", "/app/b", "/apple", "/b/c", "/b/d", "k", "l", "m", "n", "z/1"];
+  for (const key of [...keys, "/app/b"]) await etcd("put", { key: btoa(key) });
+  await etcd("deleterange", { key: btoa("/app/b") });
+  const { token } = await node.addUser(
+    "ben",
+    "read etcd:/app/*",
+    "read etcd:/app/a*",
+    "read etcd:/b/c",
+    "read etcd:l..n",
+    "write etcd:z/*",
+  );
+  const namesIn = async (prefix: string): Promise<unknown> => {
+    const { rows, status } = await send(token, `console/keys?prefix=${prefix}`);
+    return (rows as { readonly name: string }[] | undefined)?.map(({ name }) => name) ?? status;
+  };
+  expect(await Promise.all(["", "/", "/app/", "/b/", "z/"].map(namesIn))).toEqual([
+    ["/", "l", "m"],
+    ["/app/", "/b/"],
+    ["/app/a"],
+    ["/b/c"],
+    403,
+  ]);
+  expect(await send(token, "console/keys?limit=2")).toMatchObject({ next: "m", total: null });
+  expect(await send(node.root.token, "console/keys")).toMatchObject({ total: keys.length - 1 });
+});
+
 test("the console's token enters the branches that its user may connect to", async () => {
   const token = String((await send(anna.token, "console/token", {}))["token"]);
   expect(await send(`${token}~pr`, "whoami")).toMatchObject({ status: 200, user: "anna" });

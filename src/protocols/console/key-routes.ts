@@ -6,16 +6,17 @@
  */
 
 import type { Authorizer } from "../../access/authorizer.ts";
-import { ALL_ETCD_KEYS } from "../../access/principal.ts";
+import { ALL_ETCD_KEYS, type Permission } from "../../access/principal.ts";
 import type { keyPageRoutes } from "../../api/console.ts";
 import type { KeyRow, LeaseRow } from "../../api/console-pages.ts";
+import { compareBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Steps } from "../../base/slices.ts";
-import type { FolderRow } from "../../coordination/store/folder-page.ts";
+import type { FolderRow, NameRange } from "../../coordination/store/folder-page.ts";
 import type { Lease } from "../../coordination/store/lease-table.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
 import { REPLACED, type Store } from "../../coordination/store/store.ts";
-import { prefixRange } from "../../keyspace/key-range.ts";
+import { intersectRanges, type KeyRange, prefixRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { Handlers } from "../api/route.ts";
 
 const ROWS_MAX = 500;
@@ -27,11 +28,16 @@ const LEASE_KEY_BYTES = 1_024;
 export function keyPageHandlers(store: Store, access: Authorizer): Handlers<typeof keyPageRoutes> {
   return {
     keys: async ({ input: { prefix, from, limit = ROWS_MAX }, principal }) => {
-      const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
-      access.require(principal, "read", keys, "list the keys");
+      const range = prefix === "" ? { from: Uint8Array.of(0), to: undefined } : prefixRange(bytesOfName(prefix));
+      const keys = { type: "etcd" as const, ...range };
+      const within = access.allow(principal, "read", keys)
+        ? undefined
+        : readableIn(keys, access.permissionsOf(principal));
+      if (within?.length === 0) throw access.denial(principal, "list the keys", ["read", keys]);
+      const readsAll = access.allow(principal, "read", ALL_ETCD_KEYS);
       return await readWhole(store, "list the keys", () => {
-        const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
-        const { revision, keyCount: total } = store;
+        const page = store.folder({ prefix, from, within, limit: Math.min(limit, ROWS_MAX) });
+        const [{ revision }, total] = [store, readsAll ? store.mvcc.liveKeyCount : null];
         return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
       });
     },
@@ -43,6 +49,18 @@ export function keyPageHandlers(store: Store, access: Authorizer): Handlers<type
       }));
     },
   };
+}
+
+/** The parts of `keys` that these permissions allow to read, sorted. */
+function readableIn(keys: KeyRange, permissions: readonly Permission[]): readonly NameRange[] {
+  const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
+  return permissions
+    .flatMap(({ actions, resource }) => {
+      if (resource.type !== "etcd" || !actions.includes("read")) return [];
+      return intersectRanges(keys, "key" in resource ? singleKeyRange(resource.key) : resource) ?? [];
+    })
+    .sort((a, b) => compareBytes(a.from, b.from))
+    .map(({ from, to }) => ({ from: nameOf(from), to: to && nameOf(to) }));
 }
 
 /** Runs `read` between two commands (kv-store/sliced-command), on a complete state (kv-store/no-read-in-install). */

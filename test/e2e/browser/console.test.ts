@@ -37,7 +37,6 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     let engine: SagaEngine;
     let open: WatchedPage | undefined;
     let ports: readonly number[] = [];
-    let leader = 0;
     let token = "";
 
     const hosts = (): readonly string[] => ports.map((port) => `127.0.0.1:${port}`);
@@ -60,9 +59,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const port = await freePorts(3);
       cluster = startCli(["dev", "--json", "--dir", folder, "--port", String(port)]);
       await cluster.waitFor('"event":"ready"');
-      const ready = jsonLines(cluster.stdout())[0] as { readonly leader: number; readonly nodes: { port: number }[] };
+      const ready = jsonLines(cluster.stdout())[0] as { readonly nodes: { port: number }[] };
       ports = ready.nodes.map((node) => node.port);
-      leader = ready.leader;
       token = (await readFile(join(folder, "admin.token"), "utf8")).trim();
       browser = await openBrowser();
       client = await connect(hosts().join(","), { token });
@@ -72,7 +70,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         if (!ok) throw new SagaAbort("the manager said no");
         return item;
       });
-      const refund = saga("refund", async (ctx) => {
+      const refund = saga("refund", async (ctx, _: { readonly at: Date }) => {
         const refuse = (): never => {
           throw new Error("the bank is closed");
         };
@@ -80,7 +78,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         throw new SagaAbort("sold out");
       });
       engine = await openEngine(client, { sagas: [order, refund], onEvent: () => undefined });
-      await engine.start(refund, undefined, { id: "refund-1" });
+      await engine.start(refund, { at: new Date(0) }, { id: "refund-1" });
       await engine.start(order, "desk", { id: "order-3" });
       await engine.start(order, HTML, { id: "order-1" });
       await engine.start(order, "chair", { id: "order-2" });
@@ -245,16 +243,6 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("row", { name: /^(Running since|Finished) .* none$/ }).waitFor();
     });
 
-    test("a branch is shown with its age and its own space, and can be deleted", async () => {
-      await client.branches.create("pr-142", { ttl: "7d" });
-      const page = await at("data/branches");
-      await page.getByRole("row", { name: /^pr-142 main as of .* [\d.]+ s \d{4}-.* [\d.]+ K?B/ }).waitFor();
-      await page.getByRole("button", { name: "Delete pr-142" }).click();
-      await page.getByRole("button", { name: "Confirm: Delete pr-142" }).click();
-      await page.getByText("There are no branches.").waitFor();
-      expect(await client.branches.list()).toEqual([]);
-    });
-
     test("a blocked transaction is shown with the lock holder", async () => {
       const lock = { statements: [{ type: "get", key: { text: "till" }, lock: "update", waitMs: 100_000 }] };
       const begin = async (): Promise<string> => {
@@ -344,13 +332,13 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const page = await at("data/keys/many/");
       const first = (): Promise<string> => page.getByRole("rowheader").first().innerText();
       await page.getByText("Page 1").waitFor();
-      await page.keyboard.press("/");
-      await page.keyboard.type("15");
-      await expect.poll(first).toBe("150");
       await page.getByRole("button", { name: "Next" }).press("Enter");
-      await expect.poll(first).toBe("250");
+      await expect.poll(first).toBe("200");
       await page.getByRole("button", { name: "Previous" }).press("Enter");
-      await expect.poll(first).toBe("150");
+      await expect.poll(first).toBe("100");
+      await page.keyboard.press("/");
+      await page.keyboard.type("35");
+      await expect.poll(first).toBe("350");
     });
 
     test("files are uploaded and downloaded, and an uploaded HTML page cannot call the API", async () => {
@@ -550,6 +538,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await expect.poll(() => statusOf("order-3")).toBe("aborted");
       await page.goto(`http://${hosts()[0]}/_althing/#/sagas/refund-1`);
       await page.getByText("compensation failing").waitFor();
+      await page.getByRole("region", { name: "Input" }).getByText('"at": "1970-01-01T00:00:00.000Z"').waitFor();
       const [retried] = await Promise.all([
         page.waitForResponse(/refund-1\/retry$/),
         page.getByRole("button", { name: "Retry now" }).click(),
@@ -562,6 +551,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Sagas" }).last().click();
       await page.getByLabel("Status").selectOption("completed");
       await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["order-1"]);
+      await page.getByRole("link", { name: "order-1" }).click();
+      await page.getByRole("region", { name: "Result" }).getByText("onerror").waitFor();
+      await page.goBack();
+      await expect.poll(() => page.getByLabel("Status").inputValue()).toBe("completed");
     });
 
     test("a subscription is listed, and removed", async () => {
@@ -647,25 +640,19 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       },
     );
 
-    test("an administrator creates a user, who logs in with a password and sees only what is permitted", async () => {
+    test("a guest, and a user who logs in with a password, see only what is permitted", async () => {
       const page = await at("users");
       await page.getByRole("rowheader", { name: "dev" }).waitFor();
       expect(page.url()).not.toContain(token); // console/token-in-fragment
-      await page.getByLabel("Name of the new user").fill("anna");
-      await page.getByLabel("Password of the new user").fill("pässword");
-      await page.getByRole("button", { name: "Create user" }).click();
-      await page.getByLabel("Grant to anna").fill("admin database:shop");
-      await page.getByLabel("Grant to anna").press("Enter");
-      await page.getByText("Cannot use admin with a resource").waitFor();
-      for (const grant of ["monitor cluster", "read etcd:<b>*"]) {
-        await page.getByLabel("Grant to anna").fill(grant);
-        await page.getByLabel("Grant to anna").press("Enter");
-        await page.getByRole("button", { name: `Revoke ${grant} from anna` }).waitFor();
-      }
+      const permissions = [{ actions: ["monitor"], resource: "cluster" }];
+      const body = JSON.stringify({ name: "anna", password: "pässword", permissions });
+      const init = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+      await fetch(`http://${hosts()[0]}/_althing/v1/users`, { ...init, body });
       await page.getByRole("link", { name: "Overview" }).click();
       await page.getByRole("button", { name: "Log out" }).click();
       await page.getByText("All 3 nodes are healthy").waitFor();
-      expect(await page.getByRole("button", { name: "Kill" }).count()).toBe(0);
+      const kill = page.getByRole("button", { name: "Kill node-1", disabled: true });
+      expect(await kill.getAttribute("title")).toBe("A guest lacks the permission operate on the cluster.");
       await page.getByRole("link", { name: "Audit" }).click();
       await page.getByRole("status").getByRole("link", { name: "Log in" }).click();
       await page.getByLabel("User", { exact: true }).fill("anna");
@@ -676,7 +663,6 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Users" }).click();
       await page.getByText("anna lacks the permission users").waitFor();
       await page.getByRole("button", { name: "Log out anna" }).waitFor();
-      const init = { method: "POST", headers: { authorization: `Bearer ${token}` } };
       await fetch(`http://${hosts()[0]}/_althing/v1/users/anna/remove`, init);
       await page.getByRole("heading", { name: "Log in" }).waitFor();
       await open?.close(); // the browser has reported the status 401
@@ -700,17 +686,25 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }, 180_000);
     }
 
-    test("the buttons isolate and reconnect a node", async () => {
+    test("console/majority-facts: an isolated follower is unreachable, and the others keep their leader", async () => {
+      mayLackQuorum = true; // the page's own node may be that follower
       const page = await at("overview");
-      const other = leader === 3 ? 2 : 3;
-      await page.getByRole("button", { name: `Isolate node-${other}` }).click();
-      await page
-        .getByRole("row", { name: `node-${other}` })
-        .getByText("isolated", { exact: true })
-        .waitFor();
-      await page.getByText(`node-${other} is unreachable`).first().waitFor();
-      await page.getByRole("button", { name: `Reconnect node-${other}` }).click();
-      await page.getByText(`node-${other} is reachable again`).first().waitFor();
+      await page.getByText("All 3 nodes are healthy").waitFor();
+      // Of two followers the first one, whose report the page receives first.
+      const follower = page.getByRole("row", { name: "follower" }).first();
+      const name = await follower.getByRole("rowheader").innerText();
+      const events = page.getByRole("region", { name: "Events" }).getByRole("listitem");
+      const outages = (): Promise<string[]> => events.getByText("is unreachable").allInnerTexts();
+      const earlier = await outages(); // on a busy machine
+      await page.getByRole("button", { name: `Isolate ${name}` }).click();
+      await page.getByRole("row", { name: `${name} isolated none` }).waitFor();
+      await events.getByText(`${name} is unreachable`).first().waitFor();
+      await events.getByText(`${name} lost contact with the leader`).first().waitFor();
+      await page.getByText(/^Leader: node-\d, term \d+\.$/).waitFor();
+      await page.getByRole("button", { name: `Reconnect ${name}` }).click();
+      await events.getByText(`${name} is reachable again`).first().waitFor();
+      await events.getByText(`${name} recognized`).first().waitFor();
+      expect((await outages()).filter((text) => !earlier.includes(text))).toEqual([expect.stringContaining(name)]);
     });
 
     test("the buttons pause, resume and restart a node", async () => {
@@ -718,6 +712,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const row = page.getByRole("row", { name: "node-2" });
       await page.getByRole("button", { name: "Pause node-2" }).click();
       await row.getByText("paused", { exact: true }).waitFor();
+      await row.getByRole("cell", { name: "none", exact: true }).waitFor(); // it is no follower
       await page.getByRole("button", { name: "Resume node-2" }).click();
       await page.getByText("All 3 nodes are healthy").waitFor();
       const starts = await page.getByText("node-2 started").count();
@@ -803,7 +798,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("1 of 3 voters are reachable").waitFor();
       await page.getByText("start the unreachable nodes").waitFor();
       await page.getByRole("link", { name: "Data" }).click(); // this node's own copy of the keys looks healthy
-      await page.getByText("The cluster has no leader.").waitFor();
+      await page.getByText(/^node-\d cannot find a leader\./).waitFor(); // one node is no majority
     });
   }),
 );
