@@ -2,10 +2,9 @@
  * Bundles the code that the package ships. Loading 600 separate modules doubles the CPU time at startup, and the 2,500
  * modules of the sources are too many files to install.
  *
- * - The library is one module graph with all entry points of `package.json`, and the node that they embed.
- * - The command has three main chunks: code that all commands need, code that the node shares with its clients, and the
- *   rest of the node. The modules of other commands stay in small chunks, because each needs only a few of them.
- * - A thread or child process without user code loads one file that contains only the code it uses.
+ * - The library and the command are one module graph, whose chunks `merge-chunks.ts` chooses.
+ * - The node's thread has its own copy of the node, in one file. From the library's 40 it starts a tenth later.
+ * - Each other thread or child process loads one file that contains only the code it uses.
  *
  * bundle/one-copy. Code that runs in a thread with user code takes its public classes from the library. A second copy
  *     would have its own: `error instanceof AlthingError` and `key instanceof Slice` would be false.
@@ -13,20 +12,20 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { basename, dirname, join } from "node:path";
+import { basename, join, relative, sep } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
 import { loadTables } from "../../src/sql/values/collation/load-tables.ts";
 import { entryPoints, lowestNode } from "./manifest.ts";
+import { mergeChunks } from "./merge-chunks.ts";
 import { root } from "./repository.ts";
 
 export const bundleFolder = "dist/bundle";
 
 /**
- * The programs outside the library: the command, its threads and its child processes. `siblingModule` resolves them
- * relative to the file that starts them, so the bundle preserves their names.
+ * The threads and child processes outside the library. `siblingModule` resolves them relative to the file that starts
+ * them, so the bundle preserves their names.
  */
 export const programEntries: readonly string[] = [
-  "src/cli/main.ts",
   "src/embedded/node-thread-main.ts",
   "src/host/lmdb/lmdb-writer-thread.ts",
   "src/server/reader-thread.ts",
@@ -41,15 +40,24 @@ export const programEntries: readonly string[] = [
   "src/host/statement-parser-main.ts",
 ];
 
-/** The modules that the command imports from the library, for `saga run FILE` (bundle/one-copy). */
-const sharedWithCommand = ["src/base/errors.ts", "src/saga/failure.ts", "src/saga/error-record.ts"];
-
 /** The modules of the library that are not public, but are loaded by file name. */
 export const libraryEntries: readonly string[] = [
+  "src/cli/main.ts",
   "src/jobs/job-executor.ts",
   "src/jobs/exported-job.ts",
-  ...sharedWithCommand,
 ];
+
+/** The weights of the starts that users wait for most often. Any other has the weight 1. */
+const startWeights: ReadonlyMap<string, number> = new Map([
+  ["src/cli/program.ts", 10_000],
+  ["src/althing.ts", 1_000],
+  ["src/client.ts", 1_000],
+  ["src/cli/server.ts", 1_000],
+  ["src/server/protocols.ts", 1_000],
+  ["src/embedded/local-node.ts", 1_000],
+  ["src/embedded/node-thread.ts", 100],
+  ["src/jobs/job-executor.ts", 100],
+]);
 
 /** The name of an entry's file in the bundle. */
 export const bundledName = (source: string): string => `${basename(source, ".ts")}.js`;
@@ -76,25 +84,45 @@ const COLLATION_TABLES = "collation-tables.json";
 export async function makeBundle(): Promise<void> {
   rmSync(join(root, bundleFolder), { recursive: true, force: true });
   const packages = new Set<string>();
-  const publicEntries = entryPoints().map(({ source }) => source);
-  await bundle([...publicEntries, ...libraryEntries], [collectPackages(packages)], {
-    keepNames: true, // users would see `Proposer$1`, because an internal class has the same name
-    banner: ({ facadeModuleId, isEntry }) =>
-      isEntry && publicEntries.some((path) => join(root, path) === facadeModuleId)
-        ? `import "./${VERSION_CHECK}";`
-        : "",
-  });
+  await bundleLibrary(collectPackages(packages));
   for (const path of programEntries) {
-    const isCommand = path === "src/cli/main.ts";
-    const groups = isCommand ? commandGroups() : path.endsWith("/node-thread-main.ts") ? nodeThreadGroups() : undefined;
-    await bundle([path], [collectPackages(packages), ...(isCommand ? [importFromLibrary] : [])], {
-      codeSplitting: groups !== undefined && { groups },
-    });
+    const codeSplitting = path.endsWith("/node-thread-main.ts") && { groups: nodeThreadGroups() };
+    await bundle([path], [collectPackages(packages)], { codeSplitting });
   }
   await bundleLmdb(collectPackages(packages));
   writeFileSync(join(root, bundleFolder, VERSION_CHECK), versionCheck());
   writeFileSync(join(root, bundleFolder, COLLATION_TABLES), JSON.stringify(loadTables()));
   writeLicenses(bundleFolder, packages);
+}
+
+const pathOf = (id: string): string => relative(root, id).replaceAll(sep, "/");
+
+/** The first pass only finds out which chunks there are after tree shaking. */
+async function bundleLibrary(plugin: Plugin): Promise<void> {
+  const publicEntries = entryPoints().map(({ source }) => source);
+  const entries = [...publicEntries, ...libraryEntries];
+  const weightOf = ({ facadeModuleId, moduleIds }: Rolldown.OutputChunk): number =>
+    Math.max(1, ...[facadeModuleId ?? root, ...moduleIds].map((id) => startWeights.get(pathOf(id)) ?? 1));
+  const groups: Rolldown.CodeSplittingGroup[] = [];
+  const plan: Plugin = {
+    name: "plan-chunks",
+    generateBundle: (_, files) => {
+      const chunks = Object.values(files).filter((file) => file.type === "chunk");
+      for (const [i, group] of mergeChunks(chunks, weightOf).entries()) {
+        const largest = group.reduce((one, other) => (other.code.length > one.code.length ? other : one));
+        const modules = new Set(group.flatMap(({ moduleIds }) => moduleIds));
+        groups.push({ name: largest.name, test: (id) => modules.has(id), priority: chunks.length - i });
+      }
+      for (const name of Object.keys(files)) delete files[name];
+    },
+  };
+  await bundle(entries, [plan], {});
+  await bundle(entries, [plugin], {
+    keepNames: true, // users would see `Proposer$1`, because an internal class has the same name
+    banner: ({ facadeModuleId, isEntry }) =>
+      isEntry && publicEntries.includes(pathOf(facadeModuleId ?? root)) ? `import "./${VERSION_CHECK}";` : "",
+    codeSplitting: { groups },
+  });
 }
 
 /** Without `using`, which is a syntax error to older bundlers, and to an old Node.js before it reaches `versionCheck`. */
@@ -211,17 +239,6 @@ function licenseOf(name: string): string {
   throw new Error(`Cannot bundle ${name}: it names no license and author`);
 }
 
-/** bundle/one-copy */
-const importFromLibrary: Plugin = {
-  name: "import-from-library",
-  enforce: "pre",
-  resolveId: (path, importer) => {
-    if (importer === undefined || !path.startsWith(".")) return null;
-    const shared = sharedWithCommand.find((source) => join(root, source) === join(dirname(importer), path));
-    return shared === undefined ? null : { id: `./${bundledName(shared)}`, external: true };
-  },
-};
-
 /** Spans go to the application's copy of the OpenTelemetry API, if it has one. prom-client gets a bundled copy. */
 const peersOutside: Plugin = {
   name: "peers-outside",
@@ -230,7 +247,7 @@ const peersOutside: Plugin = {
     id === "@opentelemetry/api" && importer?.startsWith(join(root, "src")) === true ? { id, external: true } : null,
 };
 
-/** Six bundles would each have the 800 KB of the collations' weights, and load them for databases without a locale. */
+/** Several bundles would each have the 800 KB of the collations' weights, and load them for databases without a locale. */
 const tablesOutside: Plugin = {
   name: "tables-outside",
   enforce: "pre",
@@ -275,34 +292,6 @@ function nodeThreadGroups(): Groups {
       },
     },
   ];
-}
-
-/** A module goes to the first group that includes it. The remaining modules are chunked by their importers. */
-function commandGroups(): Groups {
-  let modules: ReturnType<typeof modulesOfGroups> | undefined;
-  return (["program", "shared", "node"] as const).map((name, i) => ({
-    debugName: name,
-    name: (id, context) => {
-      modules ??= modulesOfGroups((module) => context.getModuleInfo(module));
-      return modules[name].has(id) ? name : null;
-    },
-    priority: 3 - i,
-  }));
-}
-
-function modulesOfGroups(info: ModuleGraph): Readonly<Record<"program" | "shared" | "node", ReadonlySet<string>>> {
-  const program = importsOf([join(root, "src/cli/program.ts")], info);
-  const nodeCommand = join(root, "src/cli/commands/node.ts");
-  const node = importsOf([nodeCommand, join(root, "src/cli/server.ts")], info);
-  const commands = [...program].flatMap((id) => info(id)?.dynamicallyImportedIds ?? []);
-  const shared = new Set<string>();
-  for (const command of commands) {
-    const used = importsOf([command], info);
-    // E.g. `sim`
-    if (command === nodeCommand || [...used].some((id) => id.startsWith(join(root, "src/node/")))) continue;
-    for (const id of used) if (node.has(id)) shared.add(id);
-  }
-  return { program, shared, node };
 }
 
 /** Returns the modules and their transitive static imports. */

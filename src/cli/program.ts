@@ -41,7 +41,7 @@ const EXIT_GRACE_MS = 1_000;
 export async function main(argv: readonly string[]): Promise<void> {
   endOnClosedPipe();
   const words = commonFlagsLast(argv);
-  const program = words[0] === "node" ? createNodeProgram() : createProgram();
+  const program = programFor(words[0]);
   try {
     if (lacksSeparator(words)) program.error("the command to run must follow --, or althing would take its flags");
     await program.parseAsync(helpAsFlag(program, words), { from: "user" });
@@ -112,6 +112,11 @@ function createNodeProgram(): Command {
   defineNode(program);
   rejectRepeatedFlags(program);
   return program.enablePositionalOptions();
+}
+
+function programFor(first: string | undefined): Command {
+  if (first === "--version") return emptyProgram(); // it needs no command
+  return first === "node" ? createNodeProgram() : createProgram();
 }
 
 function emptyProgram(): Command {

@@ -149,24 +149,43 @@ describe("the bundle", () => {
     expect(namedFiles).toEqual(expect.arrayContaining(started));
   });
 
-  it("has one file for each thread and each child process, without user code, and five large ones for a node", () => {
-    const filesOf = (start: string): ReadonlySet<string> => {
-      const found = new Set([start]);
-      for (const file of found) {
-        const text = readFileSync(join(root, bundleFolder, file), "utf8");
-        for (const [, name] of text.matchAll(/^(?:import|export) [^;]*?"\.\/([^"]+)"/gm)) found.add(name ?? "");
-      }
-      return found;
-    };
-    for (const file of programEntries.map(bundledName)) expect([...filesOf(file)]).toEqual([file]);
-    const node = readdirSync(join(root, bundleFolder)).filter(
-      (name) =>
-        /^node-[\da-f]{8}\.js$/.test(name) && readFileSync(join(root, bundleFolder, name)).includes("// src/cli/"),
+  /** The files that `start` imports, directly or not, and itself. */
+  const filesOf = (start: string): ReadonlySet<string> => {
+    const found = new Set([start]);
+    for (const file of found) for (const name of importsOf(file)) found.add(name);
+    return found;
+  };
+  const importsOf = (file: string): readonly string[] =>
+    [...read(`${bundleFolder}/${file}`).matchAll(/^(?:import|export) [^;]*?"\.\/([^"]+)"/gm)].map(
+      ([, name = ""]) => name,
     );
-    expect(node).toHaveLength(1);
-    const fromLibrary = libraryEntries.flatMap((path) => [...filesOf(bundledName(path))]);
-    const own = [...filesOf(node[0] ?? "")].filter((file) => !fromLibrary.includes(file));
-    expect(own.length).toBeLessThanOrEqual(4); // the fifth is main.js
+  const scripts = (): readonly string[] => readdirSync(join(root, bundleFolder)).filter((name) => name.endsWith(".js"));
+  const filesWith = (source: string): readonly string[] =>
+    scripts().filter((name) => read(`${bundleFolder}/${name}`).includes(`//#region ${source}\n`));
+
+  it("has one file for each thread and each child process without user code, and few for the frequent starts", () => {
+    for (const file of [...programEntries.map(bundledName), "main.js"])
+      expect([...filesOf(file)]).toEqual([file]);
+    const limits = { "src/cli/program.ts": 6, "src/althing.ts": 14, "src/cli/server.ts": 55 };
+    for (const [source, limit] of Object.entries(limits)) {
+      const counts = filesWith(source).map((file) => filesOf(file).size);
+      expect(counts, source).toHaveLength(1);
+      expect(counts[0], source).toBeLessThanOrEqual(limit);
+    }
+  });
+
+  it("has one node and one SQL server for the library and the command, and one for the node's thread", () => {
+    expect(filesWith("src/node/node.ts")).toHaveLength(2);
+    expect(filesWith("src/sql/session/sql-server.ts")).toHaveLength(2);
+  });
+
+  it("has no files that import each other (merge-chunks/acyclic)", () => {
+    const waiting = new Map(scripts().map((file) => [file, importsOf(file)]));
+    for (let before = 0; before !== waiting.size;) {
+      before = waiting.size;
+      for (const [file, imports] of waiting) if (!imports.some((name) => waiting.has(name))) waiting.delete(file);
+    }
+    expect([...waiting.keys()]).toEqual([]);
   });
 
   it("gives a program a node in memory, whose errors are of the classes that the program has imported", () => {
