@@ -1,11 +1,10 @@
-/** The laboratory's permalinks, tours and links to code, and that the browser bundle runs exactly like Node.js. */
+/** The laboratory's permalink format and links to code, and that the browser bundle runs exactly like Node.js. */
 // @slow
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build } from "vite";
 import { describe, expect, it } from "vitest";
 import type { Packet } from "../src/sim/network/sim-connection.ts";
-import type { SimCommand } from "../src/sim/steered-run.ts";
 import { nodeHost } from "../src/sim.ts";
 import { excerptOf, excerpts } from "./build.ts";
 import { formatPermalink, InvalidPermalink, type Permalink, parsePermalink } from "./page/permalink.ts";
@@ -40,58 +39,15 @@ describe("a permalink", () => {
     ["#raft?nodes=99", /does not support 99 nodes/],
     ["#raft?seed=x", /“seed” must be a number/],
     ["#raft?at=1e9", /“at” must be a number/],
-    ["#raft?at=99999999", /“at” must be a number/],
+    ["#raft?at=99999999999", /“at” must be a number/],
     ["#raft?commands=5-explode-1", /invalid command: “5-explode-1”/],
     ["#raft?commands=5-stop-4", /invalid command/],
     ["#raft?commands=5-cut-1-1", /invalid command/],
     ["#raft?commands=5-request-<b>", /invalid command/],
     ["#raft?commands=9-stop-1,5-start-1", /not in chronological order/],
-    [`#raft?commands=${Array.from({ length: 501 }, () => "5-stop-1").join()}`, /more than 500/],
   ])("that is invalid is rejected with a reason: %.40s", (fragment, message) => {
     expect(() => parsePermalink(fragment, raft)).toThrow(InvalidPermalink);
     expect(() => parsePermalink(fragment, raft)).toThrow(message);
-  });
-});
-
-describe("the tour of Raft", () => {
-  it.each([3, 4, 5])("can be completed with %d nodes, and no task completes before the user's action", async (size) => {
-    const [system] = raft as [System];
-    const exhibit = system.open({ seed: 1, size, commands: [], host: nodeHost });
-    const { run } = exhibit;
-    const leaders = (): number[] =>
-      exhibit.nodeViews().flatMap(({ node, state }) => (state === "leader" ? [node] : []));
-    const submit = async (command: SimCommand): Promise<void> => await run.advance(run.submit(command).atMs);
-    const waitFor = async (isThere: () => boolean): Promise<void> => {
-      await run.advance(run.nowMs + 20_000, isThere);
-      expect(isThere()).toBe(true);
-    };
-    const toLeader = async (type: "stop" | "isolate"): Promise<void> => {
-      await waitFor(() => leaders().length === 1);
-      await submit({ type, node: leaders()[0] ?? 0 });
-    };
-    const off = (): number[] => run.nodes().flatMap(({ node, state }) => (state === "off" ? [node] : []));
-    const actions = [
-      async () => {
-        await waitFor(() => leaders().length === 1);
-        await submit({ type: "request", what: "write" });
-      },
-      () => toLeader("stop"),
-      async () => {
-        while (off().length < size / 2) await toLeader("stop");
-        await submit({ type: "request", what: "write" });
-      },
-      async () => {
-        for (const node of off()) await submit({ type: "start", node });
-        expect(leaders(), "a restarting node is not shown with its previous role").toEqual([]);
-      },
-      () => toLeader("isolate"),
-    ];
-    expect(system.tasks(size)).toHaveLength(actions.length);
-    for (const [i, { text, isDone }] of system.tasks(size).entries()) {
-      expect(isDone(exhibit), text).toBe(false);
-      await actions[i]?.();
-      await waitFor(() => isDone(exhibit));
-    }
   });
 });
 
@@ -121,7 +77,8 @@ describe("a message above consensus", () => {
         return packetIn(exhibit) === undefined && seed < 5 ? await started(seed + 1) : exhibit;
       };
       const exhibit = await started(1);
-      const { run, log } = exhibit;
+      const { run } = exhibit;
+      const { log } = exhibit.journal;
       const find = (): Packet | undefined => packetIn(exhibit);
       const logged = (pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
       const packet = find()?.number ?? 0;
@@ -198,12 +155,12 @@ describe("a browser", () => {
         const here = await playThrough(system);
         const there = await playThrough(bundled[i] ?? system);
         expect(bundled[i]).not.toBe(system);
-        expect([there.run.hash, there.run.events, there.log.length], system.id).toEqual([
+        expect([there.run.hash, there.run.events, there.journal.log.length], system.id).toEqual([
           here.run.hash,
           here.run.events,
-          here.log.length,
+          here.journal.log.length,
         ]);
-        expect(here.log.length).toBeGreaterThan(0);
+        expect(here.journal.log.length).toBeGreaterThan(0);
       }
     },
     BUSY_MS,

@@ -37,7 +37,9 @@ function show(): void {
 }
 
 function mount(element: HTMLElement): void {
+  const focused = document.activeElement?.id ?? ""; // of a control that starts a new run
   document.querySelector("main")?.replaceWith(element);
+  if (focused !== "") document.getElementById(focused)?.focus();
   for (const link of document.querySelectorAll("nav a")) {
     const isHere = page !== undefined && link.getAttribute("href") === `#${page.player.system.id}`;
     if (isHere) link.setAttribute("aria-current", "page");

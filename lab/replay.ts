@@ -16,13 +16,14 @@ async function replay(fragment: string): Promise<string> {
   }
   const exhibit = system.open({ ...address, host: nodeHost });
   await exhibit.run.advance(address.atMs);
-  const lines = exhibit.log.map(({ atMs, text }) => `${(atMs / 1_000).toFixed(2).padStart(6)} s  ${text}`);
+  const lines = exhibit.journal.log.map(({ atMs, text }) => `${(atMs / 1_000).toFixed(2).padStart(6)} s  ${text}`);
   for (const { title, rows } of exhibit.tables()) {
     lines.push("", title);
     for (const { head, cells } of rows) {
       lines.push(`  ${head}  ${cells.map(({ text, isOpen }) => text + (isOpen ? "?" : "")).join(" | ")}`);
     }
   }
+  lines.push("", `tasks done: ${exhibit.journal.tasksDone} of ${system.tasks(address.size).length}`);
   return `${lines.join("\n")}\n\nhash ${exhibit.run.hash}\n`;
 }
 

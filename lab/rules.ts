@@ -131,6 +131,13 @@ export const rules = {
     find: "  #acceptLeader(",
     lines: 24,
   },
+  "at-most-once": {
+    summary:
+      "A node that loses its leader sends its writes again. Each has a number in that node's session, and the replicas apply a number only once.",
+    file: "src/group/requests/sessions.ts",
+    find: " * group-session/at-most-once.",
+    lines: 4,
+  },
   prepare: {
     summary:
       "A tablet votes yes only after the write is in its log on a majority of replicas. It cannot abort unilaterally afterwards.",
@@ -203,6 +210,13 @@ export const rules = {
     file: "src/fs/contents/copy-writer.ts",
     find: " * blob-write/quorum.",
     lines: 3,
+  },
+  "dead-node": {
+    summary:
+      "A node that stays unreachable for the setting replication.dead_node_timeout counts as dead, and its replicas are rebuilt on other nodes.",
+    file: "src/node/placement/node-liveness.ts",
+    find: "    return { downMs, isDead: downMs >=",
+    lines: 1,
   },
   home: {
     summary:

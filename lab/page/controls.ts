@@ -3,7 +3,7 @@
 import { speeds } from "../systems/system.ts";
 import { button, html, set, write } from "./dom.ts";
 import { timeText } from "./event-log.ts";
-import { formatPermalink } from "./permalink.ts";
+import { formatPermalink, nextSeed } from "./permalink.ts";
 import type { Player } from "./player.ts";
 
 export class Controls {
@@ -14,13 +14,7 @@ export class Controls {
 
   constructor(player: Player, actions: { readonly address: () => string; readonly go: (address: string) => void }) {
     this.#player = player;
-    this.#play = button(
-      "Play",
-      () => {
-        player.isPlaying = !player.isPlaying;
-      },
-      { class: "play", title: "Key: Space" },
-    );
+    this.#play = button("Play", () => player.toggle(), { class: "play", title: "Key: Space" });
     const speed = html("input", {
       type: "range",
       min: 0,
@@ -33,10 +27,10 @@ export class Controls {
     });
     const size = html(
       "select",
-      {},
+      { id: "size", title: "Starts a new run" },
       ...player.system.sizes
         .toSorted((a, b) => a - b)
-        .map((count) => html("option", { value: count, selected: count === player.size }, `${count}`)),
+        .map((count) => html("option", { value: count, selected: count === player.size }, `${count} nodes`)),
     );
     const begin = (seed: number): void => {
       const { beginsAtMs: atMs, id: system } = player.system;
@@ -69,8 +63,9 @@ export class Controls {
       this.#time,
       html("label", {}, "Speed ", speed),
       html("span", { class: "space" }),
-      html("label", {}, "Nodes ", size),
-      button("New run", () => begin(player.seed + 1), {
+      html("label", {}, "Start with ", size),
+      button("New run", () => begin(nextSeed(player.seed)), {
+        id: "new-run",
         title: `Restart with another seed, which changes the timeouts. The current seed is ${player.seed}`,
       }),
       copy,
@@ -78,14 +73,14 @@ export class Controls {
   }
 
   draw(): void {
-    write(this.#play, this.#player.isPlaying ? "Stop" : "Play");
-    set(this.#play, { "aria-pressed": this.#player.isPlaying ? "true" : "false" });
     const { nowMs, hash } = this.#player.exhibit.run;
-    const { destinationMs } = this.#player;
+    const { destinationMs, isPlaying, isBusy } = this.#player;
+    write(this.#play, isPlaying || destinationMs !== undefined ? "Stop" : "Play");
     write(
       this.#time,
       destinationMs === undefined ? timeText(nowMs) : `${timeText(nowMs)} → ${timeText(destinationMs)}`,
     );
-    if (!this.#player.isPlaying) set(this.#time, { title: `Simulated time. Hash of the run so far: ${hash}` });
+    set(this.#time, { "aria-busy": `${isPlaying || isBusy}` }); // or a screen reader would read every frame
+    if (!isPlaying) set(this.#time, { title: `Simulated time. Hash of the run so far: ${hash}` });
   }
 }

@@ -42,6 +42,14 @@ export function write(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Replaces the children. If one had the keyboard focus, the control in its place gets it. */
+export function redraw(element: Element, ...children: readonly Child[]): void {
+  const controls = (): HTMLElement[] => [...element.querySelectorAll<HTMLElement>("button, summary, [tabindex]")];
+  const focused = controls().findIndex((control) => control === document.activeElement);
+  element.replaceChildren(...children);
+  if (focused !== -1) (controls()[focused] ?? controls().at(-1))?.focus({ preventScroll: true });
+}
+
 export function button(label: string, press: () => void, attributes: Attributes = {}): HTMLButtonElement {
   const element = html("button", { type: "button", ...attributes }, label);
   element.addEventListener("click", press);

@@ -2,21 +2,20 @@
  * The page of one system: the diagram, playback controls, actions on the selected node or link, the event log and the
  * tables.
  */
-import type { SimCommand } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { CodeExcerpt } from "../rules.ts";
 import type { System } from "../systems/system.ts";
+import { type Choice, choicesOf, type Selection } from "./choices.ts";
 import { Controls } from "./controls.ts";
-import { button, html, write } from "./dom.ts";
+import { button, html, redraw, write } from "./dom.ts";
 import { EventLog, RuleDialog } from "./event-log.ts";
 import { Flights } from "./flights.ts";
 import { formatPermalink, type Permalink } from "./permalink.ts";
 import { Player } from "./player.ts";
-import { type Selection, Stage } from "./stage.ts";
+import { Stage } from "./stage.ts";
 import { Tables } from "./tables.ts";
-import { glossaryOf, Tour } from "./tour.ts";
+import { helpOf, Tour } from "./tour.ts";
 
-const HOLD_MS = 400;
 /** The redraw interval while seeking. Every redraw slows the seek down. */
 const SEEK_FRAME_MS = 250;
 /** The minimum interval between URL updates, which browsers rate-limit. */
@@ -34,7 +33,6 @@ export class ExhibitPage {
   readonly element: HTMLElement;
   readonly player: Player;
   readonly #system: System;
-  readonly #stage: Stage;
   readonly #controls: Controls;
   readonly #eventLog: EventLog;
   readonly #tables = new Tables();
@@ -44,6 +42,7 @@ export class ExhibitPage {
   readonly #ruleDialog: RuleDialog;
   readonly #stop = new AbortController();
   readonly #failed: (error: unknown) => void;
+  #stage: Stage;
   #selection: Selection | undefined;
   #actionsFor = "";
   #frameMs = 0;
@@ -55,17 +54,15 @@ export class ExhibitPage {
 
   constructor(system: System, address: Permalink, parts: PageParts) {
     this.#system = system;
-    const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
-    this.player = new Player(system, address, parts);
-    this.#failed = parts.failed;
+    this.#failed = (error) => {
+      if (this.#stop.signal.aborted) return;
+      this.#writeAddress();
+      parts.failed(error);
+    };
+    this.player = new Player(system, address, { host: parts.host, failed: this.#failed });
     this.#ruleDialog = new RuleDialog(parts.excerpts);
-    const drop = (packet: number): void => this.player.submit({ type: "lose", packet });
-    const { hasNetwork: hasLinks } = system;
-    this.#stage = new Stage(
-      { size: address.size, reducedMotion, hasLinks },
-      { select: (selection) => this.#select(selection), drop },
-    );
-    this.#flights = new Flights(drop);
+    this.#stage = this.#newStage(address.size);
+    this.#flights = new Flights((packet) => this.#drop(packet));
     this.#controls = new Controls(this.player, { address: () => this.#address(), go: parts.go });
     this.#eventLog = new EventLog({
       seek: (atMs) => {
@@ -83,7 +80,7 @@ export class ExhibitPage {
       html(
         "aside",
         {},
-        ...glossaryOf(system),
+        ...helpOf(system),
         this.#tour.element,
         html("section", {}, html("h2", {}, "Event log"), this.#eventLog.element),
         ...(system.hasNetwork ? [this.#flights.element] : []),
@@ -92,7 +89,7 @@ export class ExhibitPage {
     );
     addEventListener("keydown", (event) => this.#key(event), { signal: this.#stop.signal });
     const isNew = address.commands.length === 0 && address.atMs === system.beginsAtMs;
-    this.player.isPlaying = isNew && !reducedMotion;
+    this.player.isPlaying = isNew && !prefersReducedMotion();
     requestAnimationFrame((ms) => this.#frame(ms));
   }
 
@@ -120,18 +117,36 @@ export class ExhibitPage {
 
   #draw(): void {
     const { exhibit, isPlaying } = this.player;
+    const size = exhibit.nodeViews().length;
+    if (size !== this.#stage.size) {
+      const { element } = this.#stage;
+      this.#stage = this.#newStage(size);
+      element.replaceWith(this.#stage.element);
+    }
+    if (this.#selection?.type === "node" && this.#selection.node > size) this.#select(undefined); // after a rewind
     this.#stage.draw(exhibit, this.#selection);
     this.#controls.draw();
-    this.#eventLog.draw(exhibit.log, this.#system.beginsAtMs);
+    this.#eventLog.draw(exhibit.journal.log, this.#system.beginsAtMs);
     this.#tables.draw(exhibit.tables());
     this.#flights.draw(exhibit, isPlaying);
-    this.#tour.check(exhibit);
+    const isStopped = !isPlaying && this.player.destinationMs === undefined;
+    this.#tour.draw(exhibit.journal.tasksDone, isStopped && this.#system.hasNetwork);
     this.#drawActions();
   }
 
-  /** Returns false if the URL cannot be updated now, for example while the run is advancing. */
+  #newStage(size: number): Stage {
+    return new Stage(
+      { size, reducedMotion: prefersReducedMotion(), hasLinks: this.#system.hasNetwork },
+      { select: (selection) => this.#select(selection), drop: (packet) => this.#drop(packet) },
+    );
+  }
+
+  #drop(packet: number): void {
+    this.player.submit({ type: "lose", packet });
+  }
+
+  /** Returns false if the URL cannot be updated now. */
   #writeAddress(): boolean {
-    if (this.player.isBusy) return false;
     if (location.hash !== this.#hash) return false; // the user followed a link, and `hashchange` has not fired yet
     const address = formatPermalink(this.player.address);
     if (address !== this.written) {
@@ -157,7 +172,6 @@ export class ExhibitPage {
     const choices = this.#choices();
     const key = JSON.stringify(choices);
     if (key === this.#actionsFor) return;
-    const focused = [...this.#actions.querySelectorAll("button")].indexOf(document.activeElement as HTMLButtonElement);
     this.#actionsFor = key;
     const selection = this.#selection;
     const title =
@@ -166,88 +180,42 @@ export class ExhibitPage {
         : selection.type === "node"
           ? `Node ${selection.node}`
           : `Link between node ${selection.a} and node ${selection.b}`;
-    this.#actions.replaceChildren(
+    redraw(
+      this.#actions,
       html("span", { class: "subject" }, title),
       ...choices.map(({ label, key: letter, command }) =>
-        button(
-          label,
-          () => this.player.submit(command),
-          letter === "" ? {} : { title: `Key: ${letter.toUpperCase()}` },
-        ),
+        button(label, () => this.player.submit(command), { title: `Key: ${letter.toUpperCase()}` }),
       ),
     );
-    if (focused > 0) this.#actions.querySelectorAll("button")[focused]?.focus();
   }
 
-  #choices(): readonly { readonly label: string; readonly key: string; readonly command: SimCommand }[] {
-    const { run } = this.player.exhibit;
-    const requests = this.#system.requests.map(({ what, label, key }) => ({
-      label,
-      key,
-      command: { type: "request", what } as const,
-    }));
-    const selection = this.#selection;
-    if (selection === undefined) return requests;
-    if (selection.type === "link") {
-      const { a, b } = selection;
-      const isCut = run.isCut(a, b);
-      return [
-        { label: isCut ? "Restore" : "Cut", key: "c", command: { type: isCut ? "heal" : "cut", a, b } },
-        { label: "Delay messages", key: "d", command: { type: "hold", a, b, forMs: HOLD_MS } },
-        ...requests,
-      ];
-    }
-    const { node } = selection;
-    const state = run.nodes()[node - 1]?.state;
-    const isOff = state === "off";
-    const power = {
-      label: isOff ? "Restart" : "Crash",
-      key: "s",
-      command: { type: isOff ? "start" : "stop", node },
-    } as const;
-    if (!this.#system.hasNetwork) return [power];
-    const others = run.nodes().flatMap((other) => (other.node === node ? [] : [other.node]));
-    const isIsolated = others.every((other) => run.isCut(node, other));
-    const isPaused = state === "paused";
-    return [
-      power,
-      ...(isOff
-        ? []
-        : [
-            {
-              label: isPaused ? "Resume" : "Pause",
-              key: "p",
-              command: { type: isPaused ? "resume" : "pause", node } as const,
-            },
-          ]),
-      {
-        label: isIsolated ? "Reconnect" : "Isolate",
-        key: "c",
-        command: { type: isIsolated ? "rejoin" : "isolate", node },
-      },
-      ...requests,
-    ];
+  #choices(): readonly Choice[] {
+    return choicesOf(this.#system, this.player.exhibit.run, this.#selection);
   }
 
   #key(event: KeyboardEvent): void {
     if (event.ctrlKey || event.metaKey || event.altKey || this.#ruleDialog.element.open) return;
-    const target = event.target instanceof Element ? event.target : undefined;
-    if (target?.closest("input, select, textarea") !== null && target !== undefined) return;
-    const isOnButton = target?.closest("button, a, [role=button]") !== null && target !== undefined;
+    // A control keeps the keys that it uses itself.
+    const isOn = (selector: string): boolean => event.target instanceof Element && event.target.matches(selector);
+    if (isOn("select") || (event.key === " " && isOn("button, summary"))) return;
+    if (event.key.startsWith("Arrow") && isOn("input, .grid")) return;
     const { player } = this;
-    if (event.key === " " && !isOnButton) player.isPlaying = !player.isPlaying;
+    if (event.key === " ") player.toggle();
     else if (event.key === "ArrowRight") player.step();
     else if (event.key === "ArrowLeft") player.back();
     else if (event.key === "Escape") this.#select(undefined);
-    else if (/^[1-9]$/.test(event.key) && +event.key <= player.size) this.#select({ type: "node", node: +event.key });
+    else if (/^[1-9]$/.test(event.key) && +event.key <= this.#stage.size)
+      this.#select({ type: "node", node: +event.key });
     else {
-      const choice = this.#choices().find(({ key }) => key !== "" && key === event.key.toLowerCase());
+      const choice = this.#choices().find(({ key }) => key === event.key.toLowerCase());
       if (choice === undefined) return;
       this.player.submit(choice.command);
     }
     event.preventDefault();
   }
 }
+
+const prefersReducedMotion = (): boolean => matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 /** Returns the page shown for an invalid permalink or a failed run. */
 export function errorPage(text: string): HTMLElement {

@@ -1,6 +1,6 @@
 /** Lists the messages in flight, as an accessible alternative to clicking a moving dot. */
 import { type Exhibit, packetView } from "../systems/system.ts";
-import { button, html } from "./dom.ts";
+import { button, html, redraw } from "./dom.ts";
 
 const SHOWN = 8;
 
@@ -33,8 +33,9 @@ export class Flights {
     if (key === this.#drawn) return;
     this.#drawn = key;
     const none = isPlaying ? "Stop playback to list the messages." : "No messages are in flight.";
-    this.element.replaceChildren(
-      html("h2", {}, "Messages in flight"),
+    redraw(
+      this.element,
+      html("h2", { tabindex: -1 }, "Messages in flight"),
       ...(flights.length === 0 ? [html("p", { class: "note" }, none)] : []),
       html(
         "ul",

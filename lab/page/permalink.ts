@@ -18,6 +18,7 @@ export interface Permalink {
 export interface SystemInfo {
   readonly id: string;
   readonly sizes: readonly number[];
+  readonly nodesMax?: number;
   readonly beginsAtMs: number;
   readonly requests: readonly { readonly what: string }[];
 }
@@ -25,12 +26,20 @@ export interface SystemInfo {
 /** An invalid permalink. The message is shown to the user. */
 export class InvalidPermalink extends Error {}
 
-export const COMMANDS_MAX = 500;
-/** The latest time that a permalink can name. Replaying this much takes several seconds. */
-export const AT_MS_MAX = 600_000;
+/** The latest time that a permalink can name: 115 days, which no playback reaches. */
+const AT_MS_MAX = 9_999_999_999;
+const SEED_MAX = 2 ** 32 - 1;
+
+/** Returns the first time from `ms` on that a permalink can name, which is a whole microsecond. */
+export function nameableMs(ms: number): number {
+  const micros = Math.round(ms * 1_000);
+  return (micros / 1_000 < ms ? micros + 1 : micros) / 1_000;
+}
+
+export const nextSeed = (seed: number): number => (seed % SEED_MAX) + 1;
 
 export function formatPermalink({ system, size, seed, atMs, commands }: Permalink): string {
-  const parts = [`nodes=${size}`, `seed=${seed}`, `at=${Math.ceil(atMs * 1_000) / 1_000}`];
+  const parts = [`nodes=${size}`, `seed=${seed}`, `at=${nameableMs(atMs)}`];
   if (commands.length > 0) parts.push(`commands=${commands.map(formatCommand).join(",")}`);
   return `#${system}?${parts.join("&")}`;
 }
@@ -54,15 +63,14 @@ export function parsePermalink(fragment: string, systems: readonly SystemInfo[])
   const size = numberField("nodes", system.sizes[0] ?? 3, 99);
   if (!system.sizes.includes(size)) throw new InvalidPermalink(`“${name}” does not support ${size} nodes.`);
   const text = fields.get("commands") ?? "";
-  const commands = text === "" ? [] : text.split(",").map((one) => parseCommand(one, size, system));
-  if (commands.length > COMMANDS_MAX) throw new InvalidPermalink(`The URL has more than ${COMMANDS_MAX} commands.`);
+  const commands = text === "" ? [] : text.split(",").map((one) => parseCommand(one, system.nodesMax ?? size, system));
   if (commands.some(({ atMs }, i) => atMs < (commands[i - 1]?.atMs ?? 0))) {
     throw new InvalidPermalink("The commands in the URL are not in chronological order.");
   }
   return {
     system: name,
     size,
-    seed: numberField("seed", 1, 2 ** 32 - 1),
+    seed: numberField("seed", 1, SEED_MAX),
     atMs: numberField("at", system.beginsAtMs, AT_MS_MAX),
     commands,
   };

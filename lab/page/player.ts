@@ -1,12 +1,13 @@
 /**
  * Plays, stops, steps and rewinds a run. Rewinding replays the same commands from the start up to the earlier time.
  *
- * Operations are serialized: one that is requested while another is running is queued.
+ * Operations are serialized: one that is requested while another is running is queued. Each ends at a time that a
+ * permalink can name.
  */
 import type { SimCommand } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { Exhibit, Speed, System } from "../systems/system.ts";
-import type { Permalink } from "./permalink.ts";
+import { nameableMs, type Permalink } from "./permalink.ts";
 
 /** The maximum length of a step in which no event is logged. */
 const STEP_MS_MAX = 3_000;
@@ -27,6 +28,8 @@ export class Player {
   #work: Promise<void> = Promise.resolve();
   #waiting = 0;
   #owedMs = 0;
+  /** The time at which the last operation ended. */
+  #settledMs: number;
   #isClosed = false;
 
   constructor(
@@ -40,6 +43,7 @@ export class Player {
     this.seed = address.seed;
     this.#host = parts.host;
     this.#failed = parts.failed;
+    this.#settledMs = address.atMs;
     this.#exhibit = this.#open(address.commands);
     this.seek(address.atMs);
   }
@@ -54,7 +58,13 @@ export class Player {
 
   get address(): Permalink {
     const { run } = this.#exhibit;
-    return { system: this.system.id, size: this.size, seed: this.seed, atMs: run.nowMs, commands: run.commands };
+    return {
+      system: this.system.id,
+      size: this.size,
+      seed: this.seed,
+      atMs: this.destinationMs ?? this.#settledMs,
+      commands: [...run.commands],
+    };
   }
 
   /** Resolves when all queued operations have finished. */
@@ -69,7 +79,13 @@ export class Player {
     const { run } = this.#exhibit;
     const untilMs = run.nowMs + (this.#owedMs * this.speed) / 1_000;
     this.#owedMs = 0;
-    this.#enqueue(() => run.advance(untilMs));
+    this.#enqueue(() => run.advance(nameableMs(untilMs)));
+  }
+
+  /** Starts or stops playback. During a seek, which can take long, it stops where the run is. */
+  toggle(): void {
+    this.isPlaying = !this.isPlaying && this.destinationMs === undefined;
+    this.destinationMs = undefined;
   }
 
   /** Sends a command to the cluster and advances to the time at which it takes effect. */
@@ -85,10 +101,10 @@ export class Player {
   step(): void {
     this.isPlaying = false;
     this.#enqueue(async () => {
-      const { run, log } = this.#exhibit;
-      const { length } = log;
-      await run.advance(run.nowMs + STEP_MS_MAX, () => log.length > length);
-      await run.advance(run.nowMs); // finish this instant: a permalink cannot name part of one
+      const { run, journal } = this.#exhibit;
+      const { length } = journal.log;
+      await run.advance(run.nowMs + STEP_MS_MAX, () => journal.log.length > length);
+      await run.advance(nameableMs(run.nowMs));
     });
   }
 
@@ -96,8 +112,8 @@ export class Player {
   back(): void {
     this.isPlaying = false;
     this.#enqueue(() => {
-      const { run, log } = this.#exhibit;
-      const before = log.findLast(({ atMs }) => atMs < run.nowMs)?.atMs ?? 0;
+      const { run, journal } = this.#exhibit;
+      const before = journal.log.findLast(({ atMs }) => nameableMs(atMs) < run.nowMs)?.atMs ?? 0;
       const { beginsAtMs } = this.system;
       return this.#seek(run.nowMs > beginsAtMs ? Math.max(before, beginsAtMs) : before);
     });
@@ -113,12 +129,14 @@ export class Player {
     this.#isClosed = true;
   }
 
-  async #seek(atMs: number): Promise<void> {
+  async #seek(toMs: number): Promise<void> {
+    const atMs = nameableMs(toMs);
+    if (atMs < this.#exhibit.run.nowMs) this.#exhibit = this.#open(this.#exhibit.run.commands);
     const { run } = this.#exhibit;
-    if (atMs < run.nowMs) this.#exhibit = this.#open(run.commands);
     this.destinationMs = atMs;
     try {
-      await this.#exhibit.run.advance(atMs, () => this.#isClosed);
+      await run.advance(atMs, () => this.#isClosed || this.destinationMs === undefined);
+      await run.advance(nameableMs(run.nowMs));
     } finally {
       this.destinationMs = undefined;
     }
@@ -132,6 +150,9 @@ export class Player {
     this.#waiting++;
     this.#work = this.#work
       .then(work)
+      .finally(() => {
+        this.#settledMs = nameableMs(this.#exhibit.run.nowMs); // also that of a failure, which the URL then reproduces
+      })
       .catch((error: unknown) => {
         this.isPlaying = false;
         this.#failed(error);

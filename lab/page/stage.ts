@@ -4,10 +4,8 @@
  */
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
 import { type Exhibit, type NodeView, type PacketView, packetView } from "../systems/system.ts";
+import type { Selection } from "./choices.ts";
 import { set, svg, write } from "./dom.ts";
-
-export type Selection =
-  { readonly type: "node"; readonly node: number } | { readonly type: "link"; readonly a: number; readonly b: number };
 
 export interface StageActions {
   select(selection: Selection | undefined): void;
@@ -26,8 +24,10 @@ interface Point {
   readonly y: number;
 }
 
-const WIDTH = 640;
-const HEIGHT = 430;
+const WIDTH = 760;
+const HEIGHT = 320;
+/** Nodes without links are drawn in one row. */
+const ROW_HEIGHT = 130;
 const NODE_RADIUS = 38;
 const TIMER_RADIUS = 45;
 const TIMER_LENGTH = 2 * Math.PI * TIMER_RADIUS;
@@ -36,6 +36,7 @@ const LANE = 9;
 
 export class Stage {
   readonly element: SVGSVGElement;
+  readonly size: number;
   readonly #actions: StageActions;
   readonly #reducedMotion: boolean;
   readonly #positions: readonly Point[];
@@ -45,9 +46,10 @@ export class Stage {
   readonly #packets = new Map<string, PacketDrawing>();
 
   constructor({ size, reducedMotion, hasLinks }: StageOptions, actions: StageActions) {
+    this.size = size;
     this.#actions = actions;
     this.#reducedMotion = reducedMotion;
-    this.#positions = Array.from({ length: size }, (_, i) => positionOf(i, size));
+    this.#positions = Array.from({ length: size }, (_, i) => (hasLinks ? positionOf(i, size) : positionInRow(i, size)));
     const linkLayer = svg("g");
     for (let a = 1; hasLinks && a <= size; a++) {
       for (let b = a + 1; b <= size; b++) {
@@ -61,7 +63,12 @@ export class Stage {
     );
     this.element = svg(
       "svg",
-      { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, class: "stage", role: "group", "aria-label": "The cluster" },
+      {
+        viewBox: `0 0 ${WIDTH} ${hasLinks ? HEIGHT : ROW_HEIGHT}`,
+        class: "stage",
+        role: "group",
+        "aria-label": "The cluster",
+      },
       linkLayer,
       this.#packetLayer,
       ...this.#nodes.map(({ element }) => element),
@@ -214,14 +221,20 @@ class PacketDrawing {
 
 function positionOf(i: number, size: number): Point {
   const angle = (2 * Math.PI * i) / size - Math.PI / 2;
-  const down = size % 2 === 1 ? 18 : 0; // centers a polygon with an odd number of corners
-  return { x: WIDTH / 2 + Math.cos(angle) * 210, y: HEIGHT / 2 - 8 + down + Math.sin(angle) * 148 };
+  const radius = size % 2 === 0 ? 102 : 204 / (1 + Math.cos(Math.PI / size)); // the lowest nodes are at one height
+  return { x: WIDTH / 2 + Math.cos(angle) * 270, y: TIMER_RADIUS + 4 + radius * (1 + Math.sin(angle)) };
 }
 
+function positionInRow(i: number, size: number): Point {
+  return { x: (WIDTH * (i + 0.5)) / size, y: NODE_RADIUS + 16 };
+}
+
+/** Space on an element that is already selected is left to the page, where it starts and stops playback. */
 function pressable(element: SVGElement, press: () => void): void {
   element.addEventListener("click", press);
   element.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" && event.key !== " ") return;
+    const isSelected = element.getAttribute("aria-pressed") === "true";
+    if (event.key !== "Enter" && (event.key !== " " || isSelected)) return;
     event.preventDefault();
     event.stopPropagation();
     press();

@@ -1,6 +1,6 @@
 /** The state tables under the diagram, such as logs and disks. They are rebuilt only when their content changes. */
 import type { Table } from "../systems/system.ts";
-import { html } from "./dom.ts";
+import { html, redraw } from "./dom.ts";
 
 export class Tables {
   readonly element = html("div", { class: "tables" });
@@ -10,7 +10,7 @@ export class Tables {
     const text = JSON.stringify(tables);
     if (text === this.#drawn) return;
     this.#drawn = text;
-    this.element.replaceChildren(...tables.map(drawTable));
+    redraw(this.element, ...tables.map(drawTable));
   }
 }
 

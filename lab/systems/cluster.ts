@@ -20,9 +20,17 @@ import { type SimCommand, SteeredRun } from "../../src/sim/steered-run.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { TabletRequest, TabletResponse } from "../../src/txn/tablet-protocol.ts";
 import { tabletResponse } from "../../src/txn/tablet-wire.ts";
-import { commandText } from "./command-text.ts";
-import { type Emit, LINK } from "./group-exhibit.ts";
-import { type LogEvent, type PacketView, packetView, type RunOptions, type Table } from "./system.ts";
+import { LINK } from "./group-exhibit.ts";
+import { Journal } from "./journal.ts";
+import {
+  type Cell,
+  type NodeView,
+  type PacketView,
+  packetView,
+  type RunOptions,
+  type Table,
+  type Task,
+} from "./system.ts";
 import { TabletLogs } from "./tablet-logs.ts";
 
 export interface ClusterNode {
@@ -36,6 +44,7 @@ export type ClusterClient = SimClient<ClusterNode>;
 type Tuning = NonNullable<Parameters<typeof AlthingNode.open>[3]>;
 
 export interface ClusterPlan {
+  readonly tasks: readonly Task[];
   readonly tuning: (node: number) => Tuning;
   /** Loads the initial data. */
   readonly prepare: (client: ClusterClient) => Promise<void>;
@@ -45,16 +54,20 @@ export interface ClusterPlan {
   /** Starts a service that runs on each node, such as a saga engine. */
   readonly open?: (at: AlthingNode, ports: Ports, node: number) => Promise<{ close(): Promise<void> }>;
   readonly observe?: (node: number, event: ObservedEvent) => void;
+  readonly crashed?: (node: number) => void;
 }
 
 const TIMINGS = { heartbeatMs: 100, electionMs: 500, diskStallMs: 450 };
 
 export class Cluster {
   readonly run: SteeredRun<ClusterNode>;
-  readonly log: LogEvent[] = [];
+  readonly journal: Journal;
   readonly #logs = new TabletLogs();
+  /** The latest process of each node. That of a crashed node keeps the state in which it died. */
+  readonly #processes = new Map<number, AlthingNode>();
 
   constructor({ seed, size, commands, host }: RunOptions, plan: ClusterPlan) {
+    this.journal = new Journal(plan.tasks, () => this.run);
     this.run = new SteeredRun<ClusterNode>(
       {
         nodes: size,
@@ -62,8 +75,9 @@ export class Cluster {
         mayLose: (frame) => plan.packet(frame) !== undefined,
         delivered: (frames) => this.#delivered(frames),
         factory: {
-          async start(ports, id) {
+          start: async (ports, id) => {
             const node = await AlthingNode.open(ports, memoryEngineOpener(ports), configOf(id, size), plan.tuning(id));
+            this.#processes.set(id, node);
             const guest = await plan.open?.(node, ports, id);
             const close = async (): Promise<void> => {
               await guest?.close();
@@ -83,9 +97,25 @@ export class Cluster {
     );
   }
 
-  readonly emit: Emit = (text, tone = "plain", rule) => {
-    this.log.push({ atMs: this.run.nowMs, text, tone, rule });
-  };
+  /** `describe` is called for the nodes that are running. */
+  nodeViews(
+    describe: (node: number, at: AlthingNode) => Pick<NodeView, "state" | "role" | "fact">,
+  ): readonly NodeView[] {
+    return this.run.nodes().map(({ node, state, instance }) => {
+      const common = { node, name: `n${node}`, timer: undefined };
+      if (instance !== undefined && state === "running") return { ...common, ...describe(node, instance.node) };
+      const shown = state === "running" ? "starting" : state;
+      return { ...common, state: shown, role: shown === "off" ? "down" : shown, fact: "" };
+    });
+  }
+
+  /** Returns a row for each node. That of a crashed node shows its last state (lab/state-from-run). */
+  nodeRows(cellsOf: (at: AlthingNode) => readonly Cell[]): Table["rows"] {
+    return this.run.nodes().map(({ node, instance }) => {
+      const at = this.#processes.get(node);
+      return { head: `n${node}`, isOff: instance === undefined, cells: at === undefined ? [] : cellsOf(at) };
+    });
+  }
 
   /** Returns the tablet logs. See `TabletLogs.table` for `heads`. */
   logs(heads?: readonly string[]): Table {
@@ -98,13 +128,19 @@ export class Cluster {
     const packet = event["packet"] as Packet | undefined;
     const view = isDone && packet !== undefined ? packetView(packet, plan) : undefined;
     if (packet === undefined || view === undefined) {
-      const text = commandText(event["command"] as SimCommand, isDone);
-      if (text !== undefined) this.emit(text);
+      const command = event["command"] as SimCommand;
+      this.journal.command(command, isDone);
+      if (isDone && command.type === "stop") plan.crashed?.(command.node);
       return;
     }
     const dropped = `You dropped a message from node ${packet.from} to node ${packet.to}: “${view.text}”`;
-    if (view === LOG_ENTRY) this.emit(`${dropped} The leader retransmits it.`, "plain", "commit");
-    else this.emit(`${dropped} The caller receives no response, so the outcome is unknown to it.`, "plain", "no-reply");
+    if (view === LOG_ENTRY) this.journal.emit(`${dropped} The leader retransmits it.`, "plain", "commit");
+    else
+      this.journal.emit(
+        `${dropped} The caller receives no response, so the outcome is unknown to it.`,
+        "plain",
+        "no-reply",
+      );
   }
 
   #delivered(frames: readonly Uint8Array[]): void {

@@ -12,12 +12,10 @@ import { type GroupSimNode, replicatedGroup } from "../../src/sim/replicated-gro
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { type NodeState, type SimCommand, SteeredRun } from "../../src/sim/steered-run.ts";
 import type { RuleName } from "../rules.ts";
-import { commandText } from "./command-text.ts";
+import { type Emit, Journal } from "./journal.ts";
 import { linesOf, Notebook } from "./notebook.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, Table, Tone } from "./system.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, Table, Task } from "./system.ts";
 import { type Watched, watchedCore } from "./watched-core.ts";
-
-export type Emit = (text: string, tone?: Tone, rule?: RuleName) => void;
 
 /** Describes a core's actions in the terms of its algorithm. Each run has its own narrator, which may keep state. */
 export interface Narrator {
@@ -48,15 +46,17 @@ const ENTRIES_SHOWN = 12;
 
 export class GroupExhibit implements Exhibit {
   readonly run: SteeredRun<Node>;
-  readonly log: LogEvent[] = [];
+  readonly journal: Journal;
   readonly #narrator: Narrator;
   readonly #cores = new Map<number, Watched>();
   /** The simulation time of each core's latest step. A core's own clock has a different origin. */
   readonly #steppedAtMs = new WeakMap<ConsensusCore, number>();
   #written = 0;
+  #leader = 0;
 
-  constructor(narrator: Narrator, { seed, size, commands, host }: RunOptions) {
+  constructor(narrator: Narrator, tasks: readonly Task[], { seed, size, commands, host }: RunOptions) {
     this.#narrator = narrator;
+    this.journal = new Journal(tasks, () => this.run);
     const group = replicatedGroup({
       nodes: size,
       machine: () => new Notebook(),
@@ -126,25 +126,29 @@ export class GroupExhibit implements Exhibit {
       const cells: Cell[] = [];
       for (let index = from; index <= newest; index++) {
         const record = watched?.log.get(index);
-        cells.push(record === undefined ? NOTHING : this.#cell(record, index <= (watched?.core.commit ?? 0)));
+        cells.push(watched === undefined || record === undefined ? NOTHING : this.#cell(record, watched));
       }
       return { head: `n${node}`, isOff: state === "off", cells };
     });
     return [{ ...this.#narrator.logs, rows }];
   }
 
-  #cell(record: LogRecord, isCommitted: boolean): Cell {
+  #cell(record: LogRecord, { core, log }: Watched): Cell {
     const text = textOf(record);
+    const isRetry = firstIndexOf(record, log) < record.index;
     return {
-      text: text === "" ? `${record.index}` : `${record.index} ${text}`,
+      text: text === "" ? `${record.index}` : `${record.index} ${text}${isRetry ? " (retry)" : ""}`,
       shade: this.#narrator.shade(record),
-      isOpen: !isCommitted,
+      isOpen: record.index > core.commit,
       title: `${this.#narrator.entryTitle(record)}: ${text === "" ? whatIs(record) : text}`,
     };
   }
 
-  readonly #emit: Emit = (text, tone = "plain", rule) => {
-    this.log.push({ atMs: this.run.nowMs, text, tone, rule });
+  /** Adds the previous leader to an election. */
+  readonly #emit: Emit = (text, tone, rule, fact) => {
+    const previous = this.#leader;
+    if (fact?.type === "elected") this.#leader = fact.node ?? 0;
+    this.journal.emit(text, tone, rule, fact && { previous, ...fact });
   };
 
   #observed(node: number, event: ObservedEvent): void {
@@ -155,10 +159,7 @@ export class GroupExhibit implements Exhibit {
         "no",
         this.#narrator.majority,
       );
-    } else if (event.type === "command") {
-      const text = commandText(event["command"] as SimCommand, event["done"] === true);
-      if (text !== undefined) this.#emit(text);
-    }
+    } else if (event.type === "command") this.journal.command(event["command"] as SimCommand, event["done"] === true);
   }
 
   /** Sends a write, trying each node until one responds. */
@@ -172,16 +173,20 @@ export class GroupExhibit implements Exhibit {
       const call = await client.call(node, ({ group }) => group.propose(utf8(text)));
       if (call.type === "rejected") continue;
       const outcome = call.type === "response" ? call.value : undefined;
-      if (outcome?.type === "committed") this.#emit(`The write is acknowledged: “${text}” is stored.`, "yes");
+      if (outcome?.type === "committed")
+        this.#emit(`The write is acknowledged: “${text}” is stored.`, "yes", undefined, { type: "stored" });
       else if (outcome?.type === "rejected") {
         const why = outcome.reason === "no-leader" ? "there is no leader" : outcome.reason;
-        this.#emit(`Node ${node} rejects “${text}”: ${why}. It is not stored.`, "no", this.#narrator.majority);
-      } else this.#emit(`The client gets no response. Whether “${text}” is stored is unknown.`, "no");
+        this.#emit(`Node ${node} rejects “${text}”: ${why}. It is not stored.`, "no", this.#narrator.majority, FAILED);
+      } else
+        this.#emit(`The client gets no response. Whether “${text}” is stored is unknown.`, "no", undefined, FAILED);
       return;
     }
-    this.#emit(`No node is reachable. “${text}” is not stored.`, "no");
+    this.#emit(`No node is reachable. “${text}” is not stored.`, "no", undefined, FAILED);
   }
 }
+
+const FAILED = { type: "not-stored" } as const;
 
 /** The cell for an index at which a node has no entry. */
 const NOTHING: Cell = { text: "", shade: undefined, isOpen: false, title: "No entry" };
@@ -200,6 +205,29 @@ function consensusFrame(frame: Uint8Array): Uint8Array | undefined {
 /** Returns the client commands in an entry, or an empty string for an internal entry. */
 export function textOf({ kind, body }: LogRecord): string {
   return kind === RecordKind.command || kind === RecordKind.acceptedCommand ? linesOf(body).join(", ") : "";
+}
+
+/** Returns the index of the first entry with the same write. Each write has its own text. */
+function firstIndexOf(record: LogRecord, log: Watched["log"]): number {
+  const [write] = textOf(record).split(", ");
+  if (write === "") return record.index;
+  const same = [...log.values()].filter((other) =>
+    textOf(other)
+      .split(", ")
+      .includes(write ?? ""),
+  );
+  return Math.min(record.index, ...same.map(({ index }) => index));
+}
+
+/** Explains a committed entry whose write is in the log twice. `noun`: the algorithm's word for a place in the log. */
+export function explainRetry(record: LogRecord, { log }: Watched, noun: string, emit: Emit): void {
+  const first = firstIndexOf(record, log);
+  if (first === record.index) return;
+  emit(
+    `The write in ${noun} ${record.index} is a retry: its node did not know that it had reached ${noun} ${first}. It is applied only once.`,
+    "plain",
+    "at-most-once",
+  );
 }
 
 function whatIs({ kind }: LogRecord): string {

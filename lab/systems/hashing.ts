@@ -7,15 +7,20 @@ import { Ring } from "../../src/ring/hash-ring.ts";
 import { hashKey } from "../../src/ring/key-hash.ts";
 import type { SimNode } from "../../src/sim/sim-cluster.ts";
 import { type SimCommand, SteeredRun } from "../../src/sim/steered-run.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, RunOptions, System, Table, Task } from "./system.ts";
+import { Journal, when } from "./journal.ts";
+import type { Cell, Exhibit, NodeView, RunOptions, System, Table, Task } from "./system.ts";
 
 const keys: readonly number[] = Array.from({ length: 48 }, (_, i) => i + 1);
 
-/** The owner of each key, in the order of `keys`. */
+/** The diagram has room for this many, and each has a digit key. */
+const NODES_MAX = 9;
+
+/** The owner of each key, in the order of `keys`. 0: there is no node. */
 type Owners = readonly number[];
 
 const placements = {
   ring(nodes: readonly number[], seed: number): Owners {
+    if (nodes.length === 0) return keys.map(() => 0);
     const ring = new Ring({ nodes: nodes.map((node) => ({ id: `${node}` })), seed });
     return keys.map((key) => Number(ring.get(`key ${key}`)));
   },
@@ -33,13 +38,18 @@ interface Placed {
 
 class HashingExhibit implements Exhibit {
   readonly run: SteeredRun<SimNode>;
-  readonly log: LogEvent[] = [];
+  readonly journal: Journal;
   readonly #seed: number;
   readonly #placed = new Map<Method, Placed>();
+  /** The nodes on the ring. */
   #nodes: readonly number[];
+  /** The number of nodes that are shown. The run has further machines, which the user can add. */
+  #count: number;
 
   constructor({ seed, size, commands, host }: RunOptions) {
+    this.journal = new Journal(tasks, () => this.run);
     this.#seed = seed;
+    this.#count = size;
     this.#nodes = Array.from({ length: size }, (_, i) => i + 1);
     for (const method of methods) {
       const now = placements[method](this.#nodes, seed);
@@ -47,10 +57,11 @@ class HashingExhibit implements Exhibit {
     }
     this.run = new SteeredRun<SimNode>(
       {
-        nodes: size,
+        nodes: NODES_MAX,
         factory: { start: () => Promise.resolve({ close: () => Promise.resolve() }) },
+        request: async () => this.#add(),
         observe: (_, event) => {
-          if (event.type === "command" && event["done"] === true) this.#changed(event["command"] as SimCommand);
+          if (event.type === "command" && event["done"] === true) this.#onCommand(event["command"] as SimCommand);
         },
       },
       { seed, host, commands },
@@ -59,7 +70,7 @@ class HashingExhibit implements Exhibit {
 
   nodeViews(): readonly NodeView[] {
     const held = this.#placed.get("ring")?.now ?? [];
-    return this.run.nodes().map(({ node }) => {
+    return this.#shown().map((node) => {
       const isIn = this.#nodes.includes(node);
       const count = held.filter((owner) => owner === node).length;
       const fact = isIn ? `${count} keys` : "";
@@ -95,35 +106,55 @@ class HashingExhibit implements Exhibit {
 
   #table(method: Method, title: string, note: string): Table {
     const { before, now } = this.#placed.get(method) ?? { before: [], now: [] };
-    const rows = this.run.nodes().map(({ node }) => {
+    const rows = this.#shown().map((node) => {
       const cells = keys.flatMap((key, i): readonly Cell[] => {
         if (now[i] !== node) return [];
         const from = before[i] ?? 0;
-        const title = from === node ? `Key ${key} did not move` : `Key ${key} moved from node ${from}`;
+        const title =
+          from === node
+            ? `Key ${key} did not move`
+            : `Key ${key} moved from ${from === 0 ? "no node" : `node ${from}`}`;
         return [{ text: `${key}`, shade: from, isOpen: from !== node, title }];
       });
       return { head: `n${node}`, isOff: !this.#nodes.includes(node), cells };
     });
-    return { title: `${title}: ${movedOf({ before, now })} of ${keys.length} keys moved`, note, rows };
+    const moved = before === now ? "" : `: ${movedOf({ before, now })} of ${keys.length} keys moved`;
+    return { title: title + moved, note, rows };
   }
 
-  #changed(command: SimCommand): void {
-    if (command.type !== "stop" && command.type !== "start") return;
-    const { node } = command;
-    const isIn = command.type === "start";
-    const nodes = isIn ? [...this.#nodes, node].sort((a, b) => a - b) : this.#nodes.filter((other) => other !== node);
-    if (nodes.length === 0) return; // no node is left to own the keys
+  #shown(): readonly number[] {
+    return Array.from({ length: this.#count }, (_, i) => i + 1);
+  }
+
+  #add(): void {
+    if (this.#count === NODES_MAX) this.journal.emit(`This page has room for ${NODES_MAX} nodes.`, "quiet");
+    else this.#change("added", ++this.#count);
+  }
+
+  #onCommand(command: SimCommand): void {
+    if (command.type === "stop" || command.type === "start") this.#change(command.type, command.node);
+  }
+
+  #change(type: "added" | "start" | "stop", node: number): void {
+    const machines = this.run.nodes();
+    const nodes = this.#shown().filter((one) => machines[one - 1]?.state !== "off");
+    const had = this.#nodes.length;
+    if (nodes.length === had) return; // an edited permalink has switched a machine that is not added yet
     this.#nodes = nodes;
     for (const method of methods) {
       const { now } = this.#placed.get(method) ?? { now: [] };
       this.#placed.set(method, { before: now, now: placements[method](nodes, this.#seed) });
     }
+    const { emit } = this.journal;
+    if (nodes.length === 0) return emit(`Node ${node} leaves. No node is left to own the keys.`, "no", "ring");
+    if (had === 0) return emit(`Node ${node} joins the empty ring, and takes all ${keys.length} keys.`, "yes", "ring");
     const [onRing = 0, byRemainder = 0] = methods.map((method) => movedOf(this.#placed.get(method)));
-    const what = isIn
-      ? `Node ${node} joins, and takes ${onRing} keys from the others`
-      : `Node ${node} leaves, and its ${onRing} keys go to the others`;
+    const what =
+      type === "stop"
+        ? `Node ${node} leaves, and its ${onRing} keys go to the others`
+        : `Node ${node} joins, and takes ${onRing} keys from the others`;
     const text = `${what}. No other key moves. With modulo hashing, ${byRemainder} of ${keys.length} would move.`;
-    this.log.push({ atMs: this.run.nowMs, text, tone: isIn ? "yes" : "no", rule: "ring" });
+    emit(text, type === "stop" ? "no" : "yes", "ring", { type, node });
   }
 }
 
@@ -131,30 +162,36 @@ function movedOf({ before, now }: Placed = { before: [], now: [] }): number {
   return now.filter((owner, i) => owner !== before[i]).length;
 }
 
-function tasksFor(size: number): readonly Task[] {
-  return [
-    {
-      text: "Crash a node. Which keys move, and where do they go?",
-      isDone: ({ log }) => log.length > 0,
-      lesson: `Only the keys of that node move, about 1 of ${size}, and every other node takes a few of them.`,
-    },
-    {
-      text: "Restart the node.",
-      isDone: ({ log }) => log.some(({ tone }) => tone === "yes"),
-      lesson: "It gets exactly its old keys back, because placement depends only on the current set of nodes.",
-    },
-  ];
-}
+const tasks: readonly Task[] = [
+  {
+    text: "Press “Add a node”. Which keys move?",
+    isDone: when("added"),
+    lesson:
+      "The new node takes its share from the others, and no key moves between them. Modulo hashing moves most keys.",
+  },
+  {
+    text: "Crash a node. Where do its keys go?",
+    isDone: when("stop"),
+    lesson: "Only the keys of that node move, and they are spread over the others.",
+  },
+  {
+    text: "Restart all crashed nodes.",
+    isDone: when("start", ({ off }) => off.length === 0),
+    lesson:
+      "Every key is back where it was with these nodes, because placement depends only on the current set of nodes.",
+  },
+];
 
 export const hashing: System = {
   id: "hashing",
   name: "Consistent hashing",
   summary: "Keys are assigned to nodes by hash. When a node joins or leaves, only a minimal share of the keys moves.",
   sizes: [5, 4, 6, 8],
+  nodesMax: NODES_MAX,
   beginsAtMs: 1,
   speed: 100,
   hasNetwork: false,
-  requests: [],
-  tasks: tasksFor,
+  requests: [{ what: "add", label: "Add a node", key: "a" }],
+  tasks: () => tasks,
   open: (options) => new HashingExhibit(options),
 };

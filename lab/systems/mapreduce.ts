@@ -11,8 +11,9 @@ import { WorkStore } from "../../src/mapreduce/cluster/work-store.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import { Cluster, type ClusterClient, callAnyNode, callUntilSuccess, clusterPacket } from "./cluster.ts";
+import { factsOf } from "./journal.ts";
 import { MemoryFiles } from "./memory-files.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
 import { REDUCES, WordProcesses, type WordWorld, type WorkedTask } from "./word-count.ts";
 
 const TEXTS = [
@@ -27,26 +28,34 @@ const TASK_MS = 1_500;
 const STRAGGLER_MS = 60_000;
 const POLL_MS = 500;
 const FILE_BYTES = 1_000_000;
+const JOB_PREFIX = "words-";
 const DAY_MS = 86_400_000;
 
 class JobExhibit implements Exhibit, WordWorld {
   readonly files = new MemoryFiles(FILE_BYTES);
   readonly runs = new Map<string, readonly (readonly string[])[]>();
   readonly #cluster: Cluster;
-  readonly #tasks: WorkedTask[] = [];
+  /** The attempts of the latest job, and of those that were running when it was submitted. */
+  #tasks: WorkedTask[] = [];
   readonly #straggler: string;
+  readonly #running = new Set<number>();
   #jobs = 0;
+  #lastDone = 0;
 
   constructor(options: RunOptions) {
     this.#straggler = `map ${1 + (options.seed % TEXTS.length)}`;
     for (const [i, text] of TEXTS.entries()) this.files.write(`in/${i}`, text);
     this.#cluster = new Cluster(options, {
+      tasks,
       tuning: () => ({ controller: { mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
       prepare: (client) =>
         callUntilSuccess(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
       request: (client) => this.#count(client),
       open: (at, ports, node) => Promise.resolve(this.#openWorker(at, ports, node)),
+      crashed: (node) => {
+        for (const task of this.#tasks) if (task.node === node && task.state === "running") task.state = "lost";
+      },
     });
   }
 
@@ -54,28 +63,15 @@ class JobExhibit implements Exhibit, WordWorld {
     return this.#cluster.run;
   }
 
-  get log(): readonly LogEvent[] {
-    return this.#cluster.log;
+  get journal(): Cluster["journal"] {
+    return this.#cluster.journal;
   }
 
   nodeViews(): readonly NodeView[] {
-    return this.run.nodes().map(({ node, state, instance }) => {
-      const name = `n${node}`;
-      if (instance === undefined || state !== "running") {
-        const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
-      }
-      const running = this.#tasks
-        .filter((task) => task.node === node && task.state === "running")
-        .map((task) => task.name);
-      return {
-        node,
-        name,
-        state: running.length > 0 ? "leader" : "follower",
-        role: running.join(", "),
-        fact: running.length > 0 ? "busy" : "",
-        timer: undefined,
-      };
+    return this.#cluster.nodeViews((node) => {
+      const running = this.#tasks.filter((task) => task.node === node && task.state === "running");
+      if (running.length === 0) return { state: "follower", role: "", fact: "" };
+      return { state: "leader", role: running.map(({ name }) => name).join(", "), fact: "busy" };
     });
   }
 
@@ -100,7 +96,7 @@ class JobExhibit implements Exhibit, WordWorld {
             text: task.state === "lost" ? `${task.name} ✕` : task.name,
             shade: task.state === "lost" ? 0 : task.isMap ? 1 : 2,
             isOpen,
-            title: `${task.name}: ${task.state}`,
+            title: `${titleOf(task)}: ${task.state}`,
           },
         ];
       });
@@ -111,8 +107,10 @@ class JobExhibit implements Exhibit, WordWorld {
       note: "A dashed border marks a running task, and a cross marks a discarded attempt. Map tasks read the input files; reduce tasks sum their output.",
       rows,
     };
-    const result = this.#result(this.#jobs);
-    return result.length === 0 ? [work, this.#cluster.logs()] : [work, resultTable(result), this.#cluster.logs()];
+    const logs = this.#cluster.logs();
+    return this.#lastDone === 0
+      ? [work, logs]
+      : [work, resultTable(this.#lastDone, this.#result(this.#lastDone)), logs];
   }
 
   // ── WordWorld ──
@@ -122,38 +120,48 @@ class JobExhibit implements Exhibit, WordWorld {
   }
 
   /** The first attempt of one map task is extremely slow, as if its disk were failing. */
-  tookMs({ name }: WorkedTask): number {
-    const isFirst = this.#tasks.filter((task) => task.name === name).length === 1;
-    return name === this.#straggler && isFirst ? STRAGGLER_MS : TASK_MS + 100 * (this.#tasks.length % 7);
+  tookMs(task: WorkedTask): number {
+    const isFirst = this.#attemptsOf(task).length === 1;
+    return task.name === this.#straggler && isFirst ? STRAGGLER_MS : TASK_MS + 100 * (this.#tasks.length % 7);
   }
 
   began(task: WorkedTask): void {
-    const others = this.#tasks.filter(({ name }) => name === task.name);
+    const { job, node } = task;
+    const others = this.#attemptsOf(task);
     this.#tasks.push(task);
-    const where = others.find(({ state }) => state === "running");
-    const { emit } = this.#cluster;
-    if (where !== undefined && this.isOn(where.node)) {
-      const slow = where.node === task.node ? "in another executor" : `on node ${where.node}`;
+    const running = others.find(({ state }) => state === "running");
+    const done = others.findLast(({ state }) => state === "done");
+    const { emit } = this.journal;
+    if (running !== undefined && this.isOn(running.node)) {
+      const slow = running.node === node ? "in another executor" : `on node ${running.node}`;
       emit(
-        `Node ${task.node} starts a backup attempt of ${task.name}, which is slow ${slow}. The first attempt to finish wins.`,
+        `Node ${node} starts a backup attempt of ${titleOf(task)}, which is slow ${slow}. The first attempt to finish wins.`,
         "ask",
         "straggler",
+        task.name === this.#straggler ? { type: "backup", job } : undefined,
       );
+    } else if (done !== undefined) {
+      const text = `Node ${node} reruns ${titleOf(task)}, because its output on node ${done.node} was lost.`;
+      emit(text, "ask", "lost-task", { type: "rerun", job });
     } else if (others.length > 0)
-      emit(`Node ${task.node} reruns ${task.name}, because its output was lost.`, "ask", "lost-task");
-    else emit(`Node ${task.node} starts ${task.name}.`, "quiet");
+      emit(`Node ${node} retries ${titleOf(task)}, which did not finish.`, "ask", "lost-task");
+    else emit(`Node ${node} starts ${titleOf(task)}.`, "quiet");
   }
 
-  ended({ node, name, state }: WorkedTask, why?: string): void {
-    if (state === "done") this.#cluster.emit(`Node ${node} finishes ${name}.`, "quiet");
+  ended(task: WorkedTask, why?: string): void {
+    const { emit } = this.journal;
+    const { node, state } = task;
+    if (state === "done") emit(`Node ${node} finishes ${titleOf(task)}.`, "quiet");
     else if (why !== undefined)
-      this.#cluster.emit(`Node ${node} cannot run ${name}: it needs map output, but ${why}.`, "no", "lost-task");
-    else this.#cluster.emit(`Node ${node} cancels ${name}: another attempt finished first.`, "no", "straggler");
+      emit(`Node ${node} cannot run ${titleOf(task)}: it needs map output, but ${why}.`, "no", "lost-task");
+    else emit(`Node ${node} cancels ${titleOf(task)}: another attempt finished first.`, "no", "straggler");
+  }
+
+  #attemptsOf({ job, name }: WorkedTask): readonly WorkedTask[] {
+    return this.#tasks.filter((task) => task.job === job && task.name === name);
   }
 
   #openWorker(at: AlthingNode, ports: Ports, node: number): { close(): Promise<void> } {
-    // Its process died
-    for (const task of this.#tasks) if (task.node === node && task.state === "running") task.state = "lost";
     const database = at.keyspace?.database;
     if (database === undefined) throw new Error("Cannot start a job worker: the node has no database");
     const worker = new JobWorker(
@@ -170,7 +178,8 @@ class JobExhibit implements Exhibit, WordWorld {
           removeStages: () => Promise.resolve(),
         },
         warn: (why) => ports.observer.observe({ type: "job-worker-failed", level: "warn", why }),
-        openProcesses: () => Promise.resolve(new WordProcesses(this, node, ports.clock)),
+        openProcesses: ({ id }) =>
+          Promise.resolve(new WordProcesses(this, { job: Number(id.slice(JOB_PREFIX.length)), node }, ports.clock)),
       },
       { node: `${node}`, slots: 2, timings: { ...jobTimings, idleMs: DAY_MS }, retentionMs: DAY_MS },
     );
@@ -184,10 +193,17 @@ class JobExhibit implements Exhibit, WordWorld {
   }
 
   async #count(client: ClusterClient): Promise<void> {
-    const { emit } = this.#cluster;
-    const id = `words-${++this.#jobs}`;
-    this.#tasks.length = 0;
-    emit(`A client submits a word count over ${TEXTS.length} files.`, "data");
+    const job = ++this.#jobs;
+    this.#tasks = this.#tasks.filter((task) => this.#running.has(task.job));
+    this.#running.add(job);
+    await this.#runJob(client, job);
+    this.#running.delete(job);
+  }
+
+  async #runJob(client: ClusterClient, job: number): Promise<void> {
+    const { emit } = this.journal;
+    const id = `${JOB_PREFIX}${job}`;
+    emit(`A client submits job ${job}, a word count over ${TEXTS.length} files.`, "data");
     const header = headerOf(id, client.nowMs);
     const jobStoreOf = ({ keyspace }: AlthingNode): JobStore | undefined =>
       keyspace === undefined ? undefined : new JobStore(keyspace.database);
@@ -196,29 +212,32 @@ class JobExhibit implements Exhibit, WordWorld {
       this.files.write(`${header.staging}/program.json`, "");
       await jobStoreOf(at)?.submit(header);
     });
-    if (begun.type !== "response") return emit("No node accepts the job.", "no", "majority");
+    if (begun.type !== "response") return emit(`No node accepts job ${job}.`, "no", "majority");
     let view: JobView | undefined;
     while (view === undefined || view.state.status === "running") {
       await client.sleep(POLL_MS);
       const call = await callAnyNode(client, { isIdempotent: true }, async (at) => await jobStoreOf(at)?.view(id));
       if (call.type === "response") view = call.value;
     }
-    const words = this.#result(this.#jobs).length;
-    if (view.state.status === "done")
-      emit(`The job is done: ${words} distinct words. Each file was counted exactly once.`, "yes", "lost-task");
-    else emit(`The job did not complete: ${view.state.reason ?? view.state.status}.`, "no");
+    if (view.state.status !== "done")
+      return emit(`Job ${job} did not complete: ${view.state.reason ?? view.state.status}.`, "no");
+    this.#lastDone = job;
+    const text = `Job ${job} is done: ${this.#result(job).length} distinct words. Each file was counted exactly once.`;
+    emit(text, "yes", "lost-task", { type: "job-done", job });
   }
 
   #result(job: number): readonly string[] {
     return this.files
-      .below(`out/words-${job}`)
+      .below(`out/${JOB_PREFIX}${job}`)
       .flatMap((path) => (path.includes("/part-") ? this.files.text(path).split("\n") : []));
   }
 }
 
-function resultTable(lines: readonly string[]): Table {
+const titleOf = ({ name, job }: WorkedTask): string => `${name} of job ${job}`;
+
+function resultTable(job: number, lines: readonly string[]): Table {
   const cells = lines.map((text): Cell => ({ text, shade: 3, isOpen: false, title: "A word and its count" }));
-  return { title: "Result", note: "", rows: [{ head: "", isOff: false, cells }] };
+  return { title: `Result of job ${job}`, note: "", rows: [{ head: "", isOff: false, cells }] };
 }
 
 function headerOf(id: string, nowMs: number): JobHeader {
@@ -252,18 +271,22 @@ function headerOf(id: string, nowMs: number): JobHeader {
 
 // ── The tour ──
 
-const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
+/** The condition that a job has completed in spite of this. */
+const isDoneAfter =
+  (type: "backup" | "rerun"): Task["isDone"] =>
+  (facts) =>
+    factsOf(facts, "job-done").some(({ job }) => factsOf(facts, type).some((fact) => fact.job === job));
 
 const tasks: readonly Task[] = [
   {
-    text: "Press “Count words”. All map tasks but one finish quickly. Watch what happens to the straggler.",
-    isDone: (exhibit) => logged(exhibit, /^The job is done/) && logged(exhibit, /backup attempt of map \d/),
+    text: "Press “Count words”. Watch what happens to the one map task that is slow.",
+    isDone: isDoneAfter("backup"),
     lesson:
       "One slow task would delay the whole job, because reduce tasks need all map output. A backup attempt therefore runs elsewhere, and the first result wins.",
   },
   {
-    text: "Run the job again, and crash a node after it has finished some map tasks.",
-    isDone: (exhibit) => logged(exhibit, /^You crashed/) && logged(exhibit, /reruns (map|reduce) \d/),
+    text: "Press “Count words” again. Wait until a node finishes a map task. Crash that node. Wait for the response.",
+    isDone: isDoneAfter("rerun"),
     lesson:
       "Map output is stored only on the local disk. If the node fails, another node reruns the task, and nothing is counted twice.",
   },

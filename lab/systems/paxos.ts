@@ -10,8 +10,9 @@ import { decodePaxosMessage, type PaxosMessage } from "../../src/consensus/paxos
 import { readAccepted } from "../../src/consensus/paxos/value.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import { describePaxosFrame } from "../../src/sim/report/describe-paxos.ts";
-import { type Emit, GroupExhibit, type Narrator, textOf } from "./group-exhibit.ts";
-import type { Exhibit, PacketView, System, Task, Tone } from "./system.ts";
+import { explainRetry, GroupExhibit, type Narrator, textOf } from "./group-exhibit.ts";
+import { type Emit, factsOf, when } from "./journal.ts";
+import type { PacketView, System, Task, Tone } from "./system.ts";
 import type { Watched } from "./watched-core.ts";
 
 class PaxosNarrator implements Narrator {
@@ -66,13 +67,14 @@ class PaxosNarrator implements Narrator {
         `Phase 2: proposer ${node} has ${reason}, a majority, and may propose values under ballot ${ballotText(term as never)}.`,
         "yes",
         "paxos-plan",
+        { type: "elected", node },
       );
     } else if (reason.startsWith("check-quorum")) {
       emit(`Proposer ${node} lost contact with the majority and steps down.`, "no", "check-quorum");
     } else if (reason === "a higher ballot was promised" && (was === "candidate" || was === "leader")) {
       emit(`Proposer ${node} sees a higher ballot and abandons its own.`, "no", "paxos-promise");
     } else if (reason === "message from the leader") {
-      emit(`Node ${node} follows proposer ${String(leader)}.`, "quiet", "paxos-promise");
+      emit(`Node ${node} follows proposer ${String(leader)}.`, "quiet", "paxos-promise", { type: "follows", node });
     }
   }
 
@@ -115,16 +117,21 @@ class PaxosNarrator implements Narrator {
     }
   }
 
-  #learned(node: number, { core, log }: Watched, emit: Emit): void {
+  #learned(node: number, watched: Watched, emit: Emit): void {
+    const { core, log } = watched;
     const before = this.#chosen.get(node) ?? 0;
     this.#chosen.set(node, core.commit);
     for (let index = before + 1; index <= core.commit; index++) {
       const record = log.get(index);
       const text = record === undefined ? "" : textOf(record);
-      if (text === "") continue;
-      if (core.role === "leader")
+      if (record === undefined || text === "") continue;
+      if (core.role === "leader") {
         emit(`A majority has accepted slot ${index}: “${text}” is chosen.`, "yes", "paxos-chosen");
-      else emit(`Learner ${node} learns that “${text}” is chosen in slot ${index}.`, "quiet", "paxos-learn");
+        explainRetry(record, watched, "slot", emit);
+      } else
+        emit(`Learner ${node} learns that “${text}” is chosen in slot ${index}.`, "quiet", "paxos-learn", {
+          type: "learned",
+        });
     }
   }
 }
@@ -140,6 +147,7 @@ function proposed(node: number, record: LogRecord, emit: Emit): void {
       `Proposer ${node} found “${text}” in slot ${record.index}. It may have been chosen, so it proposes the same value again.`,
       "data",
       "paxos-highest",
+      { type: "adopted", node },
     );
   }
 }
@@ -181,34 +189,30 @@ const short = (ballot: Parameters<typeof roundOf>[0]): string => `${roundOf(ball
 
 // ── The tour ──
 
-const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-
-function tasksFor(): readonly Task[] {
-  return [
-    {
-      text: "Press “Write”. Follow the value from the proposer to a majority of acceptors, and on to the learners.",
-      isDone: (exhibit) => logged(exhibit, /^Learner/),
-      lesson:
-        "A value is chosen as soon as a majority has accepted it, even if no node knows that yet. Learners find out later.",
+const tasks: readonly Task[] = [
+  {
+    text: "Wait for a leading proposer. Press “Write”. Watch the value reach a majority of acceptors, and then the learners.",
+    isDone: when("learned"),
+    lesson:
+      "A value is chosen as soon as a majority has accepted it, even if no node knows that yet. Learners find out later.",
+  },
+  {
+    text: "Press “Stop”. Press “Write”. Press “Step” until the log says “proposes”. Crash the leading proposer. Press “Play”.",
+    isDone: when("adopted"),
+    lesson:
+      "The next proposer collects the accepted values from a majority. If a value may have been chosen, at least one acceptor reports it, and the proposer adopts it instead of its own.",
+  },
+  {
+    text: "Restart all crashed nodes. Isolate the leading proposer. Wait for a new one. Reconnect the isolated node.",
+    isDone: (facts) => {
+      const last = facts.at(-1);
+      const replaced = factsOf(facts, "elected").filter(({ previous, isolated }) => isolated.includes(previous));
+      return last?.type === "follows" && replaced.some(({ previous }) => previous === last.node);
     },
-    {
-      text: "Stop playback, press “Write”, and step until the proposal is in flight. Then crash the proposer and press “Play”.",
-      isDone: (exhibit) =>
-        logged(exhibit, /proposes the same value again/) ||
-        (logged(exhibit, /^You crashed/) && exhibit.nodeViews().some(({ state }) => state === "leader")),
-      lesson:
-        "The next proposer collects the accepted values from a majority. If a value may have been chosen, at least one acceptor reports it, and the proposer adopts it instead of its own.",
-    },
-    {
-      text: "Isolate the leading proposer, wait for a new one, and then reconnect it.",
-      isDone: (exhibit) =>
-        logged(exhibit, /^You (restored|reconnected)/) &&
-        logged(exhibit, /rejects ballot|sees a higher ballot|follows proposer/),
-      lesson:
-        "Two proposers can both act as leader, and that is safe: a majority has promised the higher ballot, so the lower one cannot get a value chosen.",
-    },
-  ];
-}
+    lesson:
+      "An isolated proposer may still act as leader, and that is safe: a majority has promised a higher ballot, so the lower one cannot get a value chosen. Once reconnected, it follows the new proposer.",
+  },
+];
 
 export const paxos: System = {
   id: "paxos",
@@ -220,6 +224,6 @@ export const paxos: System = {
   speed: 100,
   hasNetwork: true,
   requests: [{ what: "write", label: "Write", key: "w" }],
-  tasks: tasksFor,
-  open: (options) => new GroupExhibit(new PaxosNarrator(), options),
+  tasks: () => tasks,
+  open: (options) => new GroupExhibit(new PaxosNarrator(), tasks, options),
 };

@@ -8,8 +8,9 @@ import { type LogRecord, RecordKind } from "../../src/consensus/contract/record.
 import { decodeRaftMessage, type RaftMessage } from "../../src/consensus/raft/messages.ts";
 import { recoverRaft } from "../../src/consensus/raft/raft.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
-import { type Emit, GroupExhibit, type Narrator, textOf } from "./group-exhibit.ts";
-import type { Exhibit, PacketView, System, Task } from "./system.ts";
+import { explainRetry, GroupExhibit, type Narrator, textOf } from "./group-exhibit.ts";
+import { type Emit, factsOf, replacesCrashed, when } from "./journal.ts";
+import type { PacketView, System, Task } from "./system.ts";
 import type { Watched } from "./watched-core.ts";
 
 class RaftNarrator implements Narrator {
@@ -53,9 +54,15 @@ class RaftNarrator implements Narrator {
         `Node ${node} has ${reason}, a majority. It becomes leader for term ${String(term)}.`,
         "yes",
         "leader-starts",
+        { type: "elected", node },
       );
     } else if (reason.startsWith("check-quorum")) {
-      emit(`Node ${node} lost contact with the majority for an election timeout. It steps down.`, "no", "check-quorum");
+      emit(
+        `Node ${node} lost contact with the majority for an election timeout. It steps down.`,
+        "no",
+        "check-quorum",
+        { type: "stepped-down", node },
+      );
     } else if (reason === "message from the leader") {
       emit(`Node ${node} follows node ${String(leader)} in term ${String(term)}.`, "quiet", "newer-term");
     } else if (reason === "the vote was lost") {
@@ -112,7 +119,8 @@ class RaftNarrator implements Narrator {
     else emit(`Node ${node} rejects candidate ${to}: it has already voted in this term.`, "no", "one-vote");
   }
 
-  #committed(node: number, { core, log }: Watched, emit: Emit): void {
+  #committed(node: number, watched: Watched, emit: Emit): void {
+    const { core, log } = watched;
     const before = this.#commits.get(node) ?? 0;
     this.#commits.set(node, core.commit);
     for (let index = before + 1; index <= core.commit; index++) {
@@ -123,6 +131,7 @@ class RaftNarrator implements Narrator {
         emit(`The no-op entry of node ${node}'s term is committed. The leader now serves clients.`, "yes", "commit");
       } else if (record.kind === RecordKind.command && lines !== "") {
         emit(`A majority has entry ${index}, “${lines}”. It is committed.`, "yes", "commit");
+        explainRetry(record, watched, "entry", emit);
       }
     }
   }
@@ -168,41 +177,38 @@ function messageView(message: RaftMessage): PacketView {
 
 // ── The tour ──
 
-const offCount = ({ run }: Exhibit): number => run.nodes().filter(({ state }) => state === "off").length;
-const leads = (exhibit: Exhibit): boolean => exhibit.nodeViews().some(({ state }) => state === "leader");
-
-/** True if a matching event was logged after the user's last action on a node or link. */
-const loggedSinceFault = ({ log }: Exhibit, pattern: RegExp): boolean =>
-  log.findLastIndex(({ text }) => pattern.test(text)) > log.findLastIndex(({ text }) => text.startsWith("You "));
-
 function tasksFor(size: number): readonly Task[] {
   const spare = Math.floor((size - 1) / 2);
   const left = size - spare;
   return [
     {
-      text: "Wait for a leader, then press “Write”. Watch the leader replicate the entry to the followers.",
-      isDone: ({ log }) => log.some(({ text }) => text.endsWith("is stored.")),
+      text: "Wait for a leader. Press “Write”. Watch the leader replicate the entry to the followers.",
+      isDone: when("stored"),
       lesson: `The write was acknowledged once a majority, ${left} of ${size} nodes, had it. Any two majorities overlap, so every later majority includes a node with this entry.`,
     },
     {
-      text: "Crash the leader: select it and press “Crash”. Wait for a new leader.",
-      isDone: (exhibit) => offCount(exhibit) === 1 && loggedSinceFault(exhibit, /It becomes leader for term/),
-      lesson: `${size - 1} of ${size} nodes are left: still a majority. They elected a new leader, and its log contains your write.`,
+      text: "Select the leader. Press “Crash”. Wait for a new leader.",
+      isDone: when("elected", replacesCrashed),
+      lesson: "The remaining nodes are still a majority. They elected a new leader, and its log contains your write.",
     },
     {
-      text: `Crash the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. Then press “Write”.`,
-      isDone: (exhibit) => offCount(exhibit) > spare && loggedSinceFault(exhibit, /is not stored|gets no response/),
+      text: `Crash the new leader too. ${spare > 1 ? "Wait for a new leader. Crash that one as well. " : ""}Press “Write”. Wait for the response.`,
+      isDone: when("not-stored", ({ off }) => off.length > spare),
       lesson: `${left - 1} of ${size} is not a majority, so there is no leader and writes fail. The next two tasks show why the remaining nodes must not continue alone.`,
     },
     {
-      text: "Restart all crashed nodes and wait for a leader.",
-      isDone: (exhibit) => offCount(exhibit) === 0 && leads(exhibit),
+      text: "Restart all crashed nodes. Wait for a leader.",
+      isDone: (facts) => facts.at(-1)?.off.length === 0 && factsOf(facts, "elected").length > 0,
       lesson:
         "As soon as a majority is up, it elects a leader. Your first write is still in the logs: the cluster was unavailable but lost no data.",
     },
     {
-      text: "Select the leader and press “Isolate”. It keeps running but cannot reach any other node. Wait for a new leader.",
-      isDone: (exhibit) => loggedSinceFault(exhibit, /It steps down/) && leads(exhibit),
+      text: "Select the leader. Press “Isolate”, which cuts all its links. Wait for a new leader.",
+      isDone: (facts) =>
+        factsOf(facts, "elected").some(
+          ({ previous, isolated }) =>
+            isolated.includes(previous) && factsOf(facts, "stepped-down").some(({ node }) => node === previous),
+        ),
       lesson: `The old leader cannot tell a network partition from a crash of the other nodes. If both sides continued, their logs would diverge (split brain). Only a majority may continue, because there can be only one. A cluster of ${size} therefore tolerates ${spare} failed ${spare === 1 ? "node" : "nodes"}, but not ${spare + 1}.`,
     },
   ];
@@ -235,5 +241,5 @@ export const raft: System = {
   requests: [{ what: "write", label: "Write", key: "w" }],
   words,
   tasks: tasksFor,
-  open: (options) => new GroupExhibit(new RaftNarrator(), options),
+  open: (options) => new GroupExhibit(new RaftNarrator(), tasksFor(options.size), options),
 };

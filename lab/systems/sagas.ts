@@ -14,7 +14,8 @@ import { SagaAbort } from "../../src/saga/failure.ts";
 import { DatabaseJournal } from "../../src/saga/journals/database-journal.ts";
 import { saga } from "../../src/saga/saga.ts";
 import { Cluster, type ClusterClient, callUntilSuccess, clusterPacket } from "./cluster.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
+import { replacesCrashed, when } from "./journal.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
 
 const services = ["flight", "hotel", "car"] as const;
 type Service = (typeof services)[number];
@@ -37,6 +38,7 @@ class SagaExhibit implements Exhibit {
 
   constructor(options: RunOptions) {
     this.#cluster = new Cluster(options, {
+      tasks,
       tuning: () => ({ controller: { mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
       prepare: (client) =>
@@ -50,27 +52,15 @@ class SagaExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get log(): readonly LogEvent[] {
-    return this.#cluster.log;
+  get journal(): Cluster["journal"] {
+    return this.#cluster.journal;
   }
 
   nodeViews(): readonly NodeView[] {
-    return this.run.nodes().map(({ node, state, instance }) => {
-      const name = `n${node}`;
-      if (instance === undefined || state !== "running") {
-        const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
-      }
-      const trips = [...this.#workers].filter(([, worker]) => worker === node).map(([trip]) => `trip ${trip}`);
-      const isBusy = trips.length > 0;
-      return {
-        node,
-        name,
-        state: isBusy ? "leader" : "follower",
-        role: isBusy ? "runs the saga" : "",
-        fact: trips[0] ?? "",
-        timer: undefined,
-      };
+    return this.#cluster.nodeViews((node) => {
+      const [trip] = [...this.#workers].find(([, worker]) => worker === node) ?? [];
+      if (trip === undefined) return { state: "follower", role: "", fact: "" };
+      return { state: "leader", role: "runs the saga", fact: `trip ${trip}` };
     });
   }
 
@@ -127,7 +117,7 @@ class SagaExhibit implements Exhibit {
         retentionMs: RETENTION_MS,
         onEvent: (event) => {
           if (event.type === "worker-lost")
-            this.#cluster.emit(`Node ${node} detects a failed worker and takes over its runs.`, "ask", "saga-owner");
+            this.journal.emit(`Node ${node} detects a failed worker and takes over its runs.`, "ask", "saga-owner");
         },
       },
     );
@@ -141,12 +131,9 @@ class SagaExhibit implements Exhibit {
     at: { readonly node: number; readonly number: number; readonly service: Service; readonly isPossible: boolean },
   ): Promise<void> {
     const { node, number, service, isPossible } = at;
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     const booked = this.#bookings[number - 1];
-    if (this.#workers.get(number) !== node && this.#workers.has(number)) {
-      emit(`Node ${node} resumes trip ${number} after the last step in the journal.`, "ask", "saga-owner");
-    }
-    this.#workers.set(number, node);
+    this.#takeOver(node, number);
     const isRetry = booked?.get(service) === "booked";
     if (!isRetry) booked?.set(service, "pending");
     emit(
@@ -164,21 +151,29 @@ class SagaExhibit implements Exhibit {
     if (service === services.at(-1)) this.#workers.delete(number);
   }
 
+  #takeOver(node: number, trip: number): void {
+    const previous = this.#workers.get(trip) ?? node;
+    this.#workers.set(trip, node);
+    if (previous === node) return;
+    const text = `Node ${node} resumes trip ${trip} after the last step in the journal.`;
+    this.journal.emit(text, "ask", "saga-owner", { type: "resumed", node, previous });
+  }
+
   async #compensate(
     ports: Ports,
     { node, number, service }: { readonly node: number; readonly number: number; readonly service: Service },
   ): Promise<void> {
     const booked = this.#bookings[number - 1];
-    this.#workers.set(number, node);
+    this.#takeOver(node, number);
     if (booked?.get(service) !== "booked") return; // rejected, or already cancelled
     await sleep(ports.clock, SERVICE_MS);
     booked.set(service, "cancelled");
-    this.#cluster.emit(`Node ${node} compensates: it cancels the ${service} of trip ${number}.`, "no", "saga-undo");
+    this.journal.emit(`Node ${node} compensates: it cancels the ${service} of trip ${number}.`, "no", "saga-undo");
     if (service === services[0]) this.#workers.delete(number);
   }
 
   async #book(client: ClusterClient, hasCar: boolean): Promise<void> {
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     const number = this.#bookings.push(new Map());
     emit(`A client books trip ${number}: a flight, a hotel and a car.`, "data");
     const first = client.anyNode();
@@ -191,8 +186,9 @@ class SagaExhibit implements Exhibit {
       if (call.type !== "response") continue; // safe to retry: the id makes start() idempotent
       const run = call.value;
       const ended = await client.call(node, async () => await run?.result(), { timeoutMs: 600_000 });
-      if (ended.type === "response") emit(`Trip ${number} is fully booked.`, "yes");
-      else if (ended.type === "error") emit(`Trip ${number} is aborted and fully compensated.`, "no", "saga-undo");
+      if (ended.type === "response") emit(`Trip ${number} is fully booked.`, "yes", undefined, { type: "stored" });
+      else if (ended.type === "error" && this.#bookings[number - 1]?.get(services[0]) === "cancelled")
+        emit(`Trip ${number} is aborted and fully compensated.`, "no", "saga-undo", { type: "compensated" });
       else emit(`The client lost its connection. Trip ${number} continues without it.`, "quiet", "saga-owner");
       return;
     }
@@ -202,23 +198,21 @@ class SagaExhibit implements Exhibit {
 
 // ── The tour ──
 
-const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-
 const tasks: readonly Task[] = [
   {
-    text: "Press “Book a trip”, and watch its three steps.",
-    isDone: (exhibit) => logged(exhibit, /is fully booked/),
+    text: "Press “Book a trip”. Watch its three steps.",
+    isDone: when("stored"),
     lesson:
       "Each step is recorded in the journal before the next one starts. The services are independent, so no single transaction can span them.",
   },
   {
-    text: "Press “Book with no car available”.",
-    isDone: (exhibit) => logged(exhibit, /fully compensated/),
+    text: "Press “Book with no car available”. Wait for the response.",
+    isDone: when("compensated"),
     lesson: "The flight and the hotel were already booked, so they are compensated in reverse order.",
   },
   {
-    text: "Book again, and crash the node that runs the saga before it completes.",
-    isDone: (exhibit) => logged(exhibit, /resumes trip/),
+    text: "Press “Stop”. Press “Book a trip”. Press “Step” until a node requests the hotel. Crash the node that runs the saga. Press “Play”.",
+    isDone: when("resumed", replacesCrashed),
     lesson:
       "Another node replays the journal and resumes after the last recorded step. The interrupted step is retried with the same idempotency key, so the service can detect the duplicate.",
   },

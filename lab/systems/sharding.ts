@@ -9,7 +9,8 @@ import type { TabletDescriptor } from "../../src/keyspace/tablet-descriptor.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { TabletRequest, TabletResponse } from "../../src/txn/tablet-protocol.ts";
 import { Cluster, type ClusterClient, callAnyNode, callUntilSuccess, clusterPacket } from "./cluster.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
+import { replacesCrashed, when } from "./journal.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
 
 const CITIES =
   "Accra Athens Baku Beirut Berlin Bogota Cairo Caracas Chennai Dakar Delhi Dhaka Dublin Durban Fukuoka Geneva Hanoi Harare Havana Helsinki Izmir Jakarta Kabul Karachi Kyoto Lagos Lahore Lima Lisbon London Luanda Lusaka Lyon Madrid Manila Miami Milan Minsk Mumbai Nagoya Nairobi Naples Osaka Oslo Panama Paris Perth Porto Prague Quito Rabat Riga Rome Samara Seoul Sofia Sydney Taipei Tehran Tokyo Toronto Tunis Turin Vienna Warsaw Xian Yangon Zagreb Zurich".split(
@@ -23,20 +24,23 @@ const SPLIT_BYTES = 2_500;
 
 class ShardingExhibit implements Exhibit {
   readonly #cluster: Cluster;
-  readonly #left: string[] = [...CITIES];
+  /** The cities that are neither stored nor part of an open insert. */
+  readonly #left = new Set(CITIES.slice(1));
+  /** The cities whose insert was acknowledged. */
+  readonly #stored = new Set<string>();
   #known: readonly TabletDescriptor[] = [];
   readonly #leaders = new Map<number, number>();
 
   constructor(options: RunOptions) {
     this.#cluster = new Cluster(options, {
-      tuning: () => ({ controller: { splitBytes: SPLIT_BYTES, mergeBytes: 0 } }),
+      tasks,
+      tuning: () => ({ controller: { splitBytes: SPLIT_BYTES, replicaBytesMax: SPLIT_BYTES, mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
-      prepare: (client) =>
-        callUntilSuccess(
-          client,
-          1,
-          async ({ keyspace }) => await keyspace?.database.put(this.#left.shift() ?? "", TEXT),
-        ),
+      prepare: async (client) => {
+        const [city = ""] = CITIES;
+        await callUntilSuccess(client, 1, async ({ keyspace }) => await keyspace?.database.put(city, TEXT));
+        this.#stored.add(city);
+      },
       request: (client, what) => (what === "insert" ? this.#insert(client) : this.#read(client)),
       observe: (node, event) => this.#observed(node, event),
     });
@@ -46,28 +50,16 @@ class ShardingExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get log(): readonly LogEvent[] {
-    return this.#cluster.log;
+  get journal(): Cluster["journal"] {
+    return this.#cluster.journal;
   }
 
   nodeViews(): readonly NodeView[] {
-    return this.run.nodes().map(({ node, state, instance }) => {
-      const name = `n${node}`;
-      if (instance === undefined || state !== "running") {
-        const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
-      }
+    return this.#cluster.nodeViews((node) => {
       const held = this.#known.filter(({ replicas }) => replicas.some((id) => id === node)).length;
       const led = this.#known.filter(({ tablet }) => this.#leaders.get(tablet) === node).length;
       const fact = held === 1 ? "1 tablet" : `${held} tablets`;
-      return {
-        node,
-        name,
-        state: led > 0 ? "leader" : "follower",
-        role: led === 0 ? "" : `leads ${led}`,
-        fact,
-        timer: undefined,
-      };
+      return { state: led > 0 ? "leader" : "follower", role: led === 0 ? "" : `leads ${led}`, fact };
     });
   }
 
@@ -109,7 +101,11 @@ class ShardingExhibit implements Exhibit {
     this.#leaders.set(tablet, node);
     const range = this.#known.find((one) => one.tablet === tablet)?.range;
     if (before === undefined || before === node || range === undefined) return;
-    this.#cluster.emit(`Node ${node} is the new leader of tablet ${rangeText(range)}.`, "yes", "leader-starts");
+    this.journal.emit(`Node ${node} is the new leader of tablet ${rangeText(range)}.`, "yes", "leader-starts", {
+      type: "elected",
+      node,
+      previous: before,
+    });
   }
 
   /** Nodes learn of changes at different times. The newest tablet map has the most tablets or the highest epochs. */
@@ -124,45 +120,46 @@ class ShardingExhibit implements Exhibit {
       const [whole, first] = [parent, now.find((one) => one.tablet === parent?.tablet)].map((one) =>
         one === undefined ? "" : rangeText(one.range),
       );
-      this.#cluster.emit(
+      this.journal.emit(
         `Tablet ${whole ?? ""} exceeds the size limit and is split into ${first ?? ""} and ${rangeText(range)}.`,
         "data",
         "split",
+        { type: "split" },
       );
     }
   }
 
   async #insert(client: ClusterClient): Promise<void> {
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     const { random } = client;
-    const cities = random.shuffle(this.#left).slice(0, GROUP_SIZE);
+    const cities = random.shuffle([...this.#left]).slice(0, GROUP_SIZE);
     if (cities.length === 0) return emit("All cities are already inserted.", "quiet");
+    for (const city of cities) this.#left.delete(city);
     emit(`A client inserts ${cities.toSorted().join(", ")}.`, "data");
     const call = await callAnyNode(client, { isIdempotent: false }, async ({ keyspace }) => {
       await keyspace?.database.transaction((tx) => {
         for (const city of cities) tx.put(city, TEXT);
       });
     });
+    for (const city of cities) (call.type === "response" ? this.#stored : this.#left).add(city);
     if (call.type !== "response")
       return emit("The client gets no response. Either all rows are stored or none is.", "no", "commit-point");
-    for (const city of cities) this.#left.splice(this.#left.indexOf(city), 1);
     emit(`All ${cities.length} are stored in one transaction, across all their tablets.`, "yes", "commit-point");
   }
 
   async #read(client: ClusterClient): Promise<void> {
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
+    const expected = [...this.#stored];
     const call = await callAnyNode(client, { isIdempotent: true }, async ({ keyspace }) => {
       const found: string[] = [];
       for await (const [key] of keyspace?.database.scan() ?? []) found.push(nameOf(key));
       return found;
     });
     if (call.type !== "response") return emit("The read fails: a tablet is unavailable.", "no", "majority");
-    const whole = call.value.length === CITIES.length - this.#left.length ? "None is missing." : "";
-    emit(
-      `A client reads ${call.value.length} cities in order, from ${this.#known.length} tablets. ${whole}`,
-      "yes",
-      "routing",
-    );
+    const missing = expected.filter((city) => !call.value.includes(city));
+    const text = `A client reads ${call.value.length} cities in order, from ${this.#known.length} tablets.`;
+    if (missing.length === 0) emit(`${text} None is missing.`, "yes", "routing", { type: "read" });
+    else emit(`${text} Missing: ${missing.join(", ")}.`, "no", "routing");
   }
 }
 
@@ -193,24 +190,22 @@ function responseView({ type }: TabletResponse): PacketView | undefined {
 
 // ── The tour ──
 
-const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-
 const tasks: readonly Task[] = [
   {
-    text: "Press “Insert” a few times, until a tablet splits.",
-    isDone: (exhibit) => logged(exhibit, /is split into/),
+    text: "Press “Insert” twice. Wait until a tablet splits.",
+    isDone: when("split"),
     lesson:
       "Rows are stored in key order, so a tablet is a key range. A large tablet splits in the middle, and the halves can move to other nodes.",
   },
   {
-    text: "Crash a node that leads a tablet.",
-    isDone: (exhibit) => logged(exhibit, /^You crashed/) && logged(exhibit, /is the new leader of tablet/),
+    text: "Crash a node that leads a tablet. Wait for a new leader of that tablet.",
+    isDone: when("elected", replacesCrashed),
     lesson:
       "Each tablet is a consensus group with its own leader. Only the tablets that this node led hold an election; the others are unaffected.",
   },
   {
-    text: "Press “Read all”: is any city missing?",
-    isDone: (exhibit) => logged(exhibit, /None is missing/),
+    text: "Press “Read all” while that node is down. Is any city missing?",
+    isDone: when("read", ({ off }) => off.length > 0),
     lesson:
       "Every tablet still has at least two of its three replicas. A read across tablets sees one consistent snapshot.",
   },

@@ -70,7 +70,7 @@ export interface Table {
 /** One run of a system, and its current state for display. */
 export interface Exhibit {
   readonly run: Run;
-  readonly log: readonly LogEvent[];
+  readonly journal: { readonly log: readonly LogEvent[]; readonly tasksDone: number };
   nodeViews(): readonly NodeView[];
   /** Describes a frame. Returns undefined for frames that are not drawn. */
   packet(frame: Uint8Array): PacketView | undefined;
@@ -83,10 +83,35 @@ export function packetView({ frames }: Packet, exhibit: Pick<Exhibit, "packet">)
   return nodeViews.find(({ tone }) => tone !== "quiet") ?? nodeViews[0];
 }
 
-/** A task of the guided tour. Once the previous task is done, `isDone` is polled on every frame. */
+/** What an event means for a tour. */
+export interface Fact {
+  readonly type:
+    | ("stop" | "start" | "added")
+    | ("elected" | "stepped-down" | "follows")
+    | ("stored" | "not-stored" | "read")
+    | ("learned" | "adopted")
+    | ("in-doubt" | "recovering")
+    | ("compensated" | "resumed")
+    | ("repaired" | "rebuilt" | "split")
+    | ("backup" | "rerun" | "job-done");
+  readonly node?: number;
+  /** The node that had this role or work before. */
+  readonly previous?: number;
+  readonly job?: number;
+}
+
+/** A fact, and the faults at its time. A number that does not apply is 0. */
+export interface SeenFact extends Required<Fact> {
+  readonly off: readonly number[];
+  readonly isolated: readonly number[];
+}
+
+/** A task of the guided tour. */
 export interface Task {
+  /** `testing/follow-tour.ts` carries out each sentence. */
   readonly text: string;
-  readonly isDone: (exhibit: Exhibit) => boolean;
+  /** True if the lesson has happened. `facts` are those since the previous task was done. */
+  readonly isDone: (facts: readonly SeenFact[], all: readonly SeenFact[]) => boolean;
   readonly lesson: string;
 }
 
@@ -107,6 +132,8 @@ export interface System {
   readonly summary: string;
   /** The supported node counts. The first is the default. */
   readonly sizes: readonly number[];
+  /** The node count up to which the user can add nodes to a run. Default: none can be added. */
+  readonly nodesMax?: number;
   /** The time at which a new run is first shown, after the nodes have connected. */
   readonly beginsAtMs: number;
   /** The initial speed, in simulated milliseconds per real second. */

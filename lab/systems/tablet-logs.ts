@@ -5,7 +5,7 @@ import type { AlthingNode } from "../../src/node/node.ts";
 import { decodeCommand } from "../../src/txn/tablet/tablet-command-codec.ts";
 import type { Cell, Table } from "./system.ts";
 
-const ENTRIES_SHOWN = 6;
+const ENTRIES_SHOWN = 5;
 const NOTE =
   "The latest entries of each tablet's log, colored by term. A dashed border marks an uncommitted entry. Hover over an entry to see which nodes have it.";
 

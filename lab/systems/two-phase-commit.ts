@@ -17,7 +17,8 @@ import { valueOf } from "../../src/txn/tablet/stored-value.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
 import type { TabletRequest, TabletResponse } from "../../src/txn/tablet-protocol.ts";
 import { Cluster, type ClusterClient, callAnyNode, callUntilSuccess, clusterPacket } from "./cluster.ts";
-import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task, Tone } from "./system.ts";
+import { factsOf, when } from "./journal.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, System, Table, Task, Tone } from "./system.ts";
 
 const accounts = ["alice", "bob", "carol"] as const;
 type Account = (typeof accounts)[number];
@@ -26,16 +27,21 @@ const AMOUNT = 10;
 const KEY_BYTES_MAX = 1_024;
 const keyOf = (account: string): Uint8Array => encodeKey("look up", account, KEY_BYTES_MAX);
 
+interface Transfer {
+  readonly coordinator: number;
+  /** The coordinator has a yes vote, and no durable decision. */
+  isUndecided: boolean;
+}
+
 class CommitExhibit implements Exhibit {
   readonly #cluster: Cluster;
-  /** The node that coordinates an open transaction. */
-  #coordinator = 0;
+  /** The transfers whose client is waiting. */
+  readonly #open = new Set<Transfer>();
   #transfers = 0;
-  /** The last known state of each node, shown while it is down. */
-  readonly #rows = new Map<number, readonly Cell[]>();
 
   constructor(options: RunOptions) {
     this.#cluster = new Cluster(options, {
+      tasks,
       tuning: (node) => ({
         commitForm: "plain",
         controller: { mergeBytes: 0 },
@@ -51,21 +57,16 @@ class CommitExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get log(): readonly LogEvent[] {
-    return this.#cluster.log;
+  get journal(): Cluster["journal"] {
+    return this.#cluster.journal;
   }
 
   nodeViews(): readonly NodeView[] {
-    return this.run.nodes().map(({ node, state, instance }) => {
-      const name = `n${node}`;
-      if (instance === undefined || state !== "running") {
-        const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
-      }
-      const led = accounts.filter((account) => replicaOf(instance.node, account)?.group.isReadyLeader === true);
-      const isCoordinator = node === this.#coordinator;
+    return this.#cluster.nodeViews((node, at) => {
+      const led = accounts.filter((account) => replicaOf(at, account)?.group.isReadyLeader === true);
+      const isCoordinator = this.#open.values().some(({ coordinator }) => coordinator === node);
       const role = isCoordinator ? "coordinator" : led.length === 0 ? "replica" : `leads ${led.join(", ")}`;
-      return { node, name, state: isCoordinator ? "leader" : "follower", role, fact: led.join(", "), timer: undefined };
+      return { state: isCoordinator ? "leader" : "follower", role, fact: led.join(", ") };
     });
   }
 
@@ -74,14 +75,7 @@ class CommitExhibit implements Exhibit {
   }
 
   tables(): readonly Table[] {
-    const rows = this.run.nodes().map(({ node, instance }) => {
-      if (instance !== undefined)
-        this.#rows.set(
-          node,
-          accounts.map((account) => cellOf(instance.node, account)),
-        );
-      return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
-    });
+    const rows = this.#cluster.nodeRows((at) => accounts.map((account) => cellOf(at, account)));
     const note = `Each account has three replicas. A dashed border marks a prepared write whose outcome is not yet known. The total is always ${START * accounts.length}.`;
     return [{ title: "Accounts", note, rows }, this.#cluster.logs(accounts)];
   }
@@ -90,24 +84,29 @@ class CommitExhibit implements Exhibit {
   async #transfer(client: ClusterClient): Promise<void> {
     const at = this.#transfers++;
     const [from = "alice", to = "bob"] = [accounts[at % 3], accounts[(at + 1) % 3]];
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     for (let i = 0; i < client.nodes; i++) {
       const node = (((at % 3) + 2 + i) % client.nodes) + 1;
       emit(
         `A client asks node ${node} to transfer ${AMOUNT} from ${from} to ${to}. Node ${node} is the coordinator.`,
         "data",
       );
-      this.#coordinator = node;
+      const transfer = { coordinator: node, isUndecided: false };
+      this.#open.add(transfer);
       const call = await client.call(node, ({ node: here }) => move(here, from, to));
+      this.#open.delete(transfer);
       if (call.type === "rejected") continue;
-      if (this.#coordinator === node) this.#coordinator = 0;
+      const isInDoubt = call.type === "unknown" && call.why === "died" && transfer.isUndecided;
       if (call.type === "response")
-        emit(`The transfer is acknowledged: ${AMOUNT} moved from ${from} to ${to}.`, "yes", "commit-point");
+        emit(`The transfer is acknowledged: ${AMOUNT} moved from ${from} to ${to}.`, "yes", "commit-point", {
+          type: "stored",
+        });
       else
         emit(
           "The client gets no response. The outcome is unknown, but both accounts will agree on it.",
           "no",
           "recovery",
+          isInDoubt ? { type: "in-doubt", node } : undefined,
         );
       return;
     }
@@ -116,7 +115,7 @@ class CommitExhibit implements Exhibit {
 
   /** Reads all accounts from one snapshot. A read that finds a prepared write must determine its outcome. */
   async #count(client: ClusterClient): Promise<void> {
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     const call = await callAnyNode(
       client,
       { isIdempotent: true },
@@ -126,7 +125,7 @@ class CommitExhibit implements Exhibit {
     const balances = (call.value ?? []).map(Number);
     const sum = balances.reduce((all, one) => all + one, 0);
     const each = balances.map((balance, i) => `${accounts[i] ?? ""} ${balance}`).join(", ");
-    emit(`A client reads ${each}: ${sum} in total.`, "yes", "recovery");
+    emit(`A client reads ${each}: ${sum} in total.`, "yes", "recovery", { type: "read" });
   }
 
   #watched(node: number, link: TabletLink): TabletLink {
@@ -138,7 +137,7 @@ class CommitExhibit implements Exhibit {
       send: (key, request, timeoutMs, done) => {
         this.#onRequest(node, nameOf(key), request);
         return link.send(key, request, timeoutMs, (answer) => {
-          this.#onResponse(nameOf(key), request, answer);
+          this.#onResponse(node, nameOf(key), request, answer);
           done(answer);
         });
       },
@@ -146,7 +145,7 @@ class CommitExhibit implements Exhibit {
   }
 
   #onRequest(node: number, account: string, request: TabletRequest): void {
-    const { emit } = this.#cluster;
+    const { emit } = this.journal;
     if (!isAccount(account)) return;
     if (request.type === "prepare") {
       const to = request.work.writes
@@ -156,38 +155,49 @@ class CommitExhibit implements Exhibit {
     } else if (request.type === "decide") {
       const { decision, ifAttempt } = request;
       const who = ifAttempt === undefined ? "The coordinator" : `Node ${node}`;
-      emit(
+      this.journal.emitOnce(
+        `decide ${request.transaction}`,
         `${who} writes the decision (${decision.type}) to the log of ${account}'s tablet.`,
         "data",
         ifAttempt === undefined ? "commit-point" : "recovery",
       );
     } else if (request.type === "resolve") {
-      emit(
+      this.journal.emitOnce(
+        `resolve ${request.transaction} ${account}`,
         `Phase 2: node ${node} sends the decision (${request.decision.type}) to ${account}'s tablet.`,
         "quiet",
         "resolve",
       );
     } else if (request.type === "inquire") {
-      emit(
-        `Recovery: a request is blocked by a transaction whose coordinator has timed out. Node ${node} queries ${account}'s tablet for its status.`,
+      this.journal.emitOnce(
+        `inquire ${request.transaction}`,
+        `Recovery: a prepared write blocks a request. Node ${node} polls ${account}'s tablet until the transaction is decided, or its coordinator has timed out.`,
         "ask",
         "recovery",
+        { type: "recovering" },
       );
     }
   }
 
-  #onResponse(account: string, request: TabletRequest, answer: TabletResponse): void {
-    const { emit } = this.#cluster;
+  #onResponse(node: number, account: string, request: TabletRequest, answer: TabletResponse): void {
+    const { emit } = this.journal;
     if (!isAccount(account)) return;
     if (answer.type === "unknown" && ["prepare", "decide", "resolve"].includes(request.type)) {
       emit(`The “${request.type}” request to ${account}'s tablet timed out.`, "no", "no-reply");
     } else if (request.type === "prepare" && answer.type === "yes") {
+      this.#setUndecided(node, true);
       emit(`The tablet of ${account} votes yes. The new balance is in its log but not yet visible.`, "yes", "prepare");
     } else if (request.type === "prepare" && answer.type === "no") {
       emit(`The tablet of ${account} votes no, so the transaction is retried.`, "no", "prepare");
     } else if (request.type === "decide" && answer.type === "decided") {
-      emit(`The decision is durable: ${answer.decision.type}. It can no longer change.`, "yes", "commit-point");
+      this.#setUndecided(node, false);
+      const text = `The decision is durable: ${answer.decision.type}. It can no longer change.`;
+      this.journal.emitOnce(`decided ${request.transaction}`, text, "yes", "commit-point");
     }
+  }
+
+  #setUndecided(node: number, isUndecided: boolean): void {
+    for (const transfer of this.#open) if (transfer.coordinator === node) transfer.isUndecided = isUndecided;
   }
 }
 
@@ -289,25 +299,22 @@ function responseView(answer: TabletResponse): PacketView | undefined {
 
 // ── The tour ──
 
-const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-
 const tasks: readonly Task[] = [
   {
-    text: "Press “Transfer”, and follow the two phases.",
-    isDone: (exhibit) => logged(exhibit, /^The transfer is acknowledged/),
+    text: "Press “Transfer”. Watch the two phases.",
+    isDone: when("stored"),
     lesson:
       "In phase 1 every tablet votes that it can commit. Only then is the decision recorded, in one place, and phase 2 applies it to all tablets.",
   },
   {
-    text: "Stop playback and press “Transfer” again. Step until a tablet has voted yes, then crash the coordinator.",
-    isDone: (exhibit) =>
-      logged(exhibit, /^The client gets no response/) && exhibit.run.nodes().some(({ state }) => state === "off"),
+    text: "Press “Stop”. Press “Transfer” again. Press “Step” until a tablet votes yes. Crash the coordinator. Press “Play”.",
+    isDone: when("in-doubt"),
     lesson:
       "The transaction is now in doubt: tablets that voted yes cannot abort on their own, and the coordinator is down. Classic two-phase commit blocks until the coordinator recovers.",
   },
   {
-    text: "Press “Read balances”, then “Play”.",
-    isDone: (exhibit) => logged(exhibit, /^Recovery:/) && logged(exhibit, /^A client reads/),
+    text: "Press “Read balances”. Wait for the response.",
+    isDone: (facts) => facts.at(-1)?.type === "read" && factsOf(facts, "recovering").length > 0,
     lesson: `Here the votes and the decision are in replicated logs, so another node can determine the outcome. The total is ${START * accounts.length}: either both balances changed or neither did.`,
   },
 ];

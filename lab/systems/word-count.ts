@@ -11,6 +11,7 @@ import type { MemoryFiles } from "./memory-files.ts";
 export const REDUCES = 2;
 
 export interface WorkedTask {
+  readonly job: number;
   readonly node: number;
   readonly name: string;
   readonly isMap: boolean;
@@ -19,7 +20,7 @@ export interface WorkedTask {
 
 export interface WordWorld {
   readonly files: MemoryFiles;
-  /** The map output on the nodes' disks: the words of each partition, by attempt. */
+  /** The map output on the nodes' disks: the words of each partition, by job and attempt. */
   readonly runs: Map<string, readonly (readonly string[])[]>;
   isOn(node: number): boolean;
   /** Returns the duration of an attempt. */
@@ -31,6 +32,7 @@ export interface WordWorld {
 
 export class WordProcesses implements JobProcesses {
   readonly #world: WordWorld;
+  readonly #job: number;
   readonly #node: number;
   readonly #clock: Clock;
   readonly #tasks = new Map<string, WorkedTask | undefined>();
@@ -38,8 +40,9 @@ export class WordProcesses implements JobProcesses {
   #size = 0;
   #count = 0;
 
-  constructor(world: WordWorld, node: number, clock: Clock) {
+  constructor(world: WordWorld, { job, node }: Pick<WorkedTask, "job" | "node">, clock: Clock) {
     this.#world = world;
+    this.#job = job;
     this.#node = node;
     this.#clock = clock;
   }
@@ -73,7 +76,13 @@ export class WordProcesses implements JobProcesses {
   }
 
   send(name: string, order: TaskCommand): void {
-    const task: WorkedTask = { node: this.#node, name: nameOf(order), isMap: order.type === "map", state: "running" };
+    const task: WorkedTask = {
+      job: this.#job,
+      node: this.#node,
+      name: nameOf(order),
+      isMap: order.type === "map",
+      state: "running",
+    };
     this.#tasks.set(name, task);
     this.#world.began(task);
     this.#schedule(name, this.#world.tookMs(task), () => {
@@ -95,14 +104,14 @@ export class WordProcesses implements JobProcesses {
     for (const { file } of splits) {
       for (const word of this.#world.files.text(file.path).split(" ")) partitions[hashKey(word) % REDUCES]?.push(word);
     }
-    this.#world.runs.set(attempt, partitions);
+    this.#world.runs.set(`${this.#job}/${attempt}`, partitions);
     return { type: "done", attempt, output: { runs: [], stored: ["run-0"], files: [] }, counters: {} };
   }
 
   #reduce({ attempt, stored, partition, output }: TaskCommand & { readonly type: "reduce" }): TaskReport {
     const counts = new Map<string, number>();
     for (const { node, attempt: map } of stored) {
-      const run = this.#world.isOn(Number(node)) ? this.#world.runs.get(map) : undefined;
+      const run = this.#world.isOn(Number(node)) ? this.#world.runs.get(`${this.#job}/${map}`) : undefined;
       if (run === undefined) {
         const lost: LostRuns = { type: "node", node };
         return { type: "failed", attempt, reason: `node ${node} is unreachable`, isFinal: false, lost };

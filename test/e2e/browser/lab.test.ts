@@ -69,7 +69,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await press(page, "Crash");
       await page.getByRole("slider").fill("5");
       await press(page, "Play");
-      await expect.poll(() => page.locator(".tour").innerText(), WAIT).toContain("2 of 3 nodes are left");
+      await expect.poll(() => page.locator(".tour").innerText(), WAIT).toContain("still a majority");
       await press(page, "Stop");
       await says(page, /Node \d has 2 votes of 3, a majority/);
     });
