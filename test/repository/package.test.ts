@@ -161,11 +161,10 @@ describe("the bundle", () => {
     );
   const scripts = (): readonly string[] => readdirSync(join(root, bundleFolder)).filter((name) => name.endsWith(".js"));
   const filesWith = (source: string): readonly string[] =>
-    scripts().filter((name) => read(`${bundleFolder}/${name}`).includes(`//#region ${source}\n`));
+    scripts().filter((name) => read(`${bundleFolder}/${name}`).includes(`// ${source}\n`));
 
   it("has one file for each thread and each child process without user code, and few for the frequent starts", () => {
-    for (const file of [...programEntries.map(bundledName), "main.js"])
-      expect([...filesOf(file)]).toEqual([file]);
+    for (const file of [...programEntries.map(bundledName), "main.js"]) expect([...filesOf(file)]).toEqual([file]);
     const limits = { "src/cli/program.ts": 6, "src/althing.ts": 14, "src/cli/server.ts": 55 };
     for (const [source, limit] of Object.entries(limits)) {
       const counts = filesWith(source).map((file) => filesOf(file).size);
