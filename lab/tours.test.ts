@@ -77,6 +77,21 @@ describe("a tour, done as it is written", () => {
   });
 });
 
+describe("a tour, with a long pause before each task", () => {
+  const ids = systems.map(({ id }) => id).filter((id) => isLong || id === "raft" || id === "paxos");
+
+  it.each(ids)("%s", BUSY, async (id) => {
+    const { user, tour } = await begin(`#${id}`);
+    const tasks = user.player.system.tasks(user.player.size);
+    for (const [i, { text }] of tasks.entries()) {
+      user.player.seek((await user.look()).nowMs + 20_000);
+      await user.settled();
+      await tour.complete(i, text);
+    }
+    expect((await user.look()).tasksDone).toBe(tasks.length);
+  });
+});
+
 describe("a task stays open", () => {
   type Mistake = (user: PlayerUser, tour: TourFollower) => Promise<void>;
   const does =

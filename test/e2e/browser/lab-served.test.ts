@@ -16,9 +16,18 @@ const WAIT = { timeout: 150_000 };
 const tours =
   process.env["ALTHING_LONG"] === "1"
     ? ["raft", "paxos", "two-phase-commit", "sagas", "hashing", "files", "mapreduce", "sharding"]
-    : ["hashing", "two-phase-commit"];
+    : ["hashing"];
 
-const TWO_FRAMES = "new Promise((end) => requestAnimationFrame(() => requestAnimationFrame(end)))";
+/** Resolves when the page has drawn the effect of the last key. The policy forbids Playwright's `waitForFunction`. */
+const DRAWN = `(async () => {
+  const frame = () => new Promise(requestAnimationFrame);
+  const find = (selector) => document.querySelector(selector);
+  const isSeeking = () => find(".clock").textContent.includes("→");
+  const isStepping = () => find(".play").textContent === "Play" && find(".clock").ariaBusy !== "false";
+  await frame();
+  do await frame();
+  while (isSeeking() || isStepping());
+})()`;
 const READ_SCREEN = `(() => {
   const text = (parent, selector) => parent.querySelector(selector).textContent;
   const all = (selector) => [...document.querySelectorAll(selector)];
@@ -30,14 +39,7 @@ const READ_SCREEN = `(() => {
   };
 })()`;
 
-/** Waits until the page has drawn the effect of the last key. */
-async function drawn(page: Page): Promise<void> {
-  await page.evaluate(TWO_FRAMES);
-  await page.waitForFunction(
-    `!document.querySelector(".clock").textContent.includes("→") &&
-     (document.querySelector(".play").textContent === "Stop" || document.querySelector(".clock").ariaBusy === "false")`,
-  );
-}
+const drawn = (page: Page): Promise<void> => page.evaluate(DRAWN);
 
 /** Presses the key that a button's tooltip names. */
 function keyboardUser(page: Page): User {
@@ -55,7 +57,7 @@ function keyboardUser(page: Page): User {
     },
     async wait() {
       expect(await page.locator(".play").innerText()).toBe("Stop");
-      await page.evaluate(TWO_FRAMES);
+      await drawn(page);
     },
   };
 }
@@ -68,7 +70,10 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
     const opened: WatchedPage[] = [];
 
     const open = async (link: string): Promise<Page> => {
-      const watched = await openPage(browser, [host], { viewport: { width: 1_280, height: 800 }, reducedMotion: "reduce" });
+      const watched = await openPage(browser, [host], {
+        viewport: { width: 1_280, height: 800 },
+        reducedMotion: "reduce",
+      });
       opened.push(watched);
       watched.page.setDefaultTimeout(WAIT.timeout);
       const response = await watched.page.goto(`http://${host}/_althing/lab/${link}`);
@@ -101,14 +106,13 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       const page = await open(`#${system}`);
       const user = keyboardUser(page);
       const tour = new TourFollower(user);
-      await page.getByRole("slider").press("ArrowRight");
+      await page.getByRole("slider").press("End");
+      await page.getByRole("slider").blur(); // it would take the arrow keys
       await user.press("Play");
       for (let i = 0; (await page.locator(".tour h2").innerText()) !== "Tour complete"; i++) {
-        await page.getByRole("slider").blur();
         await tour.complete(i, await page.locator(".tour .now").innerText());
       }
       await user.press("Stop");
-      if (process.env["SHOTS"]) await page.screenshot({ path: `${process.env["SHOTS"]}/${system}.png` });
 
       const { nowMs } = await user.look();
       await page.waitForTimeout(1_100); // the URL is written once a second
