@@ -91,10 +91,8 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await expect.poll(() => page.url(), WAIT).toMatch(/-lose-\d+$/);
       const other = await open(new URL(page.url()).hash);
       await says(other, /You dropped a message/);
-      expect([await other.locator(".clock").innerText(), await story(other)]).toEqual([
-        `${reached.toFixed(2)} s`,
-        told,
-      ]);
+      await expect.poll(() => other.locator(".clock").innerText(), WAIT).toBe(`${reached.toFixed(2)} s`);
+      expect(await story(other)).toBe(told);
 
       const { stdout } = await execute(process.execPath, ["lab/replay.ts", new URL(other.url()).hash], { cwd: root });
       const hash = /hash (\w{16})/.exec(stdout)?.[1] ?? "no hash";
