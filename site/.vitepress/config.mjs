@@ -46,8 +46,9 @@ export default {
         miniSearch: {
           searchOptions: {
             boostDocument: (id, term) => {
-              const pages = { start: "althing", saga: "althing/saga", connect: "althing/client" };
-              if (id === `/api/${pages[term]}.html#${term}`) return 2.5;
+              const pages = { open: "althing", start: "althing", saga: "althing/saga", connect: "althing/client" };
+              // TypeDoc may add a number to the name of a page.
+              if (id.replace(/-\d+\.html/, ".html") === `/api/${pages[term]}.html#${term}`) return 4;
               return /^\/(api|design|internals)\//.test(id) ? 0.3 : 1;
             },
           },
