@@ -2,6 +2,7 @@
 
 import type { ObjectVersion } from "../fs/objects/object-store.ts";
 import type { JobSummary, JobView } from "../mapreduce/cluster/job-rows.ts";
+import type { StorageLocation } from "../mapreduce/job-storage.ts";
 import type { RunView } from "../saga/journal.ts";
 import type { TimelineRow } from "../saga/timeline.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
@@ -50,6 +51,8 @@ export interface JobRow extends Pick<JobView["state"], "status" | "reason" | "co
   readonly name: string;
   readonly createdMs: number;
   readonly output: string;
+  /** Where `output` is. */
+  readonly outputType: StorageLocation["type"];
   readonly queue: string;
   readonly submitter: string | null;
   readonly network: boolean;
@@ -84,6 +87,13 @@ export interface SqlTable {
   readonly isTruncated: boolean;
   /** The command tag, such as `UPDATE 5`. Empty if the result was not read to its end. */
   readonly tag: string;
+  /** The values of which `rows` has only the start. Absent: none. */
+  readonly clipped?: readonly (readonly [row: number, column: number])[];
+}
+
+/** The first rows of a file. */
+export interface FileSample extends Pick<SqlTable, "columns" | "rows"> {
+  readonly rowCount: number;
 }
 
 export interface SqlFailure {
@@ -93,6 +103,8 @@ export interface SqlFailure {
   readonly hint?: string | undefined;
   /** The 1-based position in the SQL text, in code points. */
   readonly position?: number | undefined;
+  /** The context, such as the line of a file or of a function. */
+  readonly where?: string | undefined;
 }
 
 export interface SqlOutcome {
@@ -101,4 +113,20 @@ export interface SqlOutcome {
   readonly notices: readonly string[];
   readonly ms: number;
   readonly failure: SqlFailure | null;
+  /** The index of the first result whose transaction has not committed. Absent: there is none. */
+  readonly uncommittedFrom?: number;
 }
+
+export interface ImportOutcome {
+  /** For a preview: the rows as they would be sent to the table. */
+  readonly sample?: FileSample & { readonly isNew: boolean };
+  /** The number of rows that were imported. */
+  readonly rowCount?: number;
+  readonly failure: SqlFailure | null;
+}
+
+/** The data of the events of an export. It is complete only after `end` without a failure. */
+export type ExportEvent =
+  | { readonly type: "columns"; readonly columns: SqlTable["columns"] }
+  | { readonly type: "rows"; readonly rows: SqlTable["rows"] }
+  | { readonly type: "end"; readonly failure: SqlFailure | null };

@@ -3,9 +3,20 @@
 import * as v from "valibot";
 import { OPERATE } from "../access/access-rule.ts";
 import { ALL_ETCD_KEYS } from "../access/principal.ts";
+import { encodings } from "../formats/text/encoding.ts";
 import type { JobStore } from "../mapreduce/cluster/job-store.ts";
 import { overlapPolicies, type ScheduleView } from "../saga/schedules/schedule-rows.ts";
-import type { JobRow, KeyPage, LeasePage, SagaRun, SqlOutcome, SqlOutline, VersionRow } from "./console-pages.ts";
+import type {
+  FileSample,
+  ImportOutcome,
+  JobRow,
+  KeyPage,
+  LeasePage,
+  SagaRun,
+  SqlOutcome,
+  SqlOutline,
+  VersionRow,
+} from "./console-pages.ts";
 import { devActions } from "./dev-actions.ts";
 import {
   fields,
@@ -19,10 +30,12 @@ import {
   optional,
   record,
   text,
+  textUpTo,
   typed,
   unchecked,
 } from "./fields.ts";
 import { route } from "./route.ts";
+import type { EventStreamBody } from "./saga-runs.ts";
 
 const namespace = optional(text);
 const limit = optional(integerText(1));
@@ -44,7 +57,23 @@ export const filePageRoutes = {
     request: fields({ path: text }),
     response: record({ versions: list(typed<VersionRow>()) }),
   }),
+  parquet: route("POST console/parquet", "handler", "preview the file", {
+    effect: "read",
+    request: fields({ path: text }),
+    response: typed<FileSample>(),
+  }),
 };
+
+/** A random name that the page gives to a request, with which it can cancel it (console/sql-at-most-once). */
+const requestId = textUpTo(64);
+
+const csvOptions = fields({
+  delimiter: optional(matching(/^[^"\r\n\P{ASCII}]$/u, "must be one ASCII character, and no quote or line end")),
+  ...{ header: optional(flag), skip: optional(integer(0)), skipTotals: optional(flag) },
+  ...{ decimalSeparator: optional(oneOf([".", ","])), dateFormat: optional(textUpTo(100)) },
+  ...{ nullTexts: optional(list(text)), textColumns: optional(list(text)), encoding: optional(oneOf(encodings)) },
+});
+export type CsvOptions = v.InferOutput<typeof csvOptions>;
 
 export const sqlPageRoutes = {
   outline: route("GET console/sql", "handler", "list the tables", {
@@ -53,8 +82,32 @@ export const sqlPageRoutes = {
   }),
   run: route("POST console/sql", "handler", "run the statements", {
     carriesData: true,
+    request: fields({ database, text, id: optional(requestId) }),
+    response: typed<SqlOutcome>(),
+  }),
+  cancel: route("POST console/sql/cancel", "authenticated", "cancel the statement", {
+    request: fields({ id: requestId }),
+    response: record({ wasRunning: flag }),
+  }),
+  /** The plan of one statement, which may have parameters. It is not run. */
+  plan: route("POST console/sql/plan", "handler", "plan the statement", {
+    effect: "read",
     request: fields({ database, text }),
     response: typed<SqlOutcome>(),
+  }),
+  /** All rows of one query, in a read-only transaction. The events are of the type `ExportEvent`. */
+  export: route("POST console/sql/export", "handler", "export the rows", {
+    ...{ effect: "read", carriesData: true, isLongPoll: true },
+    request: fields({ database, text }),
+    response: typed<EventStreamBody>(),
+  }),
+  import: route("POST console/sql/import", "handler", "import the file", {
+    carriesData: true,
+    request: fields({
+      ...{ database, id: optional(requestId), isPreview: flag },
+      ...{ schema: optional(text), table: text, fileName: textUpTo(1_024), base64: text, options: csvOptions },
+    }),
+    response: typed<ImportOutcome>(),
   }),
 };
 

@@ -53,7 +53,7 @@ afterAll(() => node.close());
 describe("every route", () => {
   /** All that a branch has. A route that is not matched here must be denied. */
   const IN_BRANCH =
-    /^(?:|limits|whoami|tokens\/narrow|calls|transactions\/(?:run|begin|\{\}\/(?:run|commit|rollback))|files\/(?!health).*|inodes\/.*|sagas\/.*|saga-runs.*|two-phase-commit\/.*|events\/(?:un)?subscri\w+|console\/(?:allowed|permissions|sql|versions|sagas.*|schedules.*))$/;
+    /^(?:|limits|whoami|tokens\/narrow|calls|transactions\/(?:run|begin|\{\}\/(?:run|commit|rollback))|files\/(?!health).*|inodes\/.*|sagas\/.*|saga-runs.*|two-phase-commit\/.*|events\/(?:un)?subscri\w+|console\/(?:allowed|permissions|sql.*|parquet|versions|sagas.*|schedules.*))$/;
   /** These ignore credentials, and reveal no data. */
   const isPublic = (route: string, row: Row): boolean =>
     !route.includes(API_PREFIX) && (typeof row === "string" ? row : row[0]) === "anonymous";

@@ -10,13 +10,16 @@ import type { VersionRow } from "../../api/console-pages.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
+import { StoredFiles } from "../../fs/files/stored-files.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import type { FileGuard } from "../api/file-guard.ts";
 import type { Handlers } from "../api/route.ts";
 import type { DevControl } from "./dev-control.ts";
+import { parquetSample } from "./parquet-sample.ts";
 
 const VERSIONS_MAX = 200;
 
-/** Lists the versions of one file, newest first. */
+/** Lists the versions of one file, newest first, and the first rows of a Parquet file. */
 export function filePageHandlers(guard: FileGuard): Handlers<typeof filePageRoutes> {
   return {
     versions: async ({ input: { path }, request, principal }) => {
@@ -40,6 +43,10 @@ export function filePageHandlers(guard: FileGuard): Handlers<typeof filePageRout
           }),
         );
       return { versions };
+    },
+    parquet: async ({ input: { path }, request, principal, ...call }) => {
+      const admitting = await guard.check(request, principal, [["s3:GetObject", path]]);
+      return await parquetSample(new StoredFiles(guard.objects, nodeKernels).pinnedTo(admitting), path, call);
     },
   };
 }

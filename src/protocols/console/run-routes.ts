@@ -90,6 +90,7 @@ function jobOf({ header, state, summary }: JobView): JobRow {
   return {
     ...{ id, name, createdMs, status, reason, counters, endedMs },
     output: outputOf(header),
+    outputType: header.rows === null ? (header.sink ?? header.output).type : "keyspace",
     queue: queueOf(header),
     submitter: header.submitter ?? null,
     network: header.network === true,

@@ -16,15 +16,14 @@ import { sqlPageHandlers } from "./sql-routes.ts";
 const { users, access, addUser } = memoryAccess();
 const memory = new MemoryServer([], { roles: users.sqlRoles });
 const proxies = new TrustedProxies(["10.0.0.1/32"]);
+const routes = bindRoutes(sqlPageRoutes, sqlPageHandlers({ sql: memory.server, access, proxies }));
 
 function call(
-  method: "GET" | "POST",
+  method: "GET" | "POST" | "cancel" | "plan" | "import",
   input: object,
   options: { readonly principal?: Principal; readonly signal?: AbortSignal; readonly request?: IncomingMessage } = {},
 ): Promise<unknown> {
-  const route = bindRoutes(sqlPageRoutes, sqlPageHandlers({ sql: memory.server, access, proxies })).find(
-    (one) => one.method === method,
-  );
+  const route = routes.find(({ line }) => line === `${method} console/sql` || line === `POST console/sql/${method}`);
   const signal = options.signal ?? new AbortController().signal;
   const { request = new IncomingMessage(new Socket()) } = options;
   return memory.until(
@@ -167,4 +166,71 @@ test("the outline lists defaults and indexes, with identifiers quoted as SQL req
 
 test("a long run of spaces before a second statement does not block the node", async () => {
   expect((await run(`select 1${" ".repeat(900_000)}; select 2`)).results).toHaveLength(2);
+});
+
+test("console/sql-result-limit: a large result does not hide the next ones, and clipped values are listed", async () => {
+  const large = "select repeat('x', 100001) from generate_series(1, 100)";
+  const { results } = await run(`select generate_series(1, 1500); ${large}; ${large}; select 1`);
+  expect(results.map(({ rows }) => rows.length)).toEqual([1_000, 42, 21, 1]);
+  expect(results.map(({ clipped }) => clipped?.at(-1))).toEqual([undefined, [41, 0], [20, 0], undefined]);
+});
+
+test.each([
+  ["insert into log values (1); insert into log values (2); select 1 / 0", 0, 0],
+  ["begin; insert into log values (1); commit; insert into log values (2); select 1 / 0", 3, 1],
+  ["begin; insert into log values (1); commit; select 1 / 0", undefined, 1],
+  ["insert into log values (1); begin; savepoint a; rollback to a", 0, 0],
+  ["insert into log values (1); insert into log values (2)", undefined, 2],
+])("the outcome says which results were rolled back: %s", async (text, from, count) => {
+  await run("create table if not exists log (n int); delete from log");
+  expect((await run(text)).uncommittedFrom).toBe(from);
+  expect((await run("table log")).results[0]?.rows).toHaveLength(count);
+});
+
+test("console/sql-at-most-once: a request that the browser repeats does not run again", async () => {
+  const input = { id: "twice", text: "create table if not exists once (n int); insert into once values (1)" };
+  await call("POST", input);
+  await expect(call("POST", input)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  expect((await run("table once")).results[0]?.rows).toEqual([["1"]]);
+});
+
+test("a statement with parameters is planned, and nothing is run", async () => {
+  await run("create table planned (id int primary key); insert into planned values (1)");
+  const planned = (await call("plan", { text: "delete from planned where id = $1" })) as SqlOutcome;
+  expect(planned.results[0]?.rows[0]?.[0]).toContain("Index Scan using planned_pkey");
+  expect(await call("plan", { text: "select 1; commit; delete from planned" })).toMatchObject({
+    failure: { sqlState: "42601" },
+  });
+  expect((await run("table planned")).results[0]?.rows).toEqual([["1"]]);
+});
+
+test("only its own user cancels a request", async () => {
+  const other = await addUser("cy");
+  const outcome = call("POST", { id: "slow", text: "select pg_sleep(3600)" });
+  const cancels = [call("cancel", { id: "slow" }, other), call("cancel", { id: "slow" })];
+  expect(await Promise.all(cancels)).toEqual([{ wasRunning: false }, { wasRunning: true }]);
+  expect(await outcome).toMatchObject({ failure: { sqlState: "57014" } });
+});
+
+test("a preview writes nothing, and an import loads all rows or none", async () => {
+  const load = (csv: string, isPreview: boolean): Promise<unknown> =>
+    call("import", { table: "Prices", fileName: "p.csv", base64: btoa(csv), isPreview, options: {} });
+  const csv = 'id;price;note\n1;"1.250,50";"a\tb\\"\n2;3,00;\n';
+  const rows = [
+    ["1", "1250.50", "a\tb\\"],
+    ["2", "3.00", null],
+  ];
+  const columns = [{ name: "id", type: "bigint" }, { type: "numeric" }, { type: "text" }];
+  expect(await load(csv, true)).toMatchObject({ sample: { isNew: true, rowCount: 2, columns, rows } });
+  expect(await load(csv, false)).toEqual({ rowCount: 2, failure: null });
+  expect(await load("note,id\nx,3\n", true)).toMatchObject({
+    sample: { isNew: false, columns: [{ name: "note" }, {}] },
+  });
+  expect(await load("id,note\n3,x\nn/a,y\n", false)).toMatchObject({
+    failure: { where: "p.csv, line 3, column id", hint: expect.stringContaining("“Read as NULL: n/a”") },
+  });
+  expect(await load("id,note\n3,\xe9\n", false)).toMatchObject({
+    failure: { hint: expect.stringContaining("Encoding") },
+  });
+  expect((await run('table "Prices"')).results[0]?.rows).toEqual(rows);
 });

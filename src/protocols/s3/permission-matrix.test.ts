@@ -221,6 +221,7 @@ const fileCases: readonly Case[] = [
   { ...api("complete-upload", put, (path, sample) => ({ ...upload(path, sample), parts: [] })), status: 400 },
   api("abort-upload", { AbortMultipartUpload: "write" }, upload),
   api("console/versions", { ListBucketVersions: "list" }, file),
+  { ...api("console/parquet", get, file), status: 400 },
 ];
 
 let keyspace: MemoryKeyspace;

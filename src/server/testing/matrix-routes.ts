@@ -181,7 +181,14 @@ export const rows: Readonly<Record<string, Row>> = {
     "settings/{}/reset": ["administrator", {}, "settings/replication.factor/reset"],
     "console/sql": ["reader", { text: "select 1" }],
     "console/allowed": ["tenant", { checks: [{ action: "read", type: "bucket", name: "aaa/file" }] }],
+    ...under("console/sql/", {
+      cancel: ["tenant", { id: "none" }],
+      plan: ["reader", { text: "select 1" }],
+      export: ["reader", { text: "select 1" }],
+      import: ["reader", { table: "t", fileName: "t.csv", base64: "", options: {}, isPreview: true }],
+    }),
     "console/versions": ["reader", file],
+    "console/parquet": ["reader", file],
     ...under("job-sql/", {
       check: ["writer", { table: "table:spare", mode: "append" }],
       withdraw: ["writer", { table: "table:spare", job: "job" }],

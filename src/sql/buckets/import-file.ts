@@ -8,7 +8,14 @@
 import { utf8 } from "../../base/bytes.ts";
 import { misfitAdvice, type Spelling, UnclearError } from "../../formats/text/file-options.ts";
 import { SqlError } from "../sql-error.ts";
-import { copyPass, type FilePass, type ImportColumn, type ImportOptions, inferencePass } from "./import-rows.ts";
+import {
+  copyPass,
+  fieldsOf,
+  type FilePass,
+  type ImportColumn,
+  type ImportOptions,
+  inferencePass,
+} from "./import-rows.ts";
 
 /** Its methods fail with `SqlError`. */
 export interface ImportSession {
@@ -39,12 +46,13 @@ const COLUMNS = `SELECT a.attname, coalesce(b.typname, t.typname), pg_catalog.fo
   WHERE a.attrelid = pg_catalog.to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
   ORDER BY a.attnum`;
 
-/** Fails with `SqlError`, whose context is the position in the file. */
-export async function importFile(session: ImportSession, request: ImportRequest): Promise<ImportResult> {
+async function columnsOf(session: ImportSession, table: string, typeAt: number): Promise<readonly ImportColumn[]> {
+  return (await session.query(COLUMNS, [table])).map((row) => ({ name: row[0] ?? "", type: row[typeAt] ?? "" }));
+}
+
+async function targetOf(session: ImportSession, request: ImportRequest): Promise<Target> {
   const table = request.table.map(quoted).join(".");
-  const columnsOf = async (typeAt: number): Promise<readonly ImportColumn[]> =>
-    (await session.query(COLUMNS, [table])).map((row) => ({ name: row[0] ?? "", type: row[typeAt] ?? "" }));
-  const existing = await columnsOf(1);
+  const existing = await columnsOf(session, table, 1);
   const isNew = existing.length === 0;
   const notText = request.textColumns?.find(
     (one) => !existing.some(({ name, type }) => name === one && type === "text"),
@@ -52,15 +60,63 @@ export async function importFile(session: ImportSession, request: ImportRequest)
   if (!isNew && notText !== undefined)
     throw new SqlError("42703", `the table ${table} exists, and has no column ${quoted(notText)} of type text`);
   const { columns, header = request.header } = isNew ? await inferred(request) : { columns: existing };
+  return { table, columns, isNew, header };
+}
+
+/** Fails with `SqlError`, whose context is the position in the file. */
+export async function importFile(session: ImportSession, request: ImportRequest): Promise<ImportResult> {
+  const target = await targetOf(session, request);
+  const { table, columns, isNew, header } = target;
   await session.query("BEGIN");
   if (isNew) {
     const definitions = columns.map(({ name, type }) => `${quoted(name)} pg_catalog.${type}`);
     await session.query(`CREATE TABLE ${table} (${definitions.join(", ")})`);
   }
-  const rows = await load(session, { ...request, header }, { table, columns, isNew });
-  const created = isNew ? await columnsOf(2) : undefined;
+  const rows = await load(session, { ...request, header }, target);
+  const created = isNew ? await columnsOf(session, table, 2) : undefined;
   await session.query("COMMIT");
   return { rows, created };
+}
+
+export interface ImportPreview {
+  readonly isNew: boolean;
+  /** Those that the file fills. Their types are named as in `\d`. */
+  readonly columns: readonly ImportColumn[];
+  readonly rows: readonly (readonly (string | null)[])[];
+  readonly rowCount: number;
+}
+
+/** Reads a CSV file as `importFile` does, and writes nothing. So the table has not checked the values. */
+export async function previewCsv(
+  session: ImportSession,
+  request: ImportRequest,
+  rowsMax: number,
+): Promise<ImportPreview> {
+  const { table, columns, isNew, header } = await targetOf(session, request);
+  const rows: (readonly (string | null)[])[] = [];
+  let rowCount = 0;
+  const pass = copyPass({ ...request, header }, columns, (line) => {
+    if (rowCount++ < rowsMax) rows.push(fieldsOf(line));
+  });
+  try {
+    for await (const chunk of request.contents("load")) pass.reader.push(chunk);
+    pass.reader.end();
+  } catch (error) {
+    throw explained(error, pass, request);
+  }
+  const named = isNew ? await withTypeNames(session, columns) : await columnsOf(session, table, 2);
+  const filled = (pass.names() ?? []).flatMap((name) => named.find((one) => one.name === name) ?? []);
+  return { isNew, columns: filled, rows, rowCount };
+}
+
+async function withTypeNames(
+  session: ImportSession,
+  columns: readonly ImportColumn[],
+): Promise<readonly ImportColumn[]> {
+  const names = new Map<string, string>();
+  for (const type of new Set(columns.map((column) => column.type)))
+    names.set(type, (await session.query(`SELECT 'pg_catalog.${type}'::pg_catalog.regtype`))[0]?.[0] ?? type);
+  return columns.map(({ name, type }) => ({ name, type: names.get(type) ?? type }));
 }
 
 async function inferred(
@@ -90,6 +146,7 @@ interface Target {
   readonly table: string;
   readonly columns: readonly ImportColumn[];
   readonly isNew: boolean;
+  readonly header: boolean | undefined;
 }
 
 async function load(

@@ -198,6 +198,15 @@ function jsonCopyPass(
 const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\\\", "\t": "\\t", "\n": "\\n", "\r": "\\r" };
 const SPECIAL = /[\\\t\n\r]/;
 
+const UNESCAPED = new Map(Object.entries(ESCAPES).map(([character, escaped]) => [escaped, character]));
+
+/** The values of a line that `copyPass` has written for a CSV file. */
+export const fieldsOf = (line: string): readonly (string | null)[] =>
+  line
+    .slice(0, -1)
+    .split("\t")
+    .map((field) => (field === "\\N" ? null : field.replace(/\\./g, (one) => UNESCAPED.get(one) ?? one)));
+
 function csvCopyPass(
   options: ImportOptions,
   columns: readonly ImportColumn[],
