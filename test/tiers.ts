@@ -57,7 +57,7 @@ const extended: readonly string[] = [
   "src/sql/{budget/budget,functions/random-calls,query/plan/row-spans,query/run/spilling}.test.ts",
   "src/sql/session/{leased-scripts,waiting-writers}.test.ts",
   "test/conformance/{core-fuzz,paxos-storm}.test.ts",
-  "test/e2e/browser/{console,lab}.test.ts",
+  "test/e2e/browser/{console,console-work,lab}.test.ts",
   "test/e2e/cli/cli-{backup,backup-jobs,cluster,demo,dev,keyspace,repair,sim}.test.ts",
   "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member,tls-cluster}.test.ts",
   "test/e2e/etcd/etcdctl-{cluster,streams}.test.ts",

@@ -1,16 +1,20 @@
 /** The rows of a SQL result, and SQL errors. */
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import type { SqlFailure, SqlTable } from "../../src/api/console-pages.ts";
-import type { Sort } from "../data/sql-text.ts";
+import { isNumeric } from "../data/row-formats.ts";
+import { isInDoubt, type RunState } from "../data/sql-api.ts";
+import type { Sort } from "../data/table-sql.ts";
 import { Alert } from "./basics.tsx";
 
 interface ResultGridProps extends Pick<SqlTable, "columns" | "rows"> {
   readonly sort?: Sort | undefined;
   /** If set, the column headers are buttons. */
   readonly onSort?: (column: string) => void;
+  /** The buttons before a row. */
+  readonly actionsOf?: ((index: number) => ComponentChildren) | undefined;
 }
 
-export function ResultGrid({ columns, rows, sort, onSort }: ResultGridProps): JSX.Element {
+export function ResultGrid({ columns, rows, sort, onSort, actionsOf }: ResultGridProps): JSX.Element {
   const classes = columns.map(({ type }) => (isNumeric(type) ? "number" : ""));
   const direction = sort?.isDescending === true ? "descending" : "ascending";
   return (
@@ -18,6 +22,7 @@ export function ResultGrid({ columns, rows, sort, onSort }: ResultGridProps): JS
       <table>
         <thead>
           <tr>
+            {actionsOf !== undefined && <th class="actions" aria-label="Actions" />}
             {columns.map(({ name, type }, i) => {
               const label = (
                 <>
@@ -41,6 +46,7 @@ export function ResultGrid({ columns, rows, sort, onSort }: ResultGridProps): JS
         <tbody>
           {rows.map((row, i) => (
             <tr key={i}>
+              {actionsOf !== undefined && <th class="actions">{actionsOf(i)}</th>}
               {row.map((value, j) => (
                 <td key={j} class={classes[j]}>
                   {value ?? <i class="quiet">NULL</i>}
@@ -54,21 +60,48 @@ export function ResultGrid({ columns, rows, sort, onSort }: ResultGridProps): JS
   );
 }
 
-const isNumeric = (type: string): boolean =>
-  /^(smallint|integer|bigint|numeric|real|double precision|oid)\b/.test(type) && !type.endsWith("]");
-
 interface SqlAlertProps {
   readonly failure: SqlFailure;
   /** Where the error is, such as `Line 2, column 14`. */
   readonly location?: string | undefined;
 }
 
-export function SqlAlert({ failure: { sqlState, message, detail, hint }, location }: SqlAlertProps): JSX.Element {
+export function SqlAlert({
+  failure: { sqlState, message, detail, hint, where },
+  location,
+}: SqlAlertProps): JSX.Element {
   return (
     <Alert>
       {location !== undefined && `${location}: `}
-      {message} (SQLSTATE {sqlState}){detail !== undefined && <span class="next">Detail: {detail}</span>}
+      {message} (SQLSTATE {sqlState}){where !== undefined && <span class="next">In: {where}</span>}
+      {detail !== undefined && <span class="next">Detail: {detail}</span>}
       {hint !== undefined && <span class="next">Hint: {hint}</span>}
     </Alert>
+  );
+}
+
+interface WriteAlertsProps extends Pick<SqlAlertProps, "location"> {
+  readonly state: RunState<{ readonly failure: SqlFailure | null }>;
+  /** What may have happened, such as `The file may have been imported`. */
+  readonly doubt: string;
+}
+
+/** The errors of a request that may write (console/sql-outcome-known). */
+export function WriteAlerts({
+  state: { isBusy, outcome, error, isUnknown },
+  doubt,
+  location,
+}: WriteAlertsProps): JSX.Element {
+  const failure = isBusy ? null : (outcome?.failure ?? null);
+  return (
+    <>
+      {(isUnknown === true || (failure !== null && isInDoubt(failure))) && (
+        <p class="notice unknown" role="alert">
+          <b>The outcome is unknown.</b> {doubt}. Check the data before you try again.
+        </p>
+      )}
+      <Alert>{error}</Alert>
+      {failure !== null && <SqlAlert failure={failure} location={location} />}
+    </>
   );
 }

@@ -10,6 +10,7 @@
 import type { NodeJson, Plain } from "../../src/api/node.ts";
 import type { Member } from "../../src/coordination/messages.ts";
 import { type Happening, happeningsOf, type Leadership, leadershipOf, type Observation } from "./agreement.ts";
+import { handOver } from "./handover.ts";
 import { logInAt } from "./login.ts";
 import { Observable } from "./observable.ts";
 import { API, onUnauthenticated, parseError } from "./request.ts";
@@ -251,5 +252,6 @@ function failOverTo(node: NodeView): void {
   const [place = "", query = ""] = location.hash.split("?", 2);
   const search = new URLSearchParams(query);
   search.set("from", String(here));
+  handOver(search);
   location.replace(linkTo(node.origin, `${place === "" ? "#/" : place}?${search.toString()}`));
 }

@@ -3,7 +3,7 @@
 import type { Identity } from "../../src/api/users.ts";
 import { API, call, RequestError } from "./request.ts";
 import { hasToken, restoreToken, session, setToken, takeTokenFromFragment, tokensByOrigin } from "./session.ts";
-import { deleteStoredHistory } from "./sql-history.ts";
+import { deleteStoredHistory, forgetSql } from "./sql-history.ts";
 
 const RETRY_MS = 1_000;
 /** Any user of the machine can listen at such an origin after its node has exited. */
@@ -65,6 +65,7 @@ export async function logIn(name: string, secret: string): Promise<void> {
 
 /** Reloads the page, so that it retains no data. */
 export function logOut(): void {
+  forgetSql(); // so that the browser does not offer to stay
   setToken(undefined);
   location.reload();
 }

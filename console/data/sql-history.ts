@@ -1,32 +1,73 @@
 /**
- * The text of the SQL editor, and the history of what was run, newest first.
+ * What the SQL page keeps while other pages are open: the editor's text, its history, and the requests that may write.
  *
  * console/sql-stays-private. Statements can contain passwords and data. They stay in the page's memory, never in its
- *     URL or in the browser's storage, and are forgotten when another user logs in.
+ *     address bar or in the browser's storage, and are forgotten when another user logs in. Passwords are removed from
+ *     the history, and from what a failover takes along (`handover.ts`).
  */
+import { route } from "./route.ts";
 import { session } from "./session.ts";
+import { SqlRun } from "./sql-api.ts";
+import { withoutPasswords } from "./sql-text.ts";
 
 const COUNT_MAX = 30;
-const CHARACTERS_MAX = 10_000;
+const CHARACTERS_MAX = 200_000;
 
 interface SqlMemory {
+  readonly user: string | undefined;
   draft: string;
+  /** The text of the last run, which may have a password. */
+  lastRun: string;
+  /** Newest first. */
   history: readonly string[];
+  /** The unsaved texts of other pages, by a name of their choice. A failover takes them along too. */
+  readonly drafts: Map<string, string>;
+  /** By purpose and branch. */
+  readonly runs: Map<string, SqlRun<unknown>>;
 }
 
-let memory: SqlMemory & { readonly user: string | undefined } = { user: undefined, draft: "", history: [] };
+const emptyMemory = (user?: string): SqlMemory => ({
+  user,
+  draft: "",
+  lastRun: "",
+  history: [],
+  drafts: new Map(),
+  runs: new Map(),
+});
+
+let memory = emptyMemory();
 
 export function sqlMemory(): SqlMemory {
   const now = session.value;
-  if (now.type === "active" && now.identity.user !== memory.user)
-    memory = { user: now.identity.user, draft: "", history: [] };
+  if (now.type === "active" && now.identity.user !== memory.user) forgetSql(now.identity.user);
   return memory;
 }
 
+/** Starts the memory of `user`. */
+export function forgetSql(user?: string): void {
+  for (const run of memory.runs.values()) run.abandon();
+  memory = emptyMemory(user);
+}
+
+/** The current branch's request for a purpose. It continues on other pages. Each purpose has one type of outcome. */
+export function lastingRun<T>(purpose: "editor" | "import" | "row"): SqlRun<T> {
+  const { runs } = sqlMemory();
+  const key = `${purpose} ${route.value.branch}`;
+  if (!runs.has(key)) runs.set(key, new SqlRun());
+  return runs.get(key) as SqlRun<T>;
+}
+
 export function addToHistory(text: string): void {
+  if (text.trim() === "" || text.length > CHARACTERS_MAX) return;
   const own = sqlMemory();
-  if (text.length > CHARACTERS_MAX) return;
-  own.history = [text, ...own.history.filter((other) => other !== text)].slice(0, COUNT_MAX);
+  const entry = withoutPasswords(text);
+  own.history = [entry, ...own.history.filter((other) => other !== entry)].slice(0, COUNT_MAX);
+}
+
+/** Whether closing the page would lose text that was not run, or the outcome of a request. */
+export function hasUnsavedSql(): boolean {
+  const { draft, lastRun, runs } = sqlMemory();
+  return (draft.trim() !== "" && draft !== lastRun) || [...runs.values()].some((run) => run.value.isBusy);
 }
 
 /** The console of 0.1.0 has left its history in the browser, where every later user can read it. */

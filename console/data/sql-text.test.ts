@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
 import { suggest } from "./sql-completion.ts";
-import { offsetOf, pageQuery, statementAt } from "./sql-text.ts";
+import { offsetOf, plannable, statementAt, withoutPasswords } from "./sql-text.ts";
 
 const table = (schema: string, name: string, columns: readonly string[], key: readonly string[]): RelationOutline => ({
   schema,
@@ -36,13 +36,34 @@ test("offsetOf() counts a character outside the BMP as two code units", () => {
   expect(offsetOf("select '🐦', x", 13)).toBe(13);
 });
 
-test("pageQuery() quotes identifiers and breaks ties by the primary key", () => {
-  expect(pageQuery(orders, { sort: { column: "user", isDescending: true }, offset: 50, limit: 51 })).toBe(
-    'select id, "user" from public."order" order by "user" desc, id limit 51 offset 50',
-  );
-  expect(pageQuery(sizes, { sort: undefined, offset: 0, limit: 1 })).toBe(
-    'select "größe" from "Läden"."a ""b""" limit 1 offset 0',
-  );
+test.each([
+  ["create user a password 'x''y' login", "create user a password <password> login"],
+  ["alter role a PASSWORD /* c */ E'x\\'y'; select 'z'", "alter role a PASSWORD /* c */ <password>; select 'z'"],
+  ["alter role a password $p$x$p$", "alter role a password <password>"],
+  ["alter role a password 'x'\n'y'", "alter role a password <password>\n<password>"],
+  [
+    `create user a password "x"; create user b password x`,
+    "create user a password <password>; create user b password <password>",
+  ],
+  ["create user a password 'unterminated", "create user a password <password>"],
+  ["-- create user a password 'x'\nselect 1", "-- create user a password <password>\nselect 1"],
+  ["do $$ begin create user a password 'x'; end $$", "do $$ begin create user a password <password>; end $$"],
+  ["execute 'create user a password ''x'''", "execute <password>"],
+  ["create subscription s connection 'host=h password=x'", "create subscription s connection <password>"],
+  ["create subscription s connection $$host=h password=x$$", "create subscription s connection <password>"],
+  ["select f('postgres://a:x@h/d'), f($$postgres://a:x@h/d$$)", "select f(<password>), f(<password>)"],
+  ["update u set password = crypt('x', gen_salt('bf'))", "update u set password = crypt(<password>, gen_salt('bf'))"],
+  [
+    "select password, 'a' from u; alter role a password null",
+    "select password, 'a' from u; alter role a password null",
+  ],
+])("console/sql-stays-private: withoutPasswords(%j)", (text, expected) => {
+  expect(withoutPasswords(text)).toBe(expected);
+});
+
+test("plannable() repairs typed constants, and rejects statements without a plan", () => {
+  expect(plannable("/* app */ select now() - interval $1")).toBe("/* app */ select now() - $1::interval");
+  expect(plannable("create table t (n int)")).toBeUndefined();
 });
 
 describe("suggest()", () => {

@@ -1,4 +1,4 @@
-/** Builds and inspects SQL text for the editor and the table browser. Nothing here depends on the DOM. */
+/** Inspects the editor's SQL text. Nothing here depends on the DOM. */
 
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
 import { quoteIdentifier } from "../../src/sql/functions/quote.ts";
@@ -14,11 +14,6 @@ export interface Token {
 export interface Fragment {
   readonly text: string;
   readonly from: number;
-}
-
-export interface Sort {
-  readonly column: string;
-  readonly isDescending: boolean;
 }
 
 /** Source  PostgreSQL's documentation, section 4.1. Each form also matches if it is unterminated. */
@@ -86,17 +81,47 @@ export function qualifiedName({ schema, name }: Pick<RelationOutline, "schema" |
   return `${schema === "public" ? "" : `${quoteIdentifier(schema)}.`}${quoteIdentifier(name)}`;
 }
 
-/** Returns the query for a page of rows. The primary key breaks ties, so that pages do not overlap. */
-export function pageQuery(
-  { schema, name, columns, indexes }: RelationOutline,
-  { sort, offset, limit }: { readonly sort: Sort | undefined; readonly offset: number; readonly limit: number },
-): string {
-  const sorted = sort === undefined ? [] : [`${quoteIdentifier(sort.column)}${sort.isDescending ? " desc" : ""}`];
-  const order = [...sorted, ...(indexes.find(({ isPrimary }) => isPrimary)?.key ?? [])];
-  return [
-    `select ${columns.map((column) => quoteIdentifier(column.name)).join(", ")}`,
-    `from ${quoteIdentifier(schema)}.${quoteIdentifier(name)}`,
-    ...(order.length === 0 ? [] : [`order by ${order.join(", ")}`]),
-    `limit ${limit} offset ${offset}`,
-  ].join(" ");
+/** It is a syntax error, so a statement from the history cannot set another password than the user has typed. */
+const REMOVED = "<password>";
+const BEFORE_PASSWORD = /^"?(?:\w*(?:password|passwd|secret)\w*|crypt)"?$/i;
+/** A connection string or a URL with a password, or a statement within a string. */
+const HAS_PASSWORD = /password\s*(?:=|(?:e|u&)?['$\\])|:\/\/[^\s/:]*:[^\s/]*@/i;
+
+/** Replaces the strings that SQL marks as passwords, also in comments and in the bodies of functions. */
+export function withoutPasswords(text: string, depth = 0): string {
+  if (!/passw|secret|crypt|:\/\//i.test(text)) return text;
+  let result = "";
+  let [at, isExpected] = [0, false];
+  /** The tokens of the current statement so far. */
+  let words: string[] = [];
+  for (const { type, text: token, from, to } of tokenize(text)) {
+    // A comment or the body of a function can contain statements.
+    const opening = type === "comment" ? token.slice(0, 2) : (/^\$[^$]*\$/.exec(token)?.[0] ?? "");
+    // A role's password in the wrong quotes, or in none.
+    const isMisquoted =
+      words.at(-1) === "password" && /^(?:create|alter) (?:role|user)$/.test(`${words[0]} ${words[1]}`);
+    let kept = token;
+    if (type === "string" && isExpected) kept = REMOVED;
+    else if (isMisquoted && (type === "quoted" || type === "word") && !/^(?:null|u)$/i.test(token)) kept = REMOVED;
+    else if (opening !== "" && depth < 4 && (type === "comment" || token.includes(";") || !HAS_PASSWORD.test(token)))
+      kept = opening + withoutPasswords(token.slice(opening.length), depth + 1);
+    else if ((type === "string" || type === "comment") && HAS_PASSWORD.test(token)) kept = REMOVED;
+    result += text.slice(at, from) + kept;
+    at = to;
+    if (type === "comment") continue;
+    isExpected = BEFORE_PASSWORD.test(token) || (isExpected && (type === "string" || /^(?:[=>(&u]|to)$/i.test(token)));
+    if (token === ";") words = [];
+    else words.push(token.toLowerCase());
+  }
+  return result + text.slice(at);
+}
+
+/**
+ * A statement of `pg_stat_statements` as EXPLAIN accepts it, or undefined if its kind has no plan. There a constant
+ * such as `date '2026-01-31'` has become `date $1`, which is not valid.
+ */
+export function plannable(statement: string): string | undefined {
+  const first = tokenize(statement).find(({ type, text }) => type !== "comment" && text !== "(");
+  if (!/^(?:select|insert|update|delete|merge|with|values|table)$/i.test(first?.text ?? "")) return undefined;
+  return statement.replace(/\b(interval|date|time|timestamp|timestamptz) (\$\d+)/gi, "$2::$1");
 }

@@ -2,9 +2,12 @@
 
 import { Observable } from "./observable.ts";
 import { API, parseError, RequestError } from "./request.ts";
+import { route } from "./route.ts";
 import { authorization } from "./session.ts";
 
 export interface Upload {
+  /** The one that was open when the file was chosen. */
+  readonly branch: string;
   readonly path: string;
   readonly bytes: number;
   readonly sent: number;
@@ -21,6 +24,7 @@ const RETENTION_MS = 4_000;
 export const uploads: Observable<readonly Upload[]> = new Observable<readonly Upload[]>([]);
 
 interface Task {
+  readonly branch: string;
   readonly path: string;
   readonly file: File;
   readonly onSettled: () => void;
@@ -31,10 +35,17 @@ const waiting: Task[] = [];
 let running = 0;
 
 /** Queues an upload. `onSettled` is called when it succeeds or fails. */
-export function upload(path: string, file: File, onSettled: () => void, mayReplace = false): void {
-  const fresh: Upload = { path, bytes: file.size, sent: 0, state: "waiting", why: undefined };
-  uploads.set([...uploads.value.filter((one) => one.path !== path), fresh]);
-  waiting.push({ path, file, onSettled, mayReplace });
+export function upload(path: string, file: File, onSettled: () => void): void {
+  enqueue({ branch: route.value.branch, path, file, onSettled, mayReplace: false });
+}
+
+const isOf = (task: Task, one: Upload): boolean => one.path === task.path && one.branch === task.branch;
+
+function enqueue(task: Task): void {
+  const { branch, path, file } = task;
+  const fresh: Upload = { branch, path, bytes: file.size, sent: 0, state: "waiting", why: undefined };
+  uploads.set([...uploads.value.filter((one) => !isOf(task, one)), fresh]);
+  waiting.push(task);
   next();
 }
 
@@ -46,20 +57,20 @@ function next(): void {
   const task = running < CONCURRENCY ? waiting.shift() : undefined;
   if (task === undefined) return;
   running++;
-  update(task.path, { state: "running" });
+  update(task, { state: "running" });
   send(task)
     .then(
       () => {
-        update(task.path, { state: "done", sent: task.file.size });
+        update(task, { state: "done", sent: task.file.size });
         setTimeout(
-          () => uploads.set(uploads.value.filter((one) => one.path !== task.path || one.state !== "done")),
+          () => uploads.set(uploads.value.filter((one) => !isOf(task, one) || one.state !== "done")),
           RETENTION_MS,
         );
       },
       (error: unknown) => {
-        update(task.path, { state: "failed", why: error instanceof Error ? error.message : undefined });
+        update(task, { state: "failed", why: error instanceof Error ? error.message : undefined });
         if (error instanceof RequestError && ["ALREADY_EXISTS", "CHECK_FAILED"].includes(error.code))
-          update(task.path, { replace: () => upload(task.path, task.file, task.onSettled, true) });
+          update(task, { replace: () => enqueue({ ...task, mayReplace: true }) });
       },
     )
     .finally(() => {
@@ -70,8 +81,8 @@ function next(): void {
   next();
 }
 
-function update(path: string, by: Partial<Upload>): void {
-  uploads.set(uploads.value.map((one) => (one.path === path ? { ...one, ...by } : one)));
+function update(task: Task, by: Partial<Upload>): void {
+  uploads.set(uploads.value.map((one) => (isOf(task, one) ? { ...one, ...by } : one)));
 }
 
 /** A browser resolves the segments `.` and `..`, even encoded ones. So such a path is sent as one segment. */
@@ -82,14 +93,15 @@ export function fileUrl(path: string): string {
 }
 
 /** Uses XMLHttpRequest, because `fetch` does not report upload progress. */
-function send({ path, file, mayReplace }: Task): Promise<void> {
+function send(task: Task): Promise<void> {
+  const { branch, path, file, mayReplace } = task;
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open("PUT", fileUrl(path));
-    for (const [name, value] of Object.entries(authorization())) request.setRequestHeader(name, value);
+    for (const [name, value] of Object.entries(authorization(branch))) request.setRequestHeader(name, value);
     if (!mayReplace) request.setRequestHeader("if-none-match", "*");
     if (file.type !== "") request.setRequestHeader("content-type", file.type);
-    request.upload.onprogress = ({ loaded }) => update(path, { sent: loaded });
+    request.upload.onprogress = ({ loaded }) => update(task, { sent: loaded });
     request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection was lost"));
     request.onload = () => {
       if (request.status === 200) resolve();

@@ -1,30 +1,34 @@
-/** The Files page: buckets, folders, uploads, downloads and object versions. */
+/** The Files page: buckets, folders, previews, uploads, downloads and object versions. */
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { layoutText } from "../../src/fs/erasure/shard-layout.ts";
 import type { FileInfo } from "../../src/fs/files/file-service.ts";
+import { announce } from "../components/announcement.tsx";
 import { Alert, ProgressBar, usePages } from "../components/basics.tsx";
-import { ConfirmButton } from "../components/buttons.tsx";
+import { Button, ConfirmButton } from "../components/buttons.tsx";
 import { DownloadLink } from "../components/download-link.tsx";
+import { FilePreview } from "../components/file-preview.tsx";
 import { FileSessions } from "../components/file-sessions.tsx";
 import { Icon, type IconName } from "../components/icon.tsx";
 import { Table } from "../components/table.tsx";
 import { formatBytes, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
+import { useDenial } from "../data/permissions.ts";
+import { usePlaces } from "../data/places.ts";
 import { call } from "../data/request.ts";
-import { hrefOf, route } from "../data/route.ts";
+import { hrefOf, MAIN, navigate, route } from "../data/route.ts";
 import { mayAdminister } from "../data/session.ts";
 import { clearFailures, filesIn, upload, uploads } from "../data/uploads.ts";
 
 export function Files(): JSX.Element {
-  const { rest } = useObservable(route);
+  const { rest, branch } = useObservable(route);
   return (
     <>
       <Uploads />
       {rest === "" ? <Buckets /> : <Folder key={rest} path={rest.includes("/") ? rest : `${rest}/`} />}
-      {rest === "" && mayAdminister("monitor") && <FileSessions />}
+      {rest === "" && branch === MAIN && mayAdminister("monitor") && <FileSessions />}
     </>
   );
 }
@@ -33,6 +37,8 @@ function Buckets(): JSX.Element {
   const { value, error, refresh } = usePolling("POST files/buckets", {});
   const { isBusy, error: failure, run } = useAction(refresh);
   const [name, setName] = useState("");
+  /** Their buckets cannot be listed from the top. */
+  const folders = usePlaces("bucket").filter((place) => /^[^*]+\/.+\/$/.test(place));
   const create = (event: Event): void => {
     event.preventDefault();
     run(async () => {
@@ -42,7 +48,16 @@ function Buckets(): JSX.Element {
   };
   const deleteButton = ({ name: bucket }: { readonly name: string }): JSX.Element => {
     const remove = (): void => run(() => call("POST files/remove-bucket", { bucket }));
-    return <ConfirmButton label="Delete" of={bucket} isDisabled={isBusy} onConfirm={remove} />;
+    return (
+      <ConfirmButton
+        label="Delete"
+        of={bucket}
+        consequence="Only an empty bucket can be deleted."
+        needs={["manage", "bucket", bucket]}
+        isDisabled={isBusy}
+        onConfirm={remove}
+      />
+    );
   };
   return (
     <section aria-label="Buckets">
@@ -55,12 +70,17 @@ function Buckets(): JSX.Element {
             value={name}
             onInput={(event) => setName(event.currentTarget.value)}
           />
-          <button type="submit" disabled={isBusy || name === ""}>
+          <Button type="submit" needs={["manage", "bucket"]} isDisabled={isBusy || name === ""}>
             Create bucket
-          </button>
+          </Button>
         </form>
       </header>
       <Alert>{failure ?? error}</Alert>
+      {folders.map((folder) => (
+        <p key={folder}>
+          You have access to <a href={hrefOf("files", folder)}>{folder}</a>
+        </p>
+      ))}
       <Table
         rows={value?.buckets}
         keyOf={(bucket) => bucket.name}
@@ -97,9 +117,9 @@ function entryLink({ path, name, file }: Entry): JSX.Element {
   return (
     <>
       <Icon name="file" />
-      <DownloadLink path={path} name={name.slice(name.lastIndexOf("/") + 1)}>
+      <a href={hrefOf("files", path.slice(0, path.length - name.length), { preview: name })}>
         {name === "" ? "(empty)" : name}
-      </DownloadLink>
+      </a>
     </>
   );
 }
@@ -111,8 +131,11 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
   const pages = usePages();
   const [isOver, setOver] = useState(false);
   const [open, setOpen] = useState<string>();
-  const body = { path, delimiter: "/", limit: ROWS, next: pages.from };
-  const { value, error, refresh } = usePolling("POST files/list", body, { intervalMs: 4_000 });
+  const [prefix, setPrefix] = useState("");
+  const preview = useObservable(route).query.get("preview");
+  const cannotUpload = useDenial(["write", "bucket", path]);
+  const body = { path: path + prefix, delimiter: "/", limit: ROWS, next: pages.from };
+  const { value, error, refresh } = usePolling("POST files/list", body, { intervalMs: 4_000, keepPrevious: true });
   const { isBusy, error: failure, run } = useAction(refresh);
   const send = (files: readonly { readonly name: string; readonly file: File }[]): void => {
     for (const { name, file } of files) upload(`${path}${name}`, file, refresh);
@@ -121,17 +144,27 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
     event.preventDefault();
     setOver(false);
     const { dataTransfer } = event;
-    if (dataTransfer !== null) run(async () => send(await filesIn(dataTransfer)));
+    if (cannotUpload !== undefined) announce(cannotUpload);
+    else if (dataTransfer !== null) run(async () => send(await filesIn(dataTransfer)));
   };
   const actions = ({ path: file, name }: Entry): JSX.Element => {
     const toggle = (): void => setOpen(open === file ? undefined : file);
     const remove = (): void => run(() => call("POST files/remove", { paths: [file] }));
     return (
       <>
+        <DownloadLink path={file} name={name.slice(name.lastIndexOf("/") + 1)} isButton>
+          Download
+        </DownloadLink>{" "}
         <button type="button" class="small" aria-expanded={open === file} onClick={toggle}>
           Versions
         </button>{" "}
-        <ConfirmButton label="Delete" of={name} isDisabled={isBusy} onConfirm={remove} />
+        <ConfirmButton
+          label="Delete"
+          of={name}
+          needs={["delete", "bucket", file]}
+          isDisabled={isBusy}
+          onConfirm={remove}
+        />
       </>
     );
   };
@@ -153,23 +186,42 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
       <header>
         <Path path={path} />
         <LockBadge bucket={path.slice(0, path.indexOf("/"))} />
-        <label class="button">
-          Upload
-          <input
-            type="file"
-            multiple
-            onChange={({ currentTarget }) => {
-              send(Array.from(currentTarget.files ?? [], (file) => ({ name: file.name, file })));
-              currentTarget.value = ""; // the same file may be chosen again
-            }}
-          />
-        </label>
+        <input
+          type="search"
+          aria-label="Names that begin with"
+          placeholder="Find by prefix…"
+          onInput={({ currentTarget }) => {
+            setPrefix(currentTarget.value);
+            pages.restart();
+          }}
+        />
+        {cannotUpload === undefined ? (
+          <label class="button">
+            Upload
+            <input
+              type="file"
+              multiple
+              onChange={({ currentTarget }) => {
+                send(Array.from(currentTarget.files ?? [], (file) => ({ name: file.name, file })));
+                currentTarget.value = ""; // the same file may be chosen again
+              }}
+            />
+          </label>
+        ) : (
+          <Button isDisabled={cannotUpload}>Upload</Button>
+        )}
       </header>
       <Alert>{failure ?? error}</Alert>
       <Table
         rows={entries}
         keyOf={(entry) => entry.path}
-        empty="Drop files or folders here."
+        empty={
+          prefix !== ""
+            ? "No name begins like this."
+            : cannotUpload === undefined
+              ? "Drop files or folders here."
+              : "No files."
+        }
         detailsOf={(entry) => open === entry.path && <Versions path={entry.path} name={entry.name} />}
         columns={[
           ["Name", entryLink, "header"],
@@ -179,6 +231,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
         ]}
       />
       {pages.pager(value?.next)}
+      {preview !== null && <FilePreview key={preview} path={path + preview} onClose={() => navigate("files", path)} />}
     </section>
   );
 }
@@ -259,9 +312,12 @@ function Uploads(): JSX.Element | null {
       <header>
         <h2>{left === 0 ? "Uploads" : `${left} ${left === 1 ? "file" : "files"} to upload`}</h2>
         {replacements.length > 0 && (
-          <button type="button" class="small confirm" onClick={replaceAll}>
-            Replace {plural(replacements.length, "existing file")}
-          </button>
+          <ConfirmButton
+            label="Replace"
+            of={plural(replacements.length, "existing file")}
+            consequence="The old contents are lost, unless the bucket keeps versions."
+            onConfirm={replaceAll}
+          />
         )}
         {all.some(({ state }) => state === "failed") && (
           <button type="button" class="small" onClick={clearFailures}>
@@ -270,9 +326,11 @@ function Uploads(): JSX.Element | null {
         )}
       </header>
       <ul>
-        {shown.map(({ path, bytes, sent, state, why, replace }) => (
-          <li key={path}>
-            <span>{path}</span> <ProgressBar value={bytes === 0 ? 1 : sent / bytes} label={path} />{" "}
+        {shown.map(({ branch, path, bytes, sent, state, why, replace }) => (
+          <li key={`${branch} ${path}`}>
+            <span>{path}</span>
+            {branch !== route.value.branch && <span class="badge">{branch}</span>}{" "}
+            <ProgressBar value={bytes === 0 ? 1 : sent / bytes} label={path} />{" "}
             <span class={state === "failed" ? "bad" : "quiet"}>
               {replace !== undefined
                 ? "not uploaded: the file exists"

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { JobRow } from "../../src/api/console-pages.ts";
 import type { TaskView } from "../../src/mapreduce/cluster/job-store.ts";
+import { isSqlPath, tableNameOf } from "../../src/mapreduce/sql-locations.ts";
 import { Alert, Command, ProgressBar, State, type Tone } from "../components/basics.tsx";
 import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
@@ -10,8 +11,10 @@ import { commandOf } from "../data/cluster.ts";
 import { formatBytes, formatCount, formatDuration, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
+import { useDenial } from "../data/permissions.ts";
 import { call } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
+import { session } from "../data/session.ts";
 import { isStraggler } from "../data/stragglers.ts";
 
 const tones: Readonly<Record<JobRow["status"], Tone>> = {
@@ -50,11 +53,18 @@ function JobList(): JSX.Element {
           ["Progress", (job) => <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />],
           ["Submitted", ({ createdMs }) => formatTime(createdMs)],
           ["Duration", ({ createdMs, endedMs }) => formatDuration((endedMs ?? Date.now()) - createdMs), "number"],
-          ["Output", ({ output }) => output, "key"],
+          ["Output", outputLink, "key"],
         ]}
       />
     </section>
   );
+}
+
+/** The console has no page for a local folder, another S3 server or rows of the keyspace. */
+function outputLink({ output, outputType }: JobRow): JSX.Element | string {
+  if (outputType === "cluster") return <a href={hrefOf("files", output.replace(/\/?$/, "/"))}>{output}</a>;
+  if (outputType !== "keyspace" || !isSqlPath(output)) return output;
+  return <a href={hrefOf("sql", "rows", { ...tableNameOf(output) })}>{output}</a>;
 }
 
 /** Returns the overall progress from 0 to 1, with equal weight for each stage. */
@@ -80,15 +90,13 @@ function Job({ id }: { readonly id: string }): JSX.Element {
           <h1 class="path">
             <a href={hrefOf("jobs")}>Jobs</a> / {job.name}
           </h1>
-          {job.status === "running" && (
-            <ConfirmButton label="Cancel" of={job.name} isDisabled={isBusy} onConfirm={cancel} />
-          )}
+          {job.status === "running" && <CancelButton job={job} isBusy={isBusy} onConfirm={cancel} />}
         </header>
         <Alert>{failure ?? error}</Alert>
         <p>
           <State tone={tones[job.status]}>{job.status}</State>
           {job.reason !== null && `: ${job.reason}`} · submitted {formatTime(job.createdMs)} ·{" "}
-          {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output} · queue {job.queue}
+          {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {outputLink(job)} · queue {job.queue}
           {job.submitter !== null && ` · user ${job.submitter}`}
           {job.network && " · network access"}
         </p>
@@ -137,6 +145,28 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         )}
       </section>
     </>
+  );
+}
+
+/** job-access/by-queue */
+function CancelButton(props: {
+  readonly job: JobRow;
+  readonly isBusy: boolean;
+  readonly onConfirm: () => void;
+}): JSX.Element {
+  const { name, queue, submitter } = props.job;
+  const now = useObservable(session);
+  const maySubmit = useDenial(["submit", "queue", queue]) === undefined;
+  const isOwn = maySubmit && now.type === "active" && now.identity.user === submitter;
+  return (
+    <ConfirmButton
+      label="Cancel"
+      of={name}
+      consequence="Its tasks stop, and their work is lost."
+      needs={isOwn ? undefined : ["cancel", "queue", queue]}
+      isDisabled={props.isBusy}
+      onConfirm={props.onConfirm}
+    />
   );
 }
 

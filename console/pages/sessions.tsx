@@ -5,15 +5,15 @@ import type { SessionJson } from "../../src/api/sessions.ts";
 import { Alert, State, type Tone } from "../components/basics.tsx";
 import { ConfirmButton } from "../components/buttons.tsx";
 import { Table } from "../components/table.tsx";
-import { formatCount, formatDuration, formatMs, plural } from "../data/format.ts";
+import { formatCount, formatDuration, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { formatKeyName } from "../data/names.ts";
 import { call } from "../data/request.ts";
+import { TopStatements } from "./sql-statements.tsx";
 
 /** Each poll calls every node. */
 const POLL_MS = 3_000;
 const SESSIONS_MAX = 100;
-const STATEMENTS_MAX = 20;
 
 export function Sessions(): JSX.Element {
   const { value, error, refresh } = usePolling("GET sessions", { limit: SESSIONS_MAX }, { intervalMs: POLL_MS });
@@ -69,7 +69,7 @@ export function Sessions(): JSX.Element {
           </p>
         )}
       </section>
-      <Statements />
+      <TopStatements />
     </>
   );
 }
@@ -98,34 +98,5 @@ function stateOf(session: SessionJson): JSX.Element {
       {waitsFor !== null && <div class="quiet">for {formatKeyName(waitsFor) + holders}</div>}
       {blocks > 0 && <div class="quiet">blocks {plural(blocks, "session")}</div>}
     </>
-  );
-}
-
-function Statements(): JSX.Element {
-  const { value, error } = usePolling("GET statements", { limit: STATEMENTS_MAX }, { intervalMs: POLL_MS });
-
-  return (
-    <section aria-label="Top statements">
-      <h2>Top statements by total time</h2>
-      <Alert>{error}</Alert>
-      <Table
-        rows={value?.statements}
-        keyOf={({ queryId, database, user }) => `${queryId} ${database} ${user}`}
-        empty={
-          <>
-            No statements have been counted. Run <code>CREATE EXTENSION pg_stat_statements</code> in each database.
-          </>
-        }
-        columns={[
-          ["Statement", ({ statement }) => <code>{statement}</code>, "wrap"],
-          ["User", ({ user, database }) => `${user} on ${database}`],
-          ["Total", ({ totalMs }) => formatMs(totalMs), "number"],
-          ["Calls", ({ calls }) => formatCount(calls), "number"],
-          ["Mean", ({ totalMs, calls }) => formatMs(totalMs / calls), "number"],
-          ["Maximum", ({ maxMs }) => formatMs(maxMs), "number"],
-          ["Rows", ({ rows }) => formatCount(rows), "number"],
-        ]}
-      />
-    </section>
   );
 }

@@ -1,21 +1,26 @@
-/** The query editor of the SQL page, with its history and results. */
+/** The query editor of the SQL page, with its history. */
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import type { SqlOutcome, SqlTable } from "../../src/api/console-pages.ts";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { SqlOutcome } from "../../src/api/console-pages.ts";
 import type { RelationOutline } from "../../src/sql/contract/outline.ts";
+import { announce } from "../components/announcement.tsx";
 import { Alert } from "../components/basics.tsx";
-import { ResultGrid, SqlAlert } from "../components/result-grid.tsx";
+import { Button } from "../components/buttons.tsx";
+import { WriteAlerts } from "../components/result-grid.tsx";
 import type { SqlEditor } from "../components/sql-editor.ts";
-import { formatMs, plural } from "../data/format.ts";
 import { loadLazyChunks } from "../data/lazy-chunks.ts";
 import { useObservable } from "../data/observable.ts";
-import { errorMessage } from "../data/request.ts";
+import { call, errorMessage } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
-import { useSqlRun } from "../data/sql-api.ts";
-import { addToHistory, sqlMemory } from "../data/sql-history.ts";
+import { addToHistory, lastingRun, sqlMemory } from "../data/sql-history.ts";
 import { type Fragment, offsetOf, statementAt } from "../data/sql-text.ts";
+import { type EditorOutcome, Results } from "./sql-results.tsx";
 
 const RUN_KEYS = navigator.userAgent.includes("Mac") ? "⌘ Enter" : "Ctrl+Enter";
+
+/** What precedes the text. The transaction of `analyze` is never committed. */
+const prefixes = { run: "", explain: "explain (format json) ", analyze: "begin; explain (analyze, format json) " };
+type Mode = keyof typeof prefixes;
 
 interface SqlQueryProps {
   readonly database: string;
@@ -25,65 +30,89 @@ interface SqlQueryProps {
 }
 
 export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JSX.Element {
-  const run = useSqlRun();
-  const [location, setLocation] = useState<string>();
-  const execute = async (mode: "run" | "explain"): Promise<void> => {
-    if (editor === undefined || run.isBusy) return;
-    const text = editor.text();
-    const fragment = fragmentOf(text, editor.selection(), mode);
+  const run = lastingRun<EditorOutcome>("editor");
+  const state = useObservable(run);
+  const { isBusy, outcome } = state;
+  const execute = async (mode: Mode): Promise<void> => {
+    if (editor === undefined || run.value.isBusy) return;
+    const whole = editor.text();
+    const fragment = fragmentOf(whole, editor.selection(), mode);
     if (fragment.text.trim() === "") return;
-    addToHistory(text);
-    history.replaceState(null, "", hrefOf("sql", "", { database })); // console/sql-stays-private
+    addToHistory(whole);
+    sqlMemory().lastRun = whole;
     editor.markError(undefined);
-    const prefix = mode === "explain" ? "explain " : "";
-    const position = (await run.start(database, prefix + fragment.text))?.failure?.position;
+    const prefix = prefixes[mode];
+    const text = prefix + fragment.text + (mode === "analyze" ? "; rollback" : "");
+    await run.start(async (id, options) => {
+      const received = await call("POST console/sql", { database, text, id }, options);
+      const shown = { ...received, ...(mode === "analyze" && analyzed(received)), database, text };
+      const position = received.failure?.position;
+      if (position === undefined) return shown;
+      const offset = fragment.from + offsetOf(fragment.text, Math.max(1, position - prefix.length));
+      const lines = whole.slice(0, offset).split("\n");
+      if (editor.text() === whole) editor.markError(offset);
+      return { ...shown, location: `Line ${lines.length}, column ${Array.from(lines.at(-1) ?? "").length + 1}` };
+    });
     onFinished();
-    if (position === undefined) return setLocation(undefined);
-    const offset = fragment.from + offsetOf(fragment.text, Math.max(1, position - prefix.length));
-    const lines = text.slice(0, offset).split("\n");
-    setLocation(`Line ${lines.length}, column ${Array.from(lines.at(-1) ?? "").length + 1}`);
-    if (editor.text() === text) editor.markError(offset);
   };
   const host = useRef<HTMLDivElement>(null);
   const { editor, error: loadError } = useEditor(host, { relations, onRun: () => void execute("run") });
-  const isDisabled = run.isBusy || editor === undefined;
+  const isDisabled = isBusy || editor === undefined;
+  // The page renders each second, and a response can have 10,000 rows.
+  const results = useMemo(() => outcome && <Results outcome={outcome} />, [outcome]);
   return (
     <>
       {loadError !== undefined && <Alert>Cannot load the SQL editor: {loadError}. Reload the page.</Alert>}
       <section class="editor" aria-label="Query">
         <div class="code" ref={host} />
         <div class="buttons">
-          <button type="button" class="main" disabled={isDisabled} onClick={() => void execute("run")}>
+          <Button class="main" isDisabled={isDisabled} onClick={() => void execute("run")}>
             Run <kbd aria-hidden="true">{RUN_KEYS}</kbd>
-          </button>
-          <button
-            type="button"
-            disabled={isDisabled}
-            title="Show the plan of the statement at the cursor"
-            onClick={() => void execute("explain")}
-          >
+          </Button>
+          <Button isDisabled={isDisabled} onClick={() => void execute("explain")}>
             Explain
-          </button>
-          {run.isBusy && (
-            <button type="button" onClick={run.cancel}>
-              Cancel
-            </button>
-          )}
-          <History onSelect={(text) => editor?.setText(text)} />
+          </Button>
+          <Button isDisabled={isDisabled} onClick={() => void execute("analyze")}>
+            Explain analyze
+          </Button>
+          {isBusy && <Button onClick={() => run.cancel()}>Cancel</Button>}
+          <History onSelect={(text) => editor && replaceText(editor, text)} />
         </div>
       </section>
-      {run.isBusy && <p class="empty">Running…</p>}
-      <Alert>{run.error}</Alert>
-      {!run.isBusy && run.outcome !== undefined && <Outcome outcome={run.outcome} location={location} />}
-      {!run.isBusy && run.outcome === undefined && run.error === undefined && (
-        <p class="empty">Results appear here. Select part of the text to run only that part.</p>
+      {isBusy && <p class="empty">Running…</p>}
+      <WriteAlerts state={state} location={outcome?.location} doubt="The statements may have been committed" />
+      {!isBusy && results}
+      {!isBusy && outcome === undefined && state.error === undefined && (
+        <p class="empty">
+          Results appear here. Select part of the text to run only that part.
+          <br />
+          Explain plans the statement at the cursor. Explain analyze also measures it, and rolls it back.
+        </p>
       )}
     </>
   );
 }
 
+/** Omits the results of the transaction around the plan. */
+function analyzed({ results }: SqlOutcome): Partial<EditorOutcome> {
+  const plans = results.filter(({ columns }) => columns.length > 0);
+  const isChange = /"Node Type": "(?:Insert|Update|Delete|Merge) /.test(plans[0]?.rows[0]?.[0] ?? "");
+  const note = isChange ? "The statement was run, and its changes were rolled back." : undefined;
+  return { results: plans, uncommittedFrom: plans.length, note };
+}
+
+/** Text that was not run is kept in the history. */
+function replaceText(editor: SqlEditor, text: string): void {
+  const memory = sqlMemory();
+  if (![memory.lastRun, text, ""].includes(memory.draft) && !memory.history.includes(memory.draft)) {
+    addToHistory(memory.draft);
+    announce("The editor's previous text is in the history.");
+  }
+  editor.setText(text);
+}
+
 /** Returns the text to send. Explain takes a single statement, because any following statements would be executed. */
-function fragmentOf(text: string, { from, to }: ReturnType<SqlEditor["selection"]>, mode: "run" | "explain"): Fragment {
+function fragmentOf(text: string, { from, to }: ReturnType<SqlEditor["selection"]>, mode: Mode): Fragment {
   if (from === to) return mode === "run" ? { text, from: 0 } : statementAt(text, from);
   const selected = text.slice(from, to);
   const part = mode === "run" ? { text: selected, from: 0 } : statementAt(selected, 0);
@@ -118,10 +147,15 @@ function useEditor(
     );
     return () => editor?.destroy();
   }, []);
-  const { query } = useObservable(route);
+  const { page, rest, query } = useObservable(route);
   useEffect(() => {
     const text = query.get("text");
-    if (text !== null) state.editor?.setText(text);
+    if (text === null || page !== "sql" || state.editor === undefined) return;
+    replaceText(state.editor, text);
+    // console/sql-stays-private. Back must not bring the link's text again either.
+    query.delete("text");
+    history.replaceState(null, "", hrefOf(page, rest, Object.fromEntries(query)));
+    route.set({ ...route.value });
   }, [query, state.editor]);
   return state;
 }
@@ -146,39 +180,4 @@ function History({ onSelect }: { readonly onSelect: (text: string) => void }): J
       ))}
     </select>
   );
-}
-
-interface OutcomeProps {
-  readonly outcome: SqlOutcome;
-  readonly location: string | undefined;
-}
-
-function Outcome({ outcome: { results, notices, failure, ms }, location }: OutcomeProps): JSX.Element {
-  return (
-    <>
-      {failure !== null && <SqlAlert failure={failure} location={location} />}
-      {notices.map((notice, i) => (
-        <p class="notice" key={i}>
-          {notice}
-        </p>
-      ))}
-      {results.map((table, i) => (
-        <section class="result" aria-label="Result" key={i}>
-          {table.columns.length > 0 && <ResultGrid columns={table.columns} rows={table.rows} />}
-          <p class="quiet">
-            <span>{summaryOf(table)}</span>
-            {i === results.length - 1 && ` · ${formatMs(ms)}`}
-          </p>
-        </section>
-      ))}
-    </>
-  );
-}
-
-function summaryOf({ columns, rows, tag, isTruncated }: SqlTable): string {
-  if (columns.length === 0) return tag;
-  const count = plural(rows.length, "row");
-  if (!isTruncated) return count;
-  const total = /\d+$/.exec(tag)?.[0];
-  return `Showing the first ${count}${total === undefined ? "" : ` of ${total}`}`;
 }

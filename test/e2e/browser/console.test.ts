@@ -349,7 +349,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const script = `<script>fetch("/_althing/v1/files/remove-bucket",{method:"POST",body:'{"bucket":"drop"}'})</script>`;
       const file = { name: "a & <b>.html", mimeType: "text/html", buffer: Buffer.from(script) };
       await page.getByLabel("Upload").setInputFiles(file);
-      const link = page.getByRole("link", { name: file.name, exact: true });
+      const link = page.getByRole("row", { name: file.name }).getByRole("link", { name: "Download" });
       const [download] = await Promise.all([page.waitForEvent("download"), link.click()]);
       expect(await readFile(await download.path(), "utf8")).toBe(script);
       const shown = await fetch(new URL((await link.getAttribute("href")) ?? "", page.url()));
@@ -382,6 +382,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("not uploaded: the file exists").waitFor();
       expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
       await page.getByRole("button", { name: "Replace 1 existing file" }).click();
+      await page.getByRole("button", { name: "Confirm: Replace" }).click();
       await expect.poll(() => api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 3 });
       expect(open?.complaints).toEqual([expect.stringMatching(/status of 4(09|12)/)]); // the rejected upload
       await open?.close();
@@ -424,8 +425,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
 
       await replaceText("select dish from menu; delete from menu");
       await editor.press("Home");
-      await page.getByRole("button", { name: "Explain" }).click();
-      await page.getByRole("columnheader", { name: "QUERY PLAN" }).waitFor();
+      await page.getByRole("button", { name: "Explain", exact: true }).click();
+      await page.getByRole("table", { name: "Query plan" }).waitFor();
       expect(await api("/_althing/v1/console/sql", { text: "select id from menu" })).toMatchObject({
         results: [{ rows: [["1"]] }],
       });
@@ -446,7 +447,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Next" }).click();
       await page.getByText("Rows 101–120").waitFor();
       expect(await page.getByRole("button", { name: "Next" }).isDisabled()).toBe(true);
-      for (const id of ["3", "2", "1"]) {
+      for (const id of ["3", "119", "1"]) {
         await page.getByRole("button", { name: "Größe" }).click(); // ascending, descending, primary key order
         await expect.poll(firstId).toBe(id);
       }
@@ -467,6 +468,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: `count ${HTML}` }).click();
       await page.getByText("INPUT_RECORDS").waitFor();
       await page.getByText(`line ${HTML}`).waitFor();
+      expect(await page.getByRole("link", { name: "a/b" }).getAttribute("href")).toBe("#/files/a/b/");
     });
 
     test("a running job shows its progress and its straggler, and can be cancelled", async () => {
@@ -723,7 +725,16 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
 
     test("after the leader is killed the page shows the new one, and fails over if its own node is down", async () => {
       mayLackQuorum = true;
-      const page = await at("overview");
+      const running = "begin; create table sent (n int); commit; select pg_sleep(300)";
+      const page = await at(`sql?text=${encodeURIComponent(running)}`);
+      const editor = page.getByRole("textbox", { name: "SQL editor" });
+      await editor.getByText("pg_sleep").waitFor();
+      await editor.press("Control+Enter");
+      await page.getByText("Running…").waitFor();
+      await editor.press("Control+a");
+      await page.keyboard.insertText("create user ida password 'sesame'");
+      await page.getByRole("button", { name: "Dark theme" }).click();
+      await page.getByRole("link", { name: "Overview" }).click();
       await page.getByText("All 3 nodes are healthy").waitFor();
       const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".health").innerText()) ?? [];
       await page.getByRole("button", { name: `Kill ${before}` }).click();
@@ -739,6 +750,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }
       await expect.poll(() => new URL(page.url()).host).not.toBe(hosts()[0]);
       await page.getByText("node-1 was unreachable, so the console switched to").waitFor();
+      expect(page.url()).not.toContain("ida");
+      await page.getByRole("button", { name: "Light theme" }).waitFor();
+      await page.getByRole("link", { name: "SQL" }).click();
+      await expect.poll(() => editor.innerText()).toBe("create user ida password <password>");
+      await page.getByText("The outcome is unknown.").waitFor(); // console/sql-outcome-known
+      expect(await page.getByLabel("Query history").innerText()).toContain(running);
     });
 
     test("a program on the port of a stopped node receives no token that a node accepts, and runs no code", async () => {
