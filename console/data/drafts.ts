@@ -1,26 +1,23 @@
-/** The unsaved fields of forms. They stay in the page's memory while other pages are open, and only for their user. */
+/** The unsaved fields of forms. Like the SQL editor's text they survive navigation and a failover, for their user. */
 
-import { Observable, useObservable } from "./observable.ts";
-import { session } from "./session.ts";
+import { useReducer } from "preact/hooks";
+import { sqlMemory } from "./sql-history.ts";
 
 type Fields = Readonly<Partial<Record<string, string>>>;
 
-/** By user and form. */
-const drafts = new Observable<ReadonlyMap<string, Fields>>(new Map());
-
-function ownPrefix(): string {
-  const now = session.value;
-  return `${now.type === "active" ? now.identity.user : ""}\n`;
-}
-
-/** Undefined: the form has no changes. */
-export function useDraft(form: string): readonly [draft: Fields | undefined, set: (draft: Fields | undefined) => void] {
-  const key = ownPrefix() + form;
-  const set = (draft: Fields | undefined): void => {
-    const next = new Map(drafts.value);
-    if (draft === undefined) next.delete(key);
-    else next.set(key, draft);
-    drafts.set(next);
-  };
-  return [useObservable(drafts).get(key), set];
+/** Undefined: the form has no changes. One component uses each form. */
+export function useDraft(
+  form: string,
+): readonly [draft: Fields | undefined, set: (draft: Readonly<Record<string, string>> | undefined) => void] {
+  const [, redraw] = useReducer((count: number) => count + 1, 0);
+  const { drafts } = sqlMemory();
+  const saved = drafts.get(form);
+  return [
+    saved === undefined ? undefined : Object.fromEntries(new URLSearchParams(saved)),
+    (draft) => {
+      if (draft === undefined) drafts.delete(form);
+      else drafts.set(form, new URLSearchParams(draft).toString());
+      redraw(undefined);
+    },
+  ];
 }

@@ -9,7 +9,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pg from "pg";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../../../src/cli/dev/port-check.ts";
 import { jsonLines, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
@@ -734,6 +734,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await editor.press("Control+a");
       await page.keyboard.insertText("create user ida password 'sesame'");
       await page.getByRole("button", { name: "Dark theme" }).click();
+      const newKeyValue = async (): Promise<Locator> => {
+        await page.getByRole("link", { name: "Data", exact: true }).click();
+        await page.getByRole("button", { name: "New key" }).click();
+        return page.getByRole("textbox", { name: "Value" });
+      };
+      await (await newKeyValue()).fill("a & b\n100%");
       await page.getByRole("link", { name: "Overview" }).click();
       await page.getByText("All 3 nodes are healthy").waitFor();
       const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".health").innerText()) ?? [];
@@ -756,6 +762,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await expect.poll(() => editor.innerText()).toBe("create user ida password <password>");
       await page.getByText("The outcome is unknown.").waitFor(); // console/sql-outcome-known
       expect(await page.getByLabel("Query history").innerText()).toContain(running);
+      expect(await (await newKeyValue()).inputValue()).toBe("a & b\n100%");
     });
 
     test("a program on the port of a stopped node receives no token that a node accepts, and runs no code", async () => {
