@@ -53,6 +53,15 @@ test("joins and correlated subqueries look their rows up", async () => {
   expect(plan.match(/Lookup Cond/g)).toHaveLength(3);
 });
 
+test("a driver's query for the columns of one table starts at that table, despite LIKE '%'", async () => {
+  const session = await new MemoryServer().connect();
+  const [plan = ""] = await session.run(`explain (costs off) select attname, typname from pg_type t
+    join pg_attribute on t.oid = atttypid join pg_class c on c.oid = attrelid
+    where attnum >= 0 and attname like '%' and relkind in ('r', 'v') and relname = 'pg_am'`);
+  expect(plan.match(/Virtual Scan on \w+/)?.[0]).toBe("Virtual Scan on pg_class");
+  expect(plan.match(/Lookup Cond/g)).toHaveLength(3);
+});
+
 test("the queries that postgres.js and pgbench send on connect", async () => {
   const ofPgbench = `select o.n, p.partstrat, pg_catalog.count(i.inhparent) from pg_catalog.pg_class as c
     join pg_catalog.pg_namespace as n on (n.oid = c.relnamespace)

@@ -356,5 +356,12 @@ function callSelectivity(condition: Expression & { readonly type: "call" }, tabl
   // A regular expression may be too expensive for planning.
   const sampled = name.includes("~~") ? sampledCall(call, args, tables) : undefined;
   const share = sampled && matchShare(sampled.sample, sampled.test, sampled.constant.value, tables.environment);
-  return share ?? (name.startsWith("!") ? 1 - matchSelectivity : matchSelectivity);
+  const guess = name.includes("~~") && matchesAll(args[1], tables) ? 1 : matchSelectivity;
+  return share ?? (name.startsWith("!") ? 1 - guess : guess);
+}
+
+/** Drivers and search forms send `LIKE '%'` for a filter that is not set. */
+function matchesAll(pattern: Expression | undefined, { environment }: Tables): boolean {
+  const text = pattern && valueNow(pattern, environment);
+  return typeof text === "string" && /^%+$/.test(text);
 }
