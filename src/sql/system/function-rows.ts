@@ -201,7 +201,7 @@ function castRows(): readonly SystemRow[] {
 
 // Printing
 
-interface Parameter {
+export interface Parameter {
   readonly type: Oid;
   readonly mode: string;
   readonly name: string;
@@ -209,7 +209,7 @@ interface Parameter {
   readonly input: number;
 }
 
-function parametersOf(row: SystemRow): readonly Parameter[] {
+export function parametersOf(row: SystemRow): readonly Parameter[] {
   const types = listIn<Oid>(row, row["proallargtypes"] === undefined ? "proargtypes" : "proallargtypes");
   const [modes, names] = [listIn<string>(row, "proargmodes"), listIn<string>(row, "proargnames")];
   let inputs = 0;
@@ -225,7 +225,11 @@ const typeText = ({ execution }: SystemCall, oid: Oid): string =>
 const parameterText = (call: SystemCall, { name, type }: Parameter): string =>
   `${name === "" ? "" : `${quoteIdentifier(name)} `}${typeText(call, type)}`;
 
-function defaultText(call: SystemCall, row: SystemRow, { input, type }: Parameter): string | undefined {
+export function defaultText(
+  call: Pick<SystemCall, "catalog" | "execution">,
+  row: SystemRow,
+  { input, type }: Parameter,
+): string | undefined {
   const tree = row["proargdefaults"] === undefined ? undefined : parseNodeTree(textIn(row, "proargdefaults"));
   const expressions = tree === undefined || "text" in tree ? [] : tree.expressions;
   const inputs = parametersOf(row).filter((it) => it.input >= 0).length;

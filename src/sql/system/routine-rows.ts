@@ -1,12 +1,11 @@
-/** User-defined rows of `pg_proc` and `pg_aggregate`, their definitions, and their views in `information_schema`. */
+/** User-defined rows of `pg_proc` and `pg_aggregate`, and their definitions. */
 
 import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
-import { inputTypesOf, isInput, type Routine, type SupportFunction } from "../catalog/routine.ts";
+import { inputTypesOf, type Routine, type SupportFunction } from "../catalog/routine.ts";
 import { planBodyStatement } from "../ddl/routines/validation.ts";
-import { expressionText } from "../definitions/expression-text.ts";
 import { standardBodyText } from "../definitions/routine-bodies.ts";
 import { fullName, stringLiteral } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -18,9 +17,7 @@ import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { functionArguments, functionResult } from "./function-rows.ts";
 import { nodeTree } from "./node-tree.ts";
-import { databaseName, yesOrNo } from "./row-values.ts";
-import { dataTypeColumns } from "./standard-types.ts";
-import { type CatalogRows, type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
+import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
 const routinesOf = (catalog: Catalog): readonly Routine[] => objectsOf(catalog).filter((it) => it.kind === "routine");
@@ -92,7 +89,7 @@ function aggregateRows(routine: Routine): readonly SystemRow[] {
   ];
 }
 
-function routineOf({ catalog }: SystemCall, oid: Oid): Routine | undefined {
+export function routineOf({ catalog }: SystemCall, oid: Oid): Routine | undefined {
   const object = catalog.objectOf(oid);
   return object?.kind === "routine" ? object : undefined;
 }
@@ -133,83 +130,12 @@ export function routineDefinition(call: SystemCall, oid: Oid): string | undefine
   ].join("");
 }
 
-// information_schema
-
-function specificNames(catalog: Catalog, { oid, name, schema }: Routine): SystemRow {
-  const suffix = `_${oid}`;
-  return {
-    proid: oid,
-    specific_catalog: databaseName,
-    specific_schema: catalog.schemaOf(schema)?.name,
-    specific_name: name.slice(0, 63 - suffix.length) + suffix,
-  };
-}
-
-/** These views leave the lengths and precisions of types null. */
-function typeColumns(rows: CatalogRows, type: Oid, prefix: string): SystemRow {
-  const columns = Object.entries(dataTypeColumns(rows, type, -1, prefix));
-  return Object.fromEntries(columns.filter(([name]) => name === "data_type" || name.startsWith(prefix)));
-}
-
-function standardRow(rows: CatalogRows, routine: Routine): SystemRow {
-  const { routineKind, language, source } = routine;
-  const isProcedure = routineKind === "procedure";
-  return {
-    ...specificNames(rows.catalog, routine),
-    ...(isProcedure ? {} : { ...typeColumns(rows, routine.resultType, "type_udt"), dtd_identifier: "0" }),
-    routine_catalog: databaseName,
-    routine_schema: rows.catalog.schemaOf(routine.schema)?.name,
-    routine_name: routine.name,
-    routine_type: routineKind === "aggregate" ? undefined : routineKind.toUpperCase(),
-    routine_body: language === "sql" ? "SQL" : "EXTERNAL",
-    routine_definition: ({ owner }) => (owner.roles.authority.owns(routine) ? source : undefined),
-    external_language: language.toUpperCase(),
-    parameter_style: "GENERAL",
-    is_deterministic: yesOrNo(routine.volatility === "immutable"),
-    sql_data_access: "MODIFIES",
-    is_null_call: isProcedure ? undefined : yesOrNo(routine.isStrict),
-    schema_level_routine: "YES",
-    max_dynamic_result_sets: 0,
-    security_type: routine.isSecurityDefiner ? "DEFINER" : "INVOKER",
-    as_locator: "NO",
-    is_udt_dependent: "NO",
-  };
-}
-
-const parameterRows = (rows: CatalogRows, routine: Routine): readonly SystemRow[] =>
-  routine.parameters.map((parameter, i) => {
-    const { name, type, mode, default: initial } = parameter;
-    const scope = rows.catalog.types.byOid(type)?.kind === "pseudo" ? {} : { type };
-    return {
-      ...specificNames(rows.catalog, routine),
-      ...typeColumns(rows, type, "udt"),
-      ordinal_position: i + 1,
-      parameter_mode: mode === "inout" ? "INOUT" : isInput(parameter) ? "IN" : "OUT",
-      is_result: "NO",
-      as_locator: "NO",
-      parameter_name: name === "" ? undefined : name,
-      dtd_identifier: String(i + 1),
-      parameter_default: (execution) =>
-        execution.owner.roles.authority.owns(routine)
-          ? initial && expressionText(definitionOptions(execution), initial, scope)
-          : undefined,
-    };
-  });
-
-function isListed(row: SystemRow, call: SystemCall): boolean {
-  const [routine, { authority }] = [routineOf(call, Number(row["proid"])), call.execution.owner.roles];
-  return routine !== undefined && (authority.owns(routine) || authority.has(routine, "X"));
-}
-
 export const routinePart: SystemPart = {
   rows: {
     pg_proc: (catalog) => routinesOf(catalog).map((routine) => procRow(catalog, routine)),
     pg_aggregate: (catalog) => routinesOf(catalog).flatMap(aggregateRows),
     pg_description: (catalog) => routinesOf(catalog).flatMap((routine) => descriptionRows("pg_proc", routine)),
-    "information_schema.routines": (catalog, rows) => routinesOf(catalog).map((routine) => standardRow(rows, routine)),
-    "information_schema.parameters": (catalog, rows) => routinesOf(catalog).flatMap((it) => parameterRows(rows, it)),
   },
-  filters: { "information_schema.routines": isListed, "information_schema.parameters": isListed },
   functions: [
     systemFunction("pg_get_functiondef(oid) text", routineDefinition),
     systemFunction("pg_get_function_sqlbody(oid) text", (call, oid: Oid) => {

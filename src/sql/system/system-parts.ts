@@ -26,6 +26,7 @@ import { settingPart } from "./setting-rows.ts";
 import { sizePart } from "./size-functions.ts";
 import { standardConstraintPart } from "./standard-constraints.ts";
 import { standardRelationPart } from "./standard-relations.ts";
+import { standardRoutinePart } from "./standard-routines.ts";
 import { statementPart } from "./statement-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import { subscriptionPart } from "./subscription-rows.ts";
@@ -67,6 +68,7 @@ export const parts: readonly SystemPart[] = [
   sizePart,
   standardConstraintPart,
   standardRelationPart,
+  standardRoutinePart,
   statisticsPart,
   subscriptionPart,
   textSearchPart,
