@@ -451,7 +451,6 @@ describe("the start of a connection", () => {
     ["protocol 2", startup({ user: "a" }, 0x20000), "0A000"],
     ["no user", startup({}), "28000"],
     ["no such database", startup({ user: "a", database: "b" }), "3D000"],
-    ["the database template1", startup({ user: "a", database: "template1" }), "0A000"],
     ["no such setting", startup({ user: "althing", nothing: "1" }), "42704"],
     ["endless questions", Buffer.concat([encryptionRequest, encryptionRequest, encryptionRequest]), "N08P01"],
   ])("is rejected with %s", async (_, bytes, sqlState) => {

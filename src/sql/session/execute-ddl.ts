@@ -12,6 +12,7 @@ import { headerKey } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { type DdlLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { type CatalogObject, isTemporary, type Oid, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
+import { hasSameContents, TEMPLATE_DATABASE, templateUnchangeable } from "../catalog/template-database.ts";
 import { DdlContext } from "../ddl/ddl-context.ts";
 import { hasChangedDatabases } from "../ddl/privileges/databases.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
@@ -277,6 +278,9 @@ async function attemptDdl<T>(
   const run = (): Promise<T> => preservingReferences(ddl, statement.node, () => work(ddl));
   const result = await lockingRoles(ddl, run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
+  const isTemplate = database.name === TEMPLATE_DATABASE;
+  if (isTemplate && ("AlterDefaultPrivilegesStmt" in statement.node || !hasSameContents(before, change.catalog)))
+    throw templateUnchangeable(command);
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
   await change.lockChanges();
   report?.();

@@ -15,6 +15,7 @@ import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
+import { TEMPLATE_DATABASE } from "../catalog/template-database.ts";
 import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
 import type { ImportSession } from "../contract/import-session.ts";
 import type { JobSession } from "../contract/job-session.ts";
@@ -41,7 +42,7 @@ import { NodeActivity } from "../services/node-activity.ts";
 import { Notifications } from "../services/notifications.ts";
 import { SequenceValues } from "../services/sequence-values.ts";
 import { TransactionIds } from "../services/transaction-ids.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
@@ -206,11 +207,12 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async #database(requested: string): Promise<SqlDatabase> {
-    const database = (await this.#services.store.databases()).find(({ name }) => name === requested);
+    const { store, firstDatabase } = this.#services;
+    const database = (await store.databases()).find(({ name }) => name === requested);
     if (database !== undefined) return database;
-    if (requested === "template1")
-      throw notSupported(`a connection to template1; use the database "${MAINTENANCE_DATABASE}"`);
-    throw new SqlError("3D000", `database "${requested}" does not exist`);
+    if (requested !== TEMPLATE_DATABASE) throw new SqlError("3D000", `database "${requested}" does not exist`);
+    await store.createDatabases([requested], firstDatabase.owner);
+    return await this.#database(requested);
   }
 
   cancel(processId: number, key: number): void {

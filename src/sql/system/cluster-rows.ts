@@ -4,6 +4,7 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import { PLAIN_LOCALE } from "../catalog/collations.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
+import { TEMPLATE_DATABASE } from "../catalog/template-database.ts";
 import { encodingNameOf, encodingNumbers } from "../values/client-encodings.ts";
 import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
@@ -28,6 +29,7 @@ async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
     datacl: aclCell(acl),
     encoding: UTF8,
     datlocprovider: locale.provider === "icu" ? "i" : "c",
+    datistemplate: name === TEMPLATE_DATABASE,
     datallowconn: true,
     datconnlimit: -1,
     dattablespace: DEFAULT_TABLESPACE,
