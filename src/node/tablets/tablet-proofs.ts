@@ -6,8 +6,8 @@
  * tablet-proofs/began-after. A moment is confirmed only by a proof that began after it.
  * tablet-proofs/same-terms. A moment is never confirmed once the tablet's term has changed, or once this node has lost
  *     the oracle. If it leads again, its proof says nothing about the time in between.
- * tablet-proofs/paced. A proof waits for the one in flight, for at most `PACED_MS`. So proofs grow with the load instead
- *     of becoming more frequent, and a slow link or a tablet without a quorum hardly delays the next one.
+ * tablet-proofs/paced. A proof waits for the one in flight, for at most `PACED_MS`. So proofs grow with the load
+ *     instead of becoming more frequent, and a slow link or a tablet without a quorum hardly delays the next one.
  */
 import { type GroupId, META_GROUP } from "../../base/ids.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";

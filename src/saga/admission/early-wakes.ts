@@ -1,6 +1,6 @@
 /**
  * Makes evicted runs claimable shortly before their timers are due. A claim and a replay cost several times as much as
- * the timer itself, so a burst of timers would otherwise be seconds late. The replayed run waits for the rest in memory.
+ * the timer itself, so a burst of timers would otherwise be seconds late. The replayed run then waits in memory.
  * Leaves  every timer that is not woken here to `admitter.ts`, when it is due.
  *
  * saga-early/once. A process passes each entry of the due list once. So a run that its worker has evicted again, for
