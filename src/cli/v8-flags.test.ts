@@ -33,3 +33,16 @@ test("nodeV8Flags: the command runs a node with them, unless Node.js was given f
   expect(flags()).toBe(nodeV8Flags.join());
   expect(flags("--max-semi-space-size=32")).toBe("--max-semi-space-size=32");
 });
+
+test("setSqlFlags: every function of the kernels is optimized", () => {
+  const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href);
+  const program = `(await import(${urlOf("v8-flags.ts")})).setSqlFlags();
+    for (const url of [${["../host/fold", "../fs/erasure/galois", "../sql/extensions/vector-index/vectors"].map((it) => urlOf(`${it}-code.ts`)).join()}]) {
+      const [code] = Object.values(await import(url));
+      const { exports } = new WebAssembly.Instance(new WebAssembly.Module(Uint8Array.fromBase64(code)));
+      console.log(Object.values(exports).every((it) => typeof it !== "function" || %IsTurboFanFunction(it)));
+    }`;
+  const flags = ["--allow-natives-syntax", "--no-wasm-lazy-compilation", "--input-type=module"];
+  const { stdout, stderr } = spawnSync(process.execPath, [...flags, "--eval", program], { encoding: "utf8" });
+  expect({ stdout, stderr }).toEqual({ stdout: "true\ntrue\ntrue\n", stderr: "" });
+});

@@ -34,4 +34,6 @@ export function setSqlFlags(): void {
   setHeapFlags();
   // The parser is one large WebAssembly function. Optimizing it gains little, and the allocator retains 30 MiB.
   setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
+  // Our own kernels are two to three times slower without optimization. This exempts 32 functions of each module.
+  setFlagsFromString("--wasm-tier-mask-for-testing=-1");
 }
