@@ -62,16 +62,22 @@ export async function buildVectorIndex(
       for (const [key, value] of entries) await sink.addChunk(key, value);
     };
     const blocks = new BlockWriter(index, bytes / 2);
+    const { batchSize } = quantizer.centroids;
     let [tableRows, codeCount] = [0, 0];
     for await (const page of rows.pages()) {
       tableRows += page.length;
-      for (const [i, value] of (await valuesOf(page, rows, execution)).entries()) {
-        const partition = value instanceof Vector ? quantizer.encode(value.items) : undefined;
-        if (partition === undefined) continue;
-        codeCount++;
-        const complete = blocks.add(partition, quantizer.code, (page[i] as StoredRow)[0]); // one value for each row
+      const values = await valuesOf(page, rows, execution);
+      for (let first = 0; first < page.length; first += batchSize) {
+        const vectors = values
+          .slice(first, first + batchSize)
+          .map((it) => (it instanceof Vector ? it.items : undefined));
+        const complete: StoredRow[] = [];
+        quantizer.encodeAll(vectors, (i, partition) => {
+          codeCount++;
+          complete.push(...blocks.add(partition, quantizer.code, (page[first + i] as StoredRow)[0])); // it has a value
+        });
         if (complete.length > 0) await write(complete);
-        budget.spend(quantizer.encodingWork);
+        budget.spend(vectors.length * quantizer.encodingWork);
         if (budget.isDue) await execution.pause?.();
       }
     }

@@ -1,5 +1,5 @@
 /** Points with 16 bits for each dimension, whose dot products are exact and twice as fast as those of floats. */
-import { FLOATS, kernel, RESULTS, SHORTS } from "./kernel.ts";
+import { FLOATS, kernel, PAGE, PLANES, SHORTS } from "./kernel.ts";
 import { lowest } from "./lowest.ts";
 
 /** The norm of the integers. A dot product then fits 31 bits. */
@@ -7,13 +7,16 @@ const NORM = 32_000;
 /** The centroids that are nearest in the first dimensions, and are then compared in all. */
 const SHORTLIST = 6;
 const LANES = 16;
-const [laneScores, laneCentroids] = [new Float32Array(LANES), new Int32Array(LANES)];
+/** The words that the kernel's `shortlist` has for each point. */
+const LANE_WORDS = 4 * LANES;
+const BATCH_MAX = 32;
+const laneScores = new Float32Array(LANES);
 
-/** Leaves the integers of a point in the kernel's memory. Returns the factor that restores it. */
-function loadShorts(point: Float32Array): number {
+/** Leaves the integers of a point in the kernel's memory, after `n` others. Returns the factor that restores it. */
+function loadShorts(point: Float32Array, n = 0): number {
   const { floats, exports } = kernel();
   floats.set(point, FLOATS / 4);
-  return exports.shorts(FLOATS, FLOATS + point.byteLength, NORM, SHORTS) / NORM;
+  return exports.shorts(FLOATS, FLOATS + point.byteLength, NORM, SHORTS + 2 * n * point.length) / NORM;
 }
 
 /** Writes the integers of a point at `at`. Returns the factor that restores it. */
@@ -39,6 +42,8 @@ export class Centroids {
   readonly count: number;
   readonly width: number;
   readonly squaredNorms: Float32Array;
+  /** The most points of one call. Together they cost far less than one by one. */
+  readonly batchSize: number;
   /** The first dimensions. After the rotation they are a fair sample of all. */
   readonly #headWidth: number;
   #blocks: Int16Array | undefined;
@@ -48,29 +53,26 @@ export class Centroids {
     this.scales = scales;
     this.count = scales.length;
     this.width = shorts.length / scales.length;
+    this.batchSize = Math.min(BATCH_MAX, 2 * Math.floor(PAGE / 4 / this.width));
     this.#headWidth = this.width <= 512 ? 128 : 256;
     this.squaredNorms = this.#squaredNorms(this.width);
   }
 
-  /** The dot product of a point with each centroid. */
-  dots(point: Float32Array): Float32Array {
+  /** Returns the dot product of a point with centroid c, as long as nothing else uses the kernel. */
+  dotsOf(point: Float32Array): (c: number) => number {
     const scale = loadShorts(point);
-    const ints = this.#multiply(0, this.count);
-    const { scales } = this;
-    const dots = new Float32Array(this.count);
-    for (let c = 0; c < dots.length; c++) dots[c] = (ints[RESULTS / 4 + c] as number) * scale * (scales[c] as number);
-    return dots;
+    return (c) => this.#multiply(0, c) * scale * (this.scales[c] as number);
   }
 
-  /** Nearly always the nearest centroid, and always the same one. */
-  nearest(point: Float32Array): number {
-    return this.#nearest(loadShorts(point));
+  /** For each point, nearly always the nearest centroid, and always the same one. */
+  nearest(points: readonly Float32Array[]): number[] {
+    return this.#nearest(points.map(loadShorts));
   }
 
-  /** For the result of `toShorts`. */
-  nearestToShorts(shorts: Int16Array, scale: number): number {
+  /** For consecutive results of `toShorts`. */
+  nearestToShorts(shorts: Int16Array, scales: Float32Array): number[] {
     kernel().shorts.set(shorts, SHORTS / 2);
-    return this.#nearest(scale);
+    return this.#nearest([...scales]);
   }
 
   /** Leaves `point` minus centroid c in the kernel's floats. Returns the largest magnitude in it. */
@@ -81,21 +83,29 @@ export class Centroids {
     return memory.exports.subtract(FLOATS, FLOATS + point.byteLength, centroid, this.scales[c] as number);
   }
 
-  #nearest(scale: number): number {
+  #nearest(scales: readonly number[]): number[] {
+    if (scales.length === 0) return [];
+    const memory = kernel();
+    const blocks = memory.addressOf((this.#blocks ??= this.#toBlocks()));
+    for (let n = 0, at = PLANES / 4; n < scales.length; n++, at += LANE_WORDS) {
+      memory.floats.fill(Number.POSITIVE_INFINITY, at, at + LANES);
+      memory.floats[at + 3 * LANES] = -2 * (scales[n] as number);
+    }
+    const end = PLANES + 4 * LANE_WORDS * scales.length;
+    memory.exports.shortlist(SHORTS, 2 * this.width, 2 * this.#headWidth, blocks, this.count, PLANES, end);
+    return scales.map((scale, n) => this.#bestOfLanes(n, scale));
+  }
+
+  #bestOfLanes(n: number, scale: number): number {
     const memory = kernel();
     const { scales, squaredNorms } = this;
-    const blocks = memory.addressOf((this.#blocks ??= this.#toBlocks()));
-    memory.floats.fill(Number.POSITIVE_INFINITY, RESULTS / 4, RESULTS / 4 + LANES);
-    memory.exports.shortlist(SHORTS, SHORTS + 2 * this.#headWidth, blocks, this.count, -2 * scale, RESULTS);
-    for (let lane = 0; lane < LANES; lane++) {
-      laneScores[lane] = memory.floats[RESULTS / 4 + lane] as number;
-      laneCentroids[lane] = (memory.ints[RESULTS / 4 + LANES + lane] as number) + lane;
-    }
+    const at = PLANES / 4 + n * LANE_WORDS;
+    for (let lane = 0; lane < LANES; lane++) laneScores[lane] = memory.floats[at + lane] as number;
     let best = 0;
     let least = Number.POSITIVE_INFINITY;
     for (const lane of lowest(laneScores, LANES, SHORTLIST)) {
-      const c = laneCentroids[lane] as number;
-      const product = this.#multiply(c, 1)[RESULTS / 4] as number;
+      const c = (memory.ints[at + LANES + lane] as number) + lane;
+      const product = this.#multiply(n, c);
       const score = (squaredNorms[c] as number) - 2 * scale * (scales[c] as number) * product;
       if (score >= least) continue;
       best = c;
@@ -123,11 +133,11 @@ export class Centroids {
     return new Int16Array(words.buffer);
   }
 
-  #multiply(first: number, count: number): Int32Array {
+  /** The integers of point n in the kernel's memory, times those of centroid c. */
+  #multiply(n: number, c: number): number {
     const memory = kernel();
-    const rows = memory.addressOf(this.shorts) + 2 * first * this.width;
-    memory.exports.dots(SHORTS, rows, count, 2 * this.width, RESULTS);
-    return memory.ints;
+    const bytes = 2 * this.width;
+    return memory.exports.dot(SHORTS + n * bytes, memory.addressOf(this.shorts) + c * bytes, bytes);
   }
 
   #squaredNorms(dimensions: number): Float32Array {
@@ -135,8 +145,7 @@ export class Centroids {
     const rows = memory.addressOf(this.shorts);
     return this.scales.map((scale, c) => {
       const row = rows + 2 * c * this.width;
-      memory.exports.dots(row, row, 1, 2 * dimensions, RESULTS);
-      return (memory.ints[RESULTS / 4] as number) * scale * scale;
+      return memory.exports.dot(row, row, 2 * dimensions) * scale * scale;
     });
   }
 }

@@ -8,8 +8,16 @@ interface Exports {
   readonly shorts: (from: number, end: number, norm: number, out: number) => number;
   readonly subtract: (from: number, end: number, shorts: number, scale: number) => number;
   readonly signs: (from: number, end: number, out: number) => void;
-  readonly dots: (vector: number, rows: number, count: number, bytes: number, out: number) => void;
-  readonly shortlist: (vector: number, end: number, blocks: number, count: number, times: number, out: number) => void;
+  readonly dot: (a: number, b: number, bytes: number) => number;
+  readonly shortlist: (
+    vectors: number,
+    stride: number,
+    bytes: number,
+    blocks: number,
+    count: number,
+    out: number,
+    end: number,
+  ) => void;
   readonly shuffle: (from: number, table: number, out: number, end: number) => void;
   readonly hadamard: (from: number, end: number) => void;
   readonly planes: (from: number, end: number, scale: number, out: number) => void;
@@ -24,8 +32,8 @@ interface Exports {
   ) => void;
 }
 
-const PAGE = 65_536;
-/** A page each: a vector as f32, one as i16, bit planes, and results. */
+export const PAGE: number = 65_536;
+/** A page each: a vector as f32, some as i16, bit planes or the lanes of shortlists, and results. */
 export const FLOATS: number = 0;
 export const SHORTS: number = PAGE;
 export const PLANES: number = 2 * PAGE;
@@ -35,6 +43,7 @@ export const CODES_BYTES: number = PAGE;
 /** The centroids and rotations of recently used indexes follow, and are all dropped at this size. */
 const TABLES = CODES + CODES_BYTES;
 const TABLES_BYTES_MAX = 32 * 2 ** 20;
+const CACHE_LINE = 64;
 
 export class Kernel {
   readonly exports: Exports;
@@ -61,7 +70,7 @@ export class Kernel {
       this.#end = TABLES;
     }
     const address = this.#end;
-    this.#reserve((this.#end += table.byteLength));
+    this.#reserve((this.#end += Math.ceil(table.byteLength / CACHE_LINE) * CACHE_LINE));
     this.shorts.set(table, address / 2);
     this.#addresses.set(table, address);
     return address;

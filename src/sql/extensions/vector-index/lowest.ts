@@ -22,3 +22,10 @@ export function lowest(scores: Float32Array, length: number, count: number): num
 
 /** Above this, a sort is faster than insertions. */
 const INSERTED_MAX = 512;
+
+/** Like `lowest`, and replaces those scores with NaN. */
+export function takeLowest(scores: Float32Array, length: number, count: number): number[] {
+  const best = lowest(scores, length, count);
+  for (const position of best) scores[position] = Number.NaN;
+  return best;
+}

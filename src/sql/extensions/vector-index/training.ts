@@ -109,14 +109,17 @@ function* pointsOf(space: VectorSpace, vectors: readonly Float32Array[]): Genera
 
 /** Moves each centroid to the mean of its points. */
 function* improved(centroids: Centroids, points: Points): Generator<void, Centroids> {
-  const { count, width } = centroids;
+  const { count, width, batchSize } = centroids;
   const [sums, sizes] = [new Float32Array(count * width), new Int32Array(count)];
-  for (let n = 0; n < points.scales.length; n++) {
-    const [point, scale] = [points.shorts.subarray(n * width, (n + 1) * width), points.scales[n] as number];
-    const c = centroids.nearestToShorts(point, scale);
-    addShorts(sums.subarray(c * width, (c + 1) * width), point, scale);
-    sizes[c] = (sizes[c] as number) + 1;
-    if (n % STEP === 0) yield;
+  for (let first = 0; first < points.scales.length; first += batchSize) {
+    const shorts = points.shorts.subarray(first * width, (first + batchSize) * width);
+    const scales = points.scales.subarray(first, first + batchSize);
+    for (const [n, c] of centroids.nearestToShorts(shorts, scales).entries()) {
+      const point = shorts.subarray(n * width, (n + 1) * width);
+      addShorts(sums.subarray(c * width, (c + 1) * width), point, scales[n] as number);
+      sizes[c] = (sizes[c] as number) + 1;
+    }
+    yield;
   }
   const [shorts, scales] = [centroids.shorts.slice(), centroids.scales.slice()];
   for (const [c, size] of sizes.entries()) {

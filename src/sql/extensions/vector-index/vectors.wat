@@ -58,72 +58,88 @@
     (f32.store offset=4 (local.get $out) (call $sum (local.get $magnitudes))))
 
   ;; A block has 16 centroids: their squared norms and their scales as f32, then their i16 by pairs of dimensions.
-  ;; For each of the 16 lanes, `out` gets the lowest `norm + times * scale * dot product` as f32, and 64 bytes later the
-  ;; number of the first centroid of its block. The caller fills `out` with infinity.
-  (func (export "shortlist") (param $vector i32) (param $end i32) (param $block i32) (param $count i32)
-    (param $times f32) (param $out i32)
-    (local $from i32) (local $at i32) (local $first i32) (local $factor v128) (local $pair v128)
-    (local $a v128) (local $b v128) (local $c v128) (local $d v128)
-    (local.set $factor (f32x4.splat (local.get $times)))
+  ;; The vectors are `stride` bytes apart, and their first `bytes` count. Each has 256 bytes from `out` to `end`: for
+  ;; each of the 16 lanes the lowest `norm + times * scale * dot product` as f32, which the caller fills with infinity;
+  ;; the numbers of the first centroids of their blocks; room for 16 dot products; and `times`.
+  ;; The blocks exceed the CPU's caches, so each is loaded once, and meets all vectors, two at a time.
+  (func (export "shortlist") (param $vectors i32) (param $stride i32) (param $bytes i32) (param $block i32)
+    (param $count i32) (param $out i32) (param $end i32)
+    (local $vector i32) (local $lanes i32) (local $from i32) (local $to i32) (local $at i32) (local $first i32)
+    (local $x v128) (local $pair0 v128) (local $a0 v128) (local $b0 v128) (local $c0 v128) (local $d0 v128)
+    (local $pair1 v128) (local $a1 v128) (local $b1 v128) (local $c1 v128) (local $d1 v128)
     (loop $each_block
-      (local.set $a (local.tee $b (local.tee $c (local.tee $d (v128.const i32x4 0 0 0 0)))))
-      (local.set $from (local.get $vector))
-      (local.set $at (i32.add (local.get $block) (i32.const 128)))
-      (loop $each_pair
-        (local.set $pair (v128.load32_splat (local.get $from)))
-        (local.set $a (i32x4.add (local.get $a)
-          (i32x4.dot_i16x8_s (local.get $pair) (v128.load offset=0 (local.get $at)))))
-        (local.set $b (i32x4.add (local.get $b)
-          (i32x4.dot_i16x8_s (local.get $pair) (v128.load offset=16 (local.get $at)))))
-        (local.set $c (i32x4.add (local.get $c)
-          (i32x4.dot_i16x8_s (local.get $pair) (v128.load offset=32 (local.get $at)))))
-        (local.set $d (i32x4.add (local.get $d)
-          (i32x4.dot_i16x8_s (local.get $pair) (v128.load offset=48 (local.get $at)))))
-        (local.set $at (i32.add (local.get $at) (i32.const 64)))
-        (br_if $each_pair (i32.lt_u (local.tee $from (i32.add (local.get $from) (i32.const 4))) (local.get $end))))
-      (call $keep (local.get $a) (local.get $factor) (i32.add (local.get $block) (i32.const 0))
-        (local.get $first) (i32.add (local.get $out) (i32.const 0)))
-      (call $keep (local.get $b) (local.get $factor) (i32.add (local.get $block) (i32.const 16))
-        (local.get $first) (i32.add (local.get $out) (i32.const 16)))
-      (call $keep (local.get $c) (local.get $factor) (i32.add (local.get $block) (i32.const 32))
-        (local.get $first) (i32.add (local.get $out) (i32.const 32)))
-      (call $keep (local.get $d) (local.get $factor) (i32.add (local.get $block) (i32.const 48))
-        (local.get $first) (i32.add (local.get $out) (i32.const 48)))
+      (local.set $vector (local.get $vectors))
+      (local.set $lanes (local.get $out))
+      (loop $each_two
+        (local.set $a0 (local.tee $b0 (local.tee $c0 (local.tee $d0 (v128.const i32x4 0 0 0 0)))))
+        (local.set $a1 (local.tee $b1 (local.tee $c1 (local.tee $d1 (v128.const i32x4 0 0 0 0)))))
+        (local.set $to (i32.add (local.tee $from (local.get $vector)) (local.get $bytes)))
+        (local.set $at (i32.add (local.get $block) (i32.const 128)))
+        (loop $each_pair
+          (local.set $pair0 (v128.load32_splat (local.get $from)))
+          (local.set $pair1 (v128.load32_splat (i32.add (local.get $from) (local.get $stride))))
+          (local.set $x (v128.load offset=0 (local.get $at)))
+          (local.set $a0 (i32x4.add (local.get $a0) (i32x4.dot_i16x8_s (local.get $pair0) (local.get $x))))
+          (local.set $a1 (i32x4.add (local.get $a1) (i32x4.dot_i16x8_s (local.get $pair1) (local.get $x))))
+          (local.set $x (v128.load offset=16 (local.get $at)))
+          (local.set $b0 (i32x4.add (local.get $b0) (i32x4.dot_i16x8_s (local.get $pair0) (local.get $x))))
+          (local.set $b1 (i32x4.add (local.get $b1) (i32x4.dot_i16x8_s (local.get $pair1) (local.get $x))))
+          (local.set $x (v128.load offset=32 (local.get $at)))
+          (local.set $c0 (i32x4.add (local.get $c0) (i32x4.dot_i16x8_s (local.get $pair0) (local.get $x))))
+          (local.set $c1 (i32x4.add (local.get $c1) (i32x4.dot_i16x8_s (local.get $pair1) (local.get $x))))
+          (local.set $x (v128.load offset=48 (local.get $at)))
+          (local.set $d0 (i32x4.add (local.get $d0) (i32x4.dot_i16x8_s (local.get $pair0) (local.get $x))))
+          (local.set $d1 (i32x4.add (local.get $d1) (i32x4.dot_i16x8_s (local.get $pair1) (local.get $x))))
+          (local.set $at (i32.add (local.get $at) (i32.const 64)))
+          (br_if $each_pair (i32.lt_u (local.tee $from (i32.add (local.get $from) (i32.const 4))) (local.get $to))))
+        (v128.store offset=128 (local.get $lanes) (local.get $a0))
+        (v128.store offset=144 (local.get $lanes) (local.get $b0))
+        (v128.store offset=160 (local.get $lanes) (local.get $c0))
+        (v128.store offset=176 (local.get $lanes) (local.get $d0))
+        (v128.store offset=384 (local.get $lanes) (local.get $a1))
+        (v128.store offset=400 (local.get $lanes) (local.get $b1))
+        (v128.store offset=416 (local.get $lanes) (local.get $c1))
+        (v128.store offset=432 (local.get $lanes) (local.get $d1))
+        (local.set $vector (i32.add (local.get $vector) (i32.shl (local.get $stride) (i32.const 1))))
+        (br_if $each_two (i32.lt_u (local.tee $lanes (i32.add (local.get $lanes) (i32.const 512))) (local.get $end))))
+      (call $keep (local.get $block) (local.get $first) (local.get $out) (local.get $end))
       (local.set $block (local.get $at))
       (br_if $each_block (i32.lt_u (local.tee $first (i32.add (local.get $first) (i32.const 16))) (local.get $count)))))
 
-  (func $keep (param $dots v128) (param $factor v128) (param $norms i32) (param $first i32) (param $out i32)
-    (local $score v128)
-    (local.set $score (f32x4.add (v128.load (local.get $norms))
-      (f32x4.mul (f32x4.mul (local.get $factor) (v128.load offset=64 (local.get $norms)))
-        (f32x4.convert_i32x4_s (local.get $dots)))))
-    (v128.store offset=64 (local.get $out) (v128.bitselect (i32x4.splat (local.get $first))
-      (v128.load offset=64 (local.get $out)) (f32x4.lt (local.get $score) (v128.load (local.get $out)))))
-    (v128.store (local.get $out) (f32x4.pmin (v128.load (local.get $out)) (local.get $score))))
+  ;; Turns the dot products with one block into scores, and keeps the lowest of each lane.
+  (func $keep (param $block i32) (param $first i32) (param $out i32) (param $end i32)
+    (local $lane i32) (local $at i32) (local $norms i32) (local $score v128)
+    (loop $each_vector
+      (local.set $lane (i32.const 0))
+      (loop $each_4
+        (local.set $at (i32.add (local.get $out) (local.get $lane)))
+        (local.set $norms (i32.add (local.get $block) (local.get $lane)))
+        (local.set $score (f32x4.add (v128.load (local.get $norms)) (f32x4.mul
+          (f32x4.mul (v128.load32_splat offset=192 (local.get $out)) (v128.load offset=64 (local.get $norms)))
+          (f32x4.convert_i32x4_s (v128.load offset=128 (local.get $at))))))
+        (v128.store offset=64 (local.get $at) (v128.bitselect (i32x4.splat (local.get $first))
+          (v128.load offset=64 (local.get $at)) (f32x4.lt (local.get $score) (v128.load (local.get $at)))))
+        (v128.store (local.get $at) (f32x4.pmin (v128.load (local.get $at)) (local.get $score)))
+        (br_if $each_4 (i32.lt_u (local.tee $lane (i32.add (local.get $lane) (i32.const 16))) (i32.const 64))))
+      (br_if $each_vector (i32.lt_u (local.tee $out (i32.add (local.get $out) (i32.const 256))) (local.get $end)))))
 
-  ;; out[i] = the dot product of `vector` and row i of `rows`. Both are i16, and the results i32.
-  (func (export "dots") (param $vector i32) (param $rows i32) (param $count i32) (param $bytes i32) (param $out i32)
-    (local $at i32) (local $end i32) (local $sum v128)
-    (local.set $end (i32.add (local.get $vector) (local.get $bytes)))
-    (loop $each_row
-      (local.set $sum (v128.const i32x4 0 0 0 0))
-      (local.set $at (local.get $vector))
-      (loop $each_32
-        (local.set $sum (i32x4.add (local.get $sum) (i32x4.add
-          (i32x4.add
-            (i32x4.dot_i16x8_s (v128.load (local.get $at)) (v128.load (local.get $rows)))
-            (i32x4.dot_i16x8_s (v128.load offset=16 (local.get $at)) (v128.load offset=16 (local.get $rows))))
-          (i32x4.add
-            (i32x4.dot_i16x8_s (v128.load offset=32 (local.get $at)) (v128.load offset=32 (local.get $rows)))
-            (i32x4.dot_i16x8_s (v128.load offset=48 (local.get $at)) (v128.load offset=48 (local.get $rows)))))))
-        (local.set $rows (i32.add (local.get $rows) (i32.const 64)))
-        (local.set $at (i32.add (local.get $at) (i32.const 64)))
-        (br_if $each_32 (i32.lt_u (local.get $at) (local.get $end))))
-      (i32.store (local.get $out) (i32.add
-        (i32.add (i32x4.extract_lane 0 (local.get $sum)) (i32x4.extract_lane 1 (local.get $sum)))
-        (i32.add (i32x4.extract_lane 2 (local.get $sum)) (i32x4.extract_lane 3 (local.get $sum)))))
-      (local.set $out (i32.add (local.get $out) (i32.const 4)))
-      (br_if $each_row (local.tee $count (i32.sub (local.get $count) (i32.const 1))))))
+  ;; The dot product of two vectors of i16.
+  (func (export "dot") (param $a i32) (param $b i32) (param $bytes i32) (result i32)
+    (local $end i32) (local $sum v128)
+    (local.set $end (i32.add (local.get $a) (local.get $bytes)))
+    (loop $each_32
+      (local.set $sum (i32x4.add (local.get $sum) (i32x4.add
+        (i32x4.add
+          (i32x4.dot_i16x8_s (v128.load (local.get $a)) (v128.load (local.get $b)))
+          (i32x4.dot_i16x8_s (v128.load offset=16 (local.get $a)) (v128.load offset=16 (local.get $b))))
+        (i32x4.add
+          (i32x4.dot_i16x8_s (v128.load offset=32 (local.get $a)) (v128.load offset=32 (local.get $b)))
+          (i32x4.dot_i16x8_s (v128.load offset=48 (local.get $a)) (v128.load offset=48 (local.get $b)))))))
+      (local.set $b (i32.add (local.get $b) (i32.const 64)))
+      (br_if $each_32 (i32.lt_u (local.tee $a (i32.add (local.get $a) (i32.const 64))) (local.get $end))))
+    (i32.add
+      (i32.add (i32x4.extract_lane 0 (local.get $sum)) (i32x4.extract_lane 1 (local.get $sum)))
+      (i32.add (i32x4.extract_lane 2 (local.get $sum)) (i32x4.extract_lane 3 (local.get $sum)))))
 
   ;; out[i] = from[order[i]] * signs[i]. `table` has, for each 4 dimensions, their byte offsets as u16, and 4 f32.
   (func (export "shuffle") (param $from i32) (param $table i32) (param $out i32) (param $end i32)

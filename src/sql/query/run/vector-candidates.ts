@@ -10,7 +10,8 @@ import {
   partitionOfKey,
   type VectorModel,
 } from "../../catalog/vector-entries.ts";
-import { lowest } from "../../extensions/vector-index/lowest.ts";
+import { lowest, takeLowest } from "../../extensions/vector-index/lowest.ts";
+import { NearestPartitions, type Probe } from "../../extensions/vector-index/nearest-partitions.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import { rangePages } from "./range-pages.ts";
 import type { Runtime } from "./runtime.ts";
@@ -61,12 +62,12 @@ export class VectorCandidates {
   readonly #model: VectorModel;
   readonly #query: Float32Array;
   readonly #runtime: Runtime;
-  readonly #bases: Float32Array;
+  readonly #partitionsMax: number;
   /** Each searched list, with the position of its first score. */
   readonly #lists: { readonly list: CodeList; readonly at: number }[] = [];
   /** NaN once a code has been taken. */
   #scores: Float32Array = new Float32Array(0);
-  readonly #unprobed: Float32Array;
+  readonly #unprobed: NearestPartitions;
   #allEntries: ReadonlyMap<number, readonly StoredRow[]> | undefined;
   #heldBytes = 0;
 
@@ -76,21 +77,21 @@ export class VectorCandidates {
     this.#model = model;
     this.#query = query;
     this.#runtime = runtime;
-    this.#bases = model.quantizer.basesOf(query);
-    this.#unprobed = new Float32Array(this.#bases);
+    this.#partitionsMax = model.quantizer.centroids.count;
+    this.#unprobed = new NearestPartitions(model.quantizer, query);
   }
 
   get hasAllPartitions(): boolean {
-    return this.partitionCount === this.#bases.length;
+    return this.partitionCount === this.#partitionsMax;
   }
 
   /** Adds the nearest partitions, until there are `count`. */
   async probe(count: number): Promise<void> {
-    const wanted = Math.min(Math.ceil(count), this.#bases.length);
+    const wanted = Math.min(Math.ceil(count), this.#partitionsMax);
     while (this.partitionCount < wanted) {
       const size = Math.min(PARTITIONS_AT_ONCE, wanted - this.partitionCount);
       this.partitionCount += size;
-      await this.#search(takeLowest(this.#unprobed, this.#unprobed.length, size));
+      await this.#search(this.#unprobed.take(size));
     }
   }
 
@@ -100,11 +101,8 @@ export class VectorCandidates {
    */
   partitionsNear(rank: number, reach: number): number {
     const last = lowest(this.#scores, this.codeCount, rank)[rank - 1];
-    if (last === undefined || this.#model.quantizer.space.metric === "<#>") return this.#bases.length;
-    const limit = reach * (this.#scores[last] as number); // in bounds, here and below
-    let count = this.partitionCount;
-    for (let c = 0; c < this.#unprobed.length; c++) if ((this.#unprobed[c] as number) <= limit) count++;
-    return count;
+    if (last === undefined || this.#model.quantizer.space.metric === "<#>") return this.#partitionsMax;
+    return this.partitionCount + this.#unprobed.countUpTo(reach * (this.#scores[last] as number)); // in bounds
   }
 
   /** Removes the best codes of the probed partitions, and returns the key columns of their rows. One may repeat. */
@@ -124,15 +122,16 @@ export class VectorCandidates {
     this.#runtime.budget.release(this.#heldBytes);
   }
 
-  async #search(partitions: readonly number[]): Promise<void> {
+  async #search(probes: readonly Probe[]): Promise<void> {
+    const partitions = probes.map(({ partition }) => partition);
     const [runtime, { quantizer }] = [this.#runtime, this.#model];
     const entries = await this.#entriesOf(partitions);
     const blocks = await this.#blocksOf(partitions);
-    const lists: { readonly partition: number; readonly list: CodeList }[] = [];
-    for (const [i, partition] of partitions.entries()) {
+    const lists: { readonly probe: Probe; readonly list: CodeList }[] = [];
+    for (const [i, probe] of probes.entries()) {
       const [packed, own] = [blocks[i], entries[i]];
-      if (packed !== undefined) lists.push({ partition, list: packed });
-      if (own !== undefined && own.length > 0) lists.push({ partition, list: listOfEntries(own) });
+      if (packed !== undefined) lists.push({ probe, list: packed });
+      if (own !== undefined && own.length > 0) lists.push({ probe, list: listOfEntries(own) });
     }
     const bytes = lists.reduce((sum, { list }) => sum + list.codes.length, 0);
     const entryCount = entries.reduce((sum, own) => sum + (own?.length ?? 0), 0);
@@ -142,8 +141,8 @@ export class VectorCandidates {
     const scores = new Float32Array(this.codeCount + bytes / quantizer.codeBytes);
     scores.set(this.#scores);
     this.#scores = scores;
-    for (const { partition, list } of lists) {
-      quantizer.estimate(this.#query, partition, this.#bases[partition] ?? 0, list.codes, scores, this.codeCount);
+    for (const { probe, list } of lists) {
+      quantizer.estimate(this.#query, probe.partition, probe.base, list.codes, scores, this.codeCount);
       this.#lists.push({ list, at: this.codeCount });
       this.codeCount += list.codes.length / quantizer.codeBytes;
     }
@@ -182,11 +181,4 @@ export class VectorCandidates {
     }
     return lists;
   }
-}
-
-/** Like `lowest`, and replaces those scores with NaN. */
-function takeLowest(scores: Float32Array, length: number, count: number): number[] {
-  const best = lowest(scores, length, count);
-  for (const position of best) scores[position] = Number.NaN;
-  return best;
 }
