@@ -43,6 +43,7 @@ export interface JobRow extends ImportView {
     readonly oid: number;
     readonly owner: string;
     readonly disablesOnError: boolean;
+    readonly synchronousCommit?: string;
     readonly skipLsn: string | null;
     readonly errors: { readonly apply: number; readonly sync: number };
   } | null;

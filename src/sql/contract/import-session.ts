@@ -19,6 +19,8 @@ export interface SubscriptionSettings {
   readonly slot: string | null;
   readonly isEnabled: boolean;
   readonly disablesOnError: boolean;
+  /** Default: "off". */
+  readonly synchronousCommit?: string;
   /** The commit LSN of a transaction that is not applied. */
   readonly skipLsn: string | null;
   readonly name: string;

@@ -35,7 +35,7 @@ export const subscriptionPart: SystemPart = {
     pg_subscription: each((it, { execution: { owner } }) => ({
       ...{ oid: it.oid, subdbid: owner.database.oid, subowner: oidOfRole(it.owner), subenabled: it.isEnabled },
       ...{ subskiplsn: parseLsn(it.skipLsn ?? "0/0"), subtwophasestate: "d", subdisableonerr: it.disablesOnError },
-      ...{ subslotname: it.slot, subsynccommit: "off", subpublications: it.publications },
+      ...{ subslotname: it.slot, subsynccommit: it.synchronousCommit ?? "off", subpublications: it.publications },
       ...{ substream: "f", suborigin: "any", subrunasowner: true, subpasswordrequired: true },
       subconninfo: owner.roles.authority.isSuperuser ? it.connection : "",
     })),

@@ -17,17 +17,16 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { lsnText, parseLsn } from "../values/lsn-type.ts";
 
-/** They choose how changes are sent or committed, and change no result. */
-const TRANSPORT = ["binary", "streaming", "synchronous_commit"];
-/** Options of which only one value is implemented. */
+const OFF = /^(false|off|0)$/i;
+/** Options of which only this value is implemented. */
 const FIXED: Readonly<Record<string, RegExp>> = {
-  two_phase: /^(false|off|0)$/i,
-  failover: /^(false|off|0)$/i,
+  ...{ binary: OFF, streaming: OFF, two_phase: OFF, failover: OFF },
   origin: /^any$/i,
   run_as_owner: /^(true|on|1)$/i,
 };
-/** `password_required` does not apply to superusers, who own all subscriptions. */
-const SETTABLE = [...TRANSPORT, ...Object.keys(FIXED), "password_required", "slot_name", "disable_on_error"];
+const SETTABLE = [...Object.keys(FIXED), "slot_name", "disable_on_error", "synchronous_commit"];
+/** Each is the least that a commit waits for. Every commit is on a majority's disks, and visible on all nodes. */
+const COMMIT_LEVELS = /^(on|off|local|remote_write|remote_apply|true|false|yes|no|1|0)$/i;
 
 class Options {
   readonly #values = new Map<string, string>();
@@ -37,7 +36,14 @@ class Options {
       if (!allowed.includes(defname)) throw new SqlError("42601", `unrecognized subscription parameter: "${defname}"`);
       if (this.#values.has(defname)) throw new SqlError("42601", "conflicting or redundant options");
       const value = arg === undefined ? "true" : textOf(arg);
-      if (FIXED[defname]?.test(value) === false) throw notSupported(`a subscription with ${defname} = ${value}`);
+      if (FIXED[defname]?.test(value) === false)
+        throw notSupported(`a subscription with ${defname} = ${value}`, {
+          hint: `Omit ${defname}.`,
+        });
+      if (defname === "synchronous_commit" && !COMMIT_LEVELS.test(value))
+        throw new SqlError("22023", `invalid value for parameter "synchronous_commit": "${value}"`, {
+          hint: "Available values: local, remote_write, remote_apply, on, off.",
+        });
       this.#values.set(defname, value);
     }
   }
@@ -138,6 +144,7 @@ async function create(session: SessionContext, service: SqlSubscriptions, node: 
     ...{ name, connection, isEnabled, publications: namesOf(node.publication), owner: checkOwner(session) },
     slot: checkSlot(given === undefined ? name : given, isEnabled || createsSlot),
     ...{ disablesOnError: options.flag("disable_on_error") ?? false, skipLsn: null },
+    synchronousCommit: options.text("synchronous_commit") ?? "off",
   };
   const call = await callOf(session, connects ? copies : undefined);
   await service.create(session.database.name, settings, { ...call, createsSlot });
@@ -173,7 +180,8 @@ async function alterSubscription(
       options.text("slot_name"),
       options.flag("disable_on_error"),
     ];
-    return await alter({ slot, disablesOnError });
+    const synchronousCommit = options.text("synchronous_commit") ?? found.synchronousCommit ?? "off";
+    return await alter({ slot, disablesOnError, synchronousCommit });
   }
   const options = new Options(nodes, ["refresh", "copy_data"]);
   const publications = changedPublications(found, kind, namesOf(publication));

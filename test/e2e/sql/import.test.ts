@@ -352,6 +352,9 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
     await here(`${tables}; alter table t add extra int default 5; create role plain login`);
     expect(await here(`begin; ${create}`)).toMatch(/^25001/);
     expect(await query(rig.target("feed").replace("althing@", "plain@"), create)).toMatch(/^42501/);
+    for (const option of ["binary = true", "streaming = on", "streaming = parallel"])
+      expect(await here(`${create} with (${option})`)).toBe(`0A000: a subscription with ${option} is not supported`);
+    expect(await here(`${create} with (synchronous_commit = always)`)).toMatch(/^22023/);
     expect([await here(create), await here(create)]).toEqual(["", '42710: subscription "s" already exists']);
     await expect.poll(() => here("table t"), POLL).toBe("1|a|5");
     expect(
@@ -373,14 +376,17 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
 
     expect(await here("alter subscription s disable")).toBe("");
     await rig.there("feed", `alter publication "P p" add table u; commit; insert into u values (8); delete from t`);
-    for (const text of ["s rename to r", "r enable", "r refresh publication"])
+    const set = "s set (binary = false, streaming = off, synchronous_commit = remote_apply)";
+    for (const text of [set, "s rename to r", "r enable", "r refresh publication"])
       expect(await here(`alter subscription ${text}`)).toBe("");
     await rig.there("feed", "insert into u values (9)");
     await expectSame("feed", "select id from t union all table u order by 1");
     const dump = execFileSync("pg_dump", ["--schema-only", rig.target("feed")], { encoding: "utf8" });
     await rig.here("postgres", "create database reloaded");
     execFileSync("psql", ["-Xq", "-v", "ON_ERROR_STOP=1", rig.target("reloaded")], { input: dump, stdio: "pipe" });
-    expect(await rig.here("reloaded", "select subname, subenabled, subslotname from pg_subscription")).toBe("r|f|s");
+    expect(
+      await rig.here("reloaded", "select subname, subenabled, subslotname, subsynccommit from pg_subscription"),
+    ).toBe("r|f|s|remote_apply");
     expect(await here("drop subscription r")).toBe("");
     expect([await rig.leftovers("feed"), await here("table pg_subscription")]).toEqual(["", ""]);
     expect(rig.cluster.nodes.map((node) => node.process.logTail(10_000)).join()).not.toContain("hunter");
