@@ -1,7 +1,7 @@
 /** Functions of text. Positions count characters from 1. */
 
 import { utf8 } from "../../base/bytes.ts";
-import { hashBytes, hashBytesExtended } from "../../base/hash-text.ts";
+import { hashBytes, hashTextExtended } from "../../base/hash-text.ts";
 import {
   chunksOf,
   listOf,
@@ -294,7 +294,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
         value === null ? "NULL" : quoteLiteral(castText(value, typeOf(0), env)),
     laxStable,
   ),
-  fn("hashtextextended(text, int8) int8", (_, text: string, seed: bigint) => hashBytesExtended(utf8(text), seed)),
+  fn("hashtextextended(text, int8) int8", (_, text: string, seed: bigint) => hashTextExtended(text, seed)),
   fn("hashtext(text) int4", (_, text: string) => hashBytes(utf8(text))),
   fn("md5(text) text", md5),
   generic(
