@@ -81,6 +81,8 @@ import { RowChanges, RowView } from "./transaction-rows.ts";
 
 /** Changed rows that a checkpoint encodes between two yields to the event loop. */
 const SLICE_ROWS = 4_096;
+/** Of provisional runs, including those that a checkpoint is writing. */
+const UNSAVED_RUN_BYTES_MAX = 12 * 1024 * 1024;
 
 export interface TabletStoreOptions {
   readonly tablet: GroupId;
@@ -446,6 +448,7 @@ export class TabletStore implements MergeableTablet {
             (sum, { versions, rows }) => sum + versions.memoryBytes + rows.bytes,
             this.#manifests.dirtyBytes,
           ),
+    isBehind: () => this.#isSaving && this.#manifests.dirtyBytes > UNSAVED_RUN_BYTES_MAX,
     reusableBytes: () => this.#engine.reusableBytes(),
   };
 

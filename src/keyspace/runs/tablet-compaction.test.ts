@@ -600,3 +600,17 @@ test("measure() never returns a key that is longer than those of the tablet", as
   node.store.clearRange({ from: utf8("tableB"), to: utf8("tableB\0") });
   expect((await node.store.measure()).splitKey).toEqual(utf8("tableB"));
 });
+
+test("a store is behind only while it saves many flushed rows", async () => {
+  const node = new Node();
+  for (const [megabytes, isBehind] of [
+    [1, false],
+    [13, true],
+  ] as const) {
+    for (let i = 0; i < megabytes; i++) node.flush([`k${i}`], "x".repeat(2 ** 20));
+    expect(node.store.durable.isBehind?.()).toBe(false);
+    const saved = node.store.durable.checkpoint(meta);
+    expect(node.store.durable.isBehind?.()).toBe(isBehind);
+    await saved;
+  }
+});

@@ -14,6 +14,7 @@ import type { SimClient } from "../../sim/sim-client.ts";
 import { runSimulation, type SimulationResult } from "../../sim/simulate.ts";
 import { upperLayerEngines } from "../../sim/testing/engines.ts";
 import type { DeadlockMessage } from "../deadlock.ts";
+import { IngestWriter, rowRule } from "../ingest-writer.ts";
 import type { ReadRequest, TabletRequest, TabletResponse, TabletWork, TransactionId } from "../tablet-protocol.ts";
 import { TabletCluster, type TabletClusterNode, type TabletClusterOptions } from "../testing/tablet-cluster.ts";
 import { transactionId } from "../transaction-id.ts";
@@ -163,6 +164,28 @@ describe.each(upperLayerEngines)("TabletServer on %s", (consensus) => {
           return new Promise<TabletResponse>((resolve) => void server.handle(teller.readOf("a"), 1_000, resolve));
         });
         expect(response).toEqual({ type: "unavailable", why: "this node does not lead the tablet" });
+      },
+      { consensus },
+    );
+  });
+
+  test("tablet-server/paced-flushes: a flush waits for a lagging checkpoint, but never until it times out", async () => {
+    await story(
+      async (teller) => {
+        await teller.put("a", "1");
+        await teller.lead(1);
+        const elapsedMs = async (name: string, lagMs: number): Promise<number> => {
+          const [startMs, key, writer] = [teller.client.nowMs, utf8(name), new IngestWriter()];
+          const isBehind = (): boolean => teller.client.nowMs < startMs + lagMs;
+          Object.assign(teller.cluster.leaderOf(TABLET)?.machine.durable ?? {}, { isBehind });
+          writer.put(key, 0, key.length, key, 0, key.length, rowRule({ strength: "update" }));
+          const rules = { attempt: 1, anchor: key, firstSequence: 0, since: TIMESTAMP_ZERO, reportsChanged: false };
+          const flush = { type: "flush", transaction: teller.begin(), ...writer.finish(), ...rules } as const;
+          expect(await teller.call(1, name, flush, 1_600)).toMatchObject({ type: "flushed" });
+          return teller.client.nowMs - startMs;
+        };
+        const times = [await elapsedMs("b", 0), await elapsedMs("c", 400), await elapsedMs("d", 60_000)];
+        expect(times.map((ms) => Math.floor(ms / 400))).toEqual([0, 1, 2]);
       },
       { consensus },
     );

@@ -13,6 +13,8 @@
  *     of entries that another leader evaluated: they were rejected, and its own entry of the same transaction may still
  *     come.
  * tablet-server/one-response. Every caller gets one response, which is `unknown` if it times out.
+ * tablet-server/paced-flushes. The response to a flush waits while checkpoints lag, for up to half of its timeout. Rows
+ *     stay in memory until a checkpoint has saved them, and the log is faster than that.
  * tablet-server/quiescent. An idle tablet has no timer, and nothing here keeps its group from becoming quiescent.
  * tablet-server/read-then-proof. For a synchronous read, leadership is proved afterwards: with a lease that holds
  *     *after* the read, or because this replica is the only voter. Its timestamp was taken before. A locked read may
@@ -120,6 +122,8 @@ export interface TabletStatus {
   readonly oldest: TransactionSummary | undefined;
 }
 
+/** How often a response to a flush checks whether the checkpoint has ended. */
+const PACING_MS = 5;
 /** Tick interval while requests wait, or the outcome of a write is unknown. */
 const BUSY_TICK_MS = 25;
 /** Tick interval while locks are held or keys are watched, to find holders without heartbeats and to expire watches. */
@@ -589,6 +593,7 @@ export class TabletServer {
         const call = this.#calls.get(effect.id);
         if (call === undefined) return;
         this.#stopWaiting(call.id);
+        if (effect.response.type === "flushed") return this.#respondWhenSaved(call, effect.response);
         return this.#respondWithProof(leader, call, this.#withProof(effect.response, call.confirmation));
       }
       case "propose":
@@ -605,6 +610,14 @@ export class TabletServer {
         return this.#tickWithin(BUSY_TICK_MS, nowMs);
       }
     }
+  }
+
+  /** tablet-server/paced-flushes */
+  #respondWhenSaved(call: PendingRequest, response: TabletResponse): void {
+    const { clock, machine } = this.#options;
+    const hasTime = clock.monotonicMs() < call.deadlineMs - call.timeoutMs / 2;
+    if (!hasTime || machine.durable.isBehind?.() !== true) return this.#calls.respond(call, response);
+    clock.timer(PACING_MS, () => this.#calls.get(call.id) && this.#respondWhenSaved(call, response));
   }
 
   /** tablet-server/read-then-proof. Without a proof a locked read still gets its locks, and validates one of them. */
