@@ -141,11 +141,16 @@ async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: 
   const total = parts.reduce((sum, { bytes }) => sum + bytes, 0);
   const slices: { from: Uint8Array; bytes: number }[] = [];
   for (const [number, { segment, from, to, bytes }] of parts.entries()) {
-    const first = segment.blockOf(from);
-    const last = segment.blockOf(to);
-    const blocks =
-      (last === first || compareBytes(segment.separator(last), to) < 0 ? segment.endOfChain(last) : last) - first;
-    const count = Math.min(blocks, Math.ceil((SAMPLES_MAX * bytes) / total));
+    let [first, blocks] = [0, 1];
+    const wanted = Math.ceil((SAMPLES_MAX * bytes) / total);
+    // One slice needs no index, which may not be in memory.
+    if (wanted > 1) {
+      const last = segment.blockOf(to);
+      first = segment.blockOf(from);
+      blocks =
+        (last === first || compareBytes(segment.separator(last), to) < 0 ? segment.endOfChain(last) : last) - first;
+    }
+    const count = Math.min(blocks, wanted);
     for (let i = 0; i < count; i++) {
       // A part may begin at the successor of a key, which can exceed the key size limit. A split must not use that.
       const start =

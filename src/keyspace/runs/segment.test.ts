@@ -142,6 +142,24 @@ test("the block cache stays within its size, and admits a block that is read oft
   expect(hits).toBeGreaterThan(50);
 });
 
+test("a saved segment keeps a long index only if a lookup has used it, and otherwise reads it again", async () => {
+  const names = Array.from({ length: 100 }, (_, i) => `k${100 + i}`);
+  const bytes = segmentOf(names, 1);
+  const readPart = vi.fn((_: Uint8Array, offset: number, length: number) => bytes.slice(offset, offset + length));
+  const store = new SegmentStore(
+    { range: () => [], readPart, write: () => Promise.resolve(), corrupted: (e) => e },
+    [],
+  );
+  const [used, unused] = [store.create(bytes.slice(), kernels), store.create(bytes.slice(), kernels)];
+  used.block(0);
+  const { spans } = unused.summary;
+  for (const segment of [used, unused]) await store.savePinned(segment);
+  expect([unused.summary.rows, unused.summary.spans, used.blockOf(utf8("k150"))]).toEqual([100, spans, 50]);
+  expect(readPart).not.toHaveBeenCalled();
+  expect(unused.blockOf(utf8("k150"))).toBe(50);
+  expect(readPart).toHaveBeenCalledTimes(2);
+});
+
 test("the blocks of a deleted segment leave the cache, and those of others stay", async () => {
   const bytes = segmentOf(["a", "b"], 1);
   const store = new SegmentStore(

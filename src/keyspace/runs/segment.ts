@@ -65,6 +65,7 @@ interface Continuations {
   readonly highestStamp: Float64Array;
 }
 
+const KEPT_INDEX_BYTES = 512;
 const FOOTER_BYTES = 8;
 const ENTRY_BYTES = 16;
 /** The fields of a block's entry in the index. */
@@ -80,6 +81,8 @@ export class Segment {
   readonly #source: SegmentSource | undefined;
   #bytes: Uint8Array | undefined;
   #loaded: Index | undefined;
+  /** What `markSaved` has kept of the index. */
+  #summary: SegmentSummary | undefined;
   /** Views of `#bytes`. In the node's cache they would keep the whole segment in memory after it is saved. */
   #unsavedBlocks: (Block | undefined)[] = [];
   #cached: CachedBlocks | undefined;
@@ -97,16 +100,25 @@ export class Segment {
     return this.#bytes;
   }
 
-  /** Called once the engine has the bytes. */
+  /**
+   * Called once the engine has the bytes. A long index that no lookup has used is dropped until it is needed. In a bulk
+   * load, each would stay between large buffers that come and go, and fragment the allocator's heap.
+   */
   markSaved(): void {
     assert(this.#source !== undefined, "a saved segment has a source");
+    const isUnused = this.#bytes !== undefined && this.#unsavedBlocks.length === 0;
+    if (isUnused && this.#loaded !== undefined && this.#loaded.bytes.length > KEPT_INDEX_BYTES) {
+      const { rows, obsoleteRows, lowestStamp, highestStamp, spans } = this.#loaded;
+      this.#summary = { rows, obsoleteRows, lowestStamp, highestStamp, spans };
+      this.#loaded = undefined;
+    }
     this.#bytes = undefined;
     this.#unsavedBlocks = [];
   }
 
   /** This and all other reads throw DATA_CORRUPT. */
   get summary(): SegmentSummary {
-    return this.#index;
+    return this.#summary ?? this.#index;
   }
 
   get blockCount(): number {
@@ -332,7 +344,8 @@ function decodeIndex(bytes: Uint8Array): Index {
   input.raw(field({ view }, blocks - 1, SEPARATOR_END));
   const [lowestStamp, highestStamp, obsoleteRows] = [input.u53(), input.u53(), input.varint()];
   const spans: { from: Uint8Array; to: Uint8Array }[] = [];
-  for (let left = input.varint(); left > 0; left--) spans.push({ from: input.bytes(), to: input.bytes() });
+  for (let left = input.varint(); left > 0; left--)
+    spans.push({ from: input.bytes().slice(), to: input.bytes().slice() });
   const rows = field({ view }, blocks - 1, ROWS);
   const isLocal = input.remaining > 0;
   if (isLocal && input.u8() !== LOCAL_VERSION) throw new BytesError("an unknown version");
