@@ -15,7 +15,6 @@ import { median } from "./lib/stats.ts";
 type Row = readonly string[];
 
 const PARTS = ["copy", "follow", "memory"];
-const ROW_BYTES = 500;
 const CHECKS = [
   "SELECT count(*), sum(price) FROM items",
   "SELECT id FROM orders WHERE customer < 300 ORDER BY customer, placed DESC",
@@ -41,15 +40,16 @@ export async function benchImport(args: readonly string[]): Promise<void> {
       seconds: { type: "string", default: "30" },
       scale: { type: "string", default: "10" },
       megabytes: { type: "string", default: "1000,10000" },
+      "row-bytes": { type: "string", default: "4000" },
       nodes: { type: "string", default: "1" },
       only: { type: "string", default: PARTS.join() },
       profile: { type: "string" },
     },
   });
   const [sizes, parts] = [values.megabytes.split(",").map(Number), values.only.split(",")];
-  const [rows, nodes] = [Number(values.rows), Number(values.nodes)];
+  const [rows, nodes, rowBytes] = [Number(values.rows), Number(values.nodes), Number(values["row-bytes"])];
   const load = { rate: Number(values.rate), seconds: Number(values.seconds), scale: Number(values.scale) };
-  if (![...sizes, rows, nodes, ...Object.values(load)].every((value) => value >= 1))
+  if (![...sizes, rows, nodes, rowBytes, ...Object.values(load)].every((value) => value >= 1))
     throw new Error("Cannot use the flags: every size and count is a number of at least 1");
   if (!parts.every((part) => PARTS.includes(part)))
     throw new Error(`Cannot use --only ${values.only}: the parts are ${PARTS.join(", ")}`);
@@ -72,7 +72,7 @@ export async function benchImport(args: readonly string[]): Promise<void> {
   if (parts.includes("follow")) results.push(...(await part("bank", (own, from) => followRows(own, from, load))));
   const peaks: number[] = [];
   for (const megabytes of parts.includes("memory") ? sizes : []) {
-    peaks.push(await part("pages", (own, from) => peakMegabytes(own, from, megabytes)));
+    peaks.push(await part("pages", (own, from) => peakMegabytes(own, from, megabytes, rowBytes)));
     results.push(row(`peak memory of the nodes in an import of ${figure(megabytes)} MB, MB`, peaks.at(-1) ?? 0));
   }
   const growth = 100 * (Math.max(...peaks) / Math.min(...peaks) - 1);
@@ -137,11 +137,11 @@ async function followRows(
 }
 
 /** Without the pages of files, which the operating system can reclaim. */
-async function peakMegabytes(own: System, from: System, megabytes: number): Promise<number> {
-  const count = Math.ceil((megabytes * 1e6) / ROW_BYTES);
+async function peakMegabytes(own: System, from: System, megabytes: number, rowBytes: number): Promise<number> {
+  const count = Math.ceil((megabytes * 1e6) / rowBytes);
   await execute(
     from,
-    `CREATE UNLOGGED TABLE pages AS SELECT n AS id, n % 1000 AS site, repeat(md5(n::text), 15) AS body FROM generate_series(1, ${count}) n;
+    `CREATE UNLOGGED TABLE pages AS SELECT n AS id, n % 1000 AS site, repeat(md5(n::text), ${Math.floor(rowBytes / 32)}) AS body FROM generate_series(1, ${count}) n;
     ALTER TABLE pages ADD PRIMARY KEY (id); CREATE INDEX ON pages (site)`,
   );
   let peak = 0;

@@ -73,12 +73,18 @@ async function search(
   return results;
 }
 
-async function insert(system: System, rows: readonly string[], firstId: number, batchRows: number): Promise<void> {
+async function insert(
+  system: System,
+  rows: readonly string[],
+  firstId: number,
+  batchRows: number,
+  into = "passages",
+): Promise<void> {
   await using client = await connectTo(system);
   const list = Array.from({ length: batchRows }, (_, i) => `($${2 * i + 1}, $${2 * i + 2})`).join();
   for (let at = 0; at < rows.length; at += batchRows) {
     const values = rows.slice(at, at + batchRows).flatMap((row, i) => [firstId + at + i, row]);
-    await client.query({ name: "insert", text: `INSERT INTO passages VALUES ${list}`, values });
+    await client.query({ name: "insert", text: `INSERT INTO ${into} VALUES ${list}`, values });
   }
 }
 
@@ -122,7 +128,7 @@ async function compare(
   const report = new SqlReport();
   const measure = async (
     work: string,
-    { unit, count = 1, target }: { unit: keyof Timing; count?: number; target?: number },
+    { unit, count = 1, target }: { unit: keyof Timing; count?: number; target?: number | undefined },
     action: (system: System) => Promise<unknown>,
   ): Promise<void> => {
     const [a, b] = [
@@ -174,10 +180,17 @@ async function compare(
     insert(system, addedTexts, rows.length, BATCH_ROWS),
   );
   await measureSearches("with 10% more rows", [...rows, ...added]);
-  const singles = texts.slice(0, 1_000);
-  await measure("inserting and committing one row", { unit: "ms", count: singles.length }, (system) =>
-    insert(system, singles, rows.length + added.length, 1),
-  );
+  for (const system of systems) await execute(system, create.replace("passages", "unindexed"));
+  for (const [into, work, target] of [
+    ["passages", "inserting and committing one row", 5],
+    ["unindexed", "the same without a vector index", undefined],
+  ] as const) {
+    const firstId = rows.length + added.length;
+    for (const system of systems) await insert(system, texts, firstId, 1, into); // warm-up
+    await measure(work, { unit: "ms", count: texts.length, target }, (system) =>
+      insert(system, texts, firstId + texts.length, 1, into),
+    );
+  }
   report.detail(table(["Server", "hnsw.ef_search", "Recall", "Recall by default"], recalls));
   return report;
 }
