@@ -155,7 +155,7 @@ async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: 
       // A part may begin at the successor of a key, which can exceed the key size limit. A split must not use that.
       const start =
         i === 0
-          ? from.subarray(0, from.at(-1) === 0 ? -1 : undefined)
+          ? from.slice(0, from.at(-1) === 0 ? -1 : undefined)
           : segment.separator(first + Math.floor((i * blocks) / count));
       slices.push({ from: start, bytes: Math.floor(bytes / count) });
     }
