@@ -69,8 +69,6 @@ export interface DurableState {
   checkpoint(meta: Uint8Array): Promise<void>;
   /** Bytes that were changed since the last checkpoint and are only in memory. */
   dirtyBytes(): number;
-  /** True while a checkpoint is being written, and so much is unsaved that bulk writers should wait for it. */
-  isBehind?(): boolean;
   /**
    * How much new data fits into the machine's own files before they grow. Absent, or 0: new data always needs space on
    * the disk. Called often while the disk has little space.

@@ -448,9 +448,12 @@ export class TabletStore implements MergeableTablet {
             (sum, { versions, rows }) => sum + versions.memoryBytes + rows.bytes,
             this.#manifests.dirtyBytes,
           ),
-    isBehind: () => this.#isSaving && this.#manifests.dirtyBytes > UNSAVED_RUN_BYTES_MAX,
     reusableBytes: () => this.#engine.reusableBytes(),
   };
+
+  get isBehind(): boolean {
+    return this.#isSaving && this.#manifests.dirtyBytes > UNSAVED_RUN_BYTES_MAX;
+  }
 
   get #isSaving(): boolean {
     return this.#frozen !== undefined;

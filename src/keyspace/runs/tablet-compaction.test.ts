@@ -608,9 +608,9 @@ test("a store is behind only while it saves many flushed rows", async () => {
     [13, true],
   ] as const) {
     for (let i = 0; i < megabytes; i++) node.flush([`k${i}`], "x".repeat(2 ** 20));
-    expect(node.store.durable.isBehind?.()).toBe(false);
+    expect(node.store.isBehind).toBe(false);
     const saved = node.store.durable.checkpoint(meta);
-    expect(node.store.durable.isBehind?.()).toBe(isBehind);
+    expect(node.store.isBehind).toBe(isBehind);
     await saved;
   }
 });

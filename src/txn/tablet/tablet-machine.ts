@@ -26,6 +26,8 @@ export interface TabletBackend extends MergeableTablet {
   snapshot(): MachineSnapshot;
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   readonly durable: DurableState;
+  /** True while a checkpoint is being written, and so much is unsaved that bulk writers should wait for it. */
+  readonly isBehind?: boolean;
   split(child: TabletSplit): void;
   /** Runs `steps`; between them, readers see the state before the first. Absent: commands are not time-sliced. */
   asOneWrite?<T>(steps: Steps<T>): Steps<T>;
@@ -122,6 +124,10 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
 
   get state(): TabletState {
     return this.#store;
+  }
+
+  get isBehind(): boolean {
+    return this.#store.isBehind === true;
   }
 
   /** True if the left neighbour permanently owns the keys, so this replica may be deleted. */

@@ -616,7 +616,7 @@ export class TabletServer {
   #respondWhenSaved(call: PendingRequest, response: TabletResponse): void {
     const { clock, machine } = this.#options;
     const hasTime = clock.monotonicMs() < call.deadlineMs - call.timeoutMs / 2;
-    if (!hasTime || machine.durable.isBehind?.() !== true) return this.#calls.respond(call, response);
+    if (!hasTime || !machine.isBehind) return this.#calls.respond(call, response);
     clock.timer(PACING_MS, () => this.#calls.get(call.id) && this.#respondWhenSaved(call, response));
   }
 

@@ -75,7 +75,7 @@ export class Quantizer {
     return found;
   }
 
-  /** For up to `centroids.batchSize` vectors. `take` gets the position of each that has a point, and sees its `code`. */
+  /** Up to `centroids.batchSize` vectors. `take` gets the position of each with a point, and sees its `code`. */
   encodeAll(vectors: readonly (Float32Array | undefined)[], take: (i: number, partition: number) => void): void {
     const { space, centroids } = this;
     const points: Float32Array[] = [];
@@ -128,7 +128,7 @@ export class Quantizer {
       : (c) => -dotWith(c) - (along[c] as number);
   }
 
-  /** For each partition, a score that is nearly always below its base. It reads a fourteenth of the centroids' bytes. */
+  /** For each partition, a score that is nearly always below its base. It reads only the centroids' codes. */
   boundsOf(query: Float32Array): Float32Array {
     const { count, squaredNorms } = this.centroids;
     const memory = kernel();
