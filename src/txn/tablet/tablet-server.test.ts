@@ -177,7 +177,10 @@ describe.each(upperLayerEngines)("TabletServer on %s", (consensus) => {
         const elapsedMs = async (name: string, lagMs: number): Promise<number> => {
           const [startMs, key, writer] = [teller.client.nowMs, utf8(name), new IngestWriter()];
           const isBehind = (): boolean => teller.client.nowMs < startMs + lagMs;
-          Object.defineProperty(teller.cluster.leaderOf(TABLET)?.machine.state, "isBehind", { get: isBehind, configurable: true });
+          Object.defineProperty(teller.cluster.leaderOf(TABLET)?.machine.state, "isBehind", {
+            get: isBehind,
+            configurable: true,
+          });
           writer.put(key, 0, key.length, key, 0, key.length, rowRule({ strength: "update" }));
           const rules = { attempt: 1, anchor: key, firstSequence: 0, since: TIMESTAMP_ZERO, reportsChanged: false };
           const flush = { type: "flush", transaction: teller.begin(), ...writer.finish(), ...rules } as const;
