@@ -20,7 +20,7 @@ export const featureVersions = {
   collations: 3,
   /**
    * Update counts, `xid8`, `ltree`, `fuzzystrmatch`, statistics targets of indexes, newer syntax in stored SQL, the
-   * privilege MAINTAIN, and the options INHERIT and SET of memberships.
+   * privilege MAINTAIN, the options INHERIT and SET of memberships, infinite intervals, and newer jsonpath methods.
    */
   builtins: 3,
   /** The rows and the call of imports and subscriptions. */

@@ -68,6 +68,7 @@ describe("a role from CREATE ROLE", () => {
     const app = await newRole("app");
     expect(node.users.user("app")).toMatchObject({ isAdmin: false, permissions: [{ actions: ["connect"] }] });
     expect(await run(app, "select current_user, current_setting('is_superuser')")).toBe("app,off");
+    expect(await run(app, "select system_user")).toBe("scram-sha-256:app");
     for (const text of ["table t", "create table u ()", "create database u", "create role u", "table pg_authid"])
       expect(await run(app, text), text).toBe("42501");
   });

@@ -1,5 +1,5 @@
 /** The gate of the feature `builtins`: the types, extensions and fields that a node of cluster version 2 lacks. */
-import { SqlError } from "../sql-error.ts";
+import { newerVersionRequired } from "../values/value-environment.ts";
 import { storesMaintain } from "./maintain-privilege.ts";
 import type { CatalogObject } from "./relation.ts";
 
@@ -31,5 +31,5 @@ export const newerBuiltinIn = (object: CatalogObject): string | undefined =>
 
 export function checkNewerBuiltins(store: { readonly hasNewerBuiltins: boolean }, used: string | undefined): void {
   if (used === undefined || store.hasNewerBuiltins) return;
-  throw new SqlError("55000", `${used} requires cluster version 3`, { hint: "Finalize the upgrade of this cluster." });
+  throw newerVersionRequired(used);
 }

@@ -170,6 +170,7 @@ function column(p: Printer, { fields = [] }: ColumnRef, node: Node): Term {
     const prefix = p.qualifiesColumns && name.table !== undefined ? `${quoteIdentifier(name.table)}.` : "";
     return word(p, prefix + name.text);
   }
+  if (e?.type === "session-call" && e.call.name === "system_user") return word(p, "SYSTEM_USER");
   const parts = fields.map((field) => ("A_Star" in field ? "*" : quoteIdentifier(nameOf(field))));
   const table = p.trace.tables.get(fields);
   if (table?.name === undefined || table.value !== undefined)

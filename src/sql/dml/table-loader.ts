@@ -274,6 +274,7 @@ export class TableLoader {
   /** The first value of a row that its domain rejects. */
   async domainViolation(row: SqlRow): Promise<{ readonly at: number; readonly error: SqlError } | undefined> {
     for (const { at, evaluate } of this.#inputChecks) {
+      if (row[at] === DEFAULT_VALUE) continue;
       try {
         await evaluate([row[at] ?? null], this.#execution);
       } catch (error) {

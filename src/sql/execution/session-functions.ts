@@ -53,6 +53,15 @@ function define(signature: string, resultType: string, evaluate: Evaluate, isStr
   };
 }
 
+/** How the client has proven its name. A token counts as a password that is sent as it is. */
+function systemUser({ owner: { permissions } }: SessionExecution): string | null {
+  if (permissions?.client !== "user") return null;
+  const { credential, user } = permissions.principal;
+  const method =
+    credential.type === "certificate" ? "cert" : credential.type === "password" ? "scram-sha-256" : "password";
+  return `${method}:${user}`;
+}
+
 function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
   const relation = catalog.relationOf(Number(oid));
   if (relation?.kind === "sequence") return relation;
@@ -219,6 +228,7 @@ const all: readonly SessionFunction[] = [
   define("pg_backend_pid()", "int4", ({ owner }) => owner.processId),
   define("version()", "text", () => `PostgreSQL ${serverVersion} (Althing)`),
   define("session_user()", "name", ({ owner }) => owner.roles.sessionUser),
+  { ...define("system_user()", "text", systemUser), isNewer: true },
   define("getpgusername()", "name", ({ owner }) => owner.user),
   ...["current_user", "user", "current_role"].map((name) => define(`${name}()`, "name", ({ owner }) => owner.user)),
   ...["current_database", "current_catalog"].map((name) =>

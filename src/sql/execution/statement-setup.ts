@@ -229,6 +229,7 @@ export class StatementSetup {
       budget: this.#session.budget,
       setting: this.#setting,
       seededRandom: this.#seededRandom,
+      hasOlderNodes: !services.store.hasNewerBuiltins,
     };
   }
 

@@ -17,6 +17,7 @@ import {
 } from "../values/date-time.ts";
 import { instantOf, localOf } from "../values/date-types.ts";
 import { nearestFloat4 } from "../values/float-text.ts";
+import { infinityOf } from "../values/infinite-interval.ts";
 import { parseJson } from "../values/json-parser.ts";
 import { isNumber, jsonbText } from "../values/jsonb-text.ts";
 import { INT_RANGES } from "../values/number-types.ts";
@@ -285,6 +286,8 @@ function conversion(from: SqlType, to: SqlType): Step {
       return (_, value) => (value as TimeWithZone).micros;
     case "interval time":
       return (_, value) => {
+        if (infinityOf(value as Interval) !== 0)
+          throw new SqlError("22008", "cannot convert infinite interval to time");
         const rest = (value as Interval).micros % 86_400_000_000n;
         return Number(rest < 0n ? rest + 86_400_000_000n : rest);
       };

@@ -20,6 +20,7 @@ import { instantOf, localOf } from "../values/date-types.ts";
 import { floatOfNumeric } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import { admittedInterval, infinityOf } from "../values/infinite-interval.ts";
 import { Interval, type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { findAbbreviation, fixedZone, type Zone, zoneOf } from "../values/time-zone.ts";
 import { type FunctionDefinition, fn, operator, stable } from "./define-function.ts";
@@ -37,6 +38,7 @@ import {
   negateInterval,
   negateUnchecked,
   scaleInterval,
+  subtractIntervals,
   subtractTimestamps,
 } from "./interval-arithmetic.ts";
 import {
@@ -52,7 +54,10 @@ import {
 const DAY = BigInt(MICROS_PER_DAY);
 
 /** A time of day wraps around: 23:00 + 2 hours is 01:00. */
-const addToTime = (time: number, { micros }: Interval): number => Number((((BigInt(time) + micros) % DAY) + DAY) % DAY);
+function addToTime(time: number, by: Interval): number {
+  if (infinityOf(by) !== 0) throw new SqlError("22008", "cannot add infinite interval to time");
+  return Number((((BigInt(time) + by.micros) % DAY) + DAY) % DAY);
+}
 
 const addDays = (date: number, days: number): number => (isFiniteDate(date) ? checkedDate(date + days) : date);
 
@@ -226,7 +231,9 @@ const operators: readonly FunctionDefinition[] = [
   operator("timestamp + interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, by)),
   operator("interval + timestamp timestamp", (_, by: Interval, at: bigint) => addToTimestamp(at, by)),
   operator("timestamp - interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, negateUnchecked(by))),
-  operator("timestamp - timestamp interval", (_, a: bigint, b: bigint) => subtractTimestamps(a, b)),
+  operator("timestamp - timestamp interval", (env, a: bigint, b: bigint) =>
+    admittedInterval(env, subtractTimestamps(a, b)),
+  ),
   operator("timestamptz + interval timestamptz", (env, at: bigint, by: Interval) => addToInstant(at, by, env), stable),
   operator("interval + timestamptz timestamptz", (env, by: Interval, at: bigint) => addToInstant(at, by, env), stable),
   operator(
@@ -234,18 +241,22 @@ const operators: readonly FunctionDefinition[] = [
     (env, at: bigint, by: Interval) => addToInstant(at, negateUnchecked(by), env),
     stable,
   ),
-  operator("timestamptz - timestamptz interval", (_, a: bigint, b: bigint) => subtractTimestamps(a, b)),
+  operator("timestamptz - timestamptz interval", (env, a: bigint, b: bigint) =>
+    admittedInterval(env, subtractTimestamps(a, b)),
+  ),
   operator("time + interval time", (_, time: number, by: Interval) => addToTime(time, by)),
   operator("interval + time time", (_, by: Interval, time: number) => addToTime(time, by)),
-  operator("time - interval time", (_, time: number, by: Interval) => addToTime(time, new Interval(0, 0, -by.micros))),
+  operator("time - interval time", (_, time: number, by: Interval) => addToTime(time, negateUnchecked(by))),
   operator("time - time interval", (_, a: number, b: number) => new Interval(0, 0, BigInt(a - b))),
   operator("interval + interval interval", (_, a: Interval, b: Interval) => addIntervals(a, b)),
-  operator("interval - interval interval", (_, a: Interval, b: Interval) =>
-    checkedInterval(a.months - b.months, a.days - b.days, a.micros - b.micros),
-  ),
+  operator("interval - interval interval", (_, a: Interval, b: Interval) => subtractIntervals(a, b)),
   operator("- interval interval", (_, a: Interval) => negateInterval(a)),
-  operator("interval * float8 interval", (_, a: Interval, factor: number) => scaleInterval(a, factor)),
-  operator("float8 * interval interval", (_, factor: number, a: Interval) => scaleInterval(a, factor)),
+  operator("interval * float8 interval", (env, a: Interval, factor: number) =>
+    admittedInterval(env, scaleInterval(a, factor)),
+  ),
+  operator("float8 * interval interval", (env, factor: number, a: Interval) =>
+    admittedInterval(env, scaleInterval(a, factor)),
+  ),
   operator("interval / float8 interval", (_, a: Interval, by: number) => divideInterval(a, by)),
 ];
 
@@ -269,22 +280,22 @@ const zones: readonly FunctionDefinition[] = [
   ),
 ];
 
-const addToZoned = ({ micros, zoneWest }: TimeWithZone, by: bigint): TimeWithZone =>
-  new TimeWithZone(addToTime(micros, new Interval(0, 0, by)), zoneWest);
+const addToZoned = ({ micros, zoneWest }: TimeWithZone, by: Interval): TimeWithZone =>
+  new TimeWithZone(addToTime(micros, by), zoneWest);
 
 function inZone({ micros, zoneWest }: TimeWithZone, eastMicros: bigint): TimeWithZone {
   const west = Number(-eastMicros / 1_000_000n);
   if (Math.abs(west) >= 2 ** 31) throw new SqlError("22009", "time zone displacement out of range"); // as it is stored
-  return addToZoned(new TimeWithZone(micros, west), BigInt(zoneWest * 1e6) + eastMicros);
+  return addToZoned(new TimeWithZone(micros, west), new Interval(0, 0, BigInt(zoneWest * 1e6) + eastMicros));
 }
 
 const dateAndZoned = (date: number, { micros, zoneWest }: TimeWithZone): bigint =>
   dateAndTime(date, micros + zoneWest * 1e6);
 
 const zonedTimes: readonly FunctionDefinition[] = [
-  operator("timetz + interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, by.micros)),
-  operator("interval + timetz timetz", (_, by: Interval, time: TimeWithZone) => addToZoned(time, by.micros)),
-  operator("timetz - interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, -by.micros)),
+  operator("timetz + interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, by)),
+  operator("interval + timetz timetz", (_, by: Interval, time: TimeWithZone) => addToZoned(time, by)),
+  operator("timetz - interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, negateUnchecked(by))),
   operator("date + timetz timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
   fn(
     "timestamptz(date, time) timestamptz",
@@ -334,17 +345,21 @@ export const dateFunctions: readonly FunctionDefinition[] = [
   fn("date_bin(interval, timestamptz, timestamptz) timestamptz", (_, stride: Interval, at: bigint, origin: bigint) =>
     binOf(stride, at, origin),
   ),
-  fn("age(timestamp, timestamp) interval", (_, a: bigint, b: bigint) => ageBetween(a, b)),
+  fn("age(timestamp, timestamp) interval", (env, a: bigint, b: bigint) => admittedInterval(env, ageBetween(a, b))),
   fn(
     "age(timestamptz, timestamptz) interval",
-    (env, a: bigint, b: bigint) => ageBetween(localOf(a, env), localOf(b, env)),
+    (env, a: bigint, b: bigint) => admittedInterval(env, ageBetween(localOf(a, env), localOf(b, env))),
     { readsSettings: true },
   ),
-  fn("age(timestamp) interval", (env, at: bigint) => ageBetween(today(env), at), stable),
-  fn("age(timestamptz) interval", (env, at: bigint) => ageBetween(today(env), localOf(at, env)), stable),
+  fn("age(timestamp) interval", (env, at: bigint) => admittedInterval(env, ageBetween(today(env), at)), stable),
+  fn(
+    "age(timestamptz) interval",
+    (env, at: bigint) => admittedInterval(env, ageBetween(today(env), localOf(at, env))),
+    stable,
+  ),
   fn("isfinite(date) bool", (_, date: number) => isFiniteDate(date)),
   ...["timestamp", "timestamptz"].map((type) => fn(`isfinite(${type}) bool`, (_, at: bigint) => isFiniteTimestamp(at))),
-  fn("isfinite(interval) bool", () => true),
+  fn("isfinite(interval) bool", (_, interval: Interval) => infinityOf(interval) === 0),
   fn("justify_days(interval) interval", (_, interval: Interval) => justify(interval, false, true)),
   fn("justify_hours(interval) interval", (_, interval: Interval) => justify(interval, true, false)),
   fn("justify_interval(interval) interval", (_, interval: Interval) => justify(interval, true, true)),

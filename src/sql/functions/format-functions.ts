@@ -8,6 +8,7 @@ import {
   secondsOfTimestamp,
 } from "../values/date-time.ts";
 import { instantOf, localOf, sessionZone } from "../values/date-types.ts";
+import { infinityOf } from "../values/infinite-interval.ts";
 import type { Numeric } from "../values/numeric.ts";
 import type { Interval } from "../values/sql-value.ts";
 import { fixedZone } from "../values/time-zone.ts";
@@ -44,7 +45,8 @@ export const formatFunctions: readonly FunctionDefinition[] = [
   ),
   fn(
     "to_char(interval, text) text",
-    (_, value: Interval, pattern: string) => (pattern === "" ? null : formatInterval(value, pattern)),
+    (_, value: Interval, pattern: string) =>
+      pattern === "" || infinityOf(value) !== 0 ? null : formatInterval(value, pattern),
     stable,
   ),
   fn("to_char(numeric, text) text", (_, value: Numeric, pattern: string) => formatNumeric(value, pattern), stable),

@@ -1,7 +1,7 @@
 /**
  * Arithmetic on timestamps and intervals. The months of an interval are applied first, then its days, then its time: 31
  * January + 1 month is the last day of February.
- * Source  PostgreSQL 15, src/backend/utils/adt/timestamp.c.
+ * Source  PostgreSQL 17, src/backend/utils/adt/timestamp.c.
  */
 import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
 import { SqlError } from "../sql-error.ts";
@@ -11,9 +11,13 @@ import {
   joinTimestamp,
   localTimeOf,
   MICROS_PER_DAY,
+  TIMESTAMP_INFINITY,
+  TIMESTAMP_NEGATIVE_INFINITY,
   timestampOfDate,
 } from "../values/date-time.ts";
 import { instantOf, localOf } from "../values/date-types.ts";
+import { infiniteInterval, infinityOf } from "../values/infinite-interval.ts";
+import { intervalMicros } from "../values/comparison.ts";
 import { divisionByZero } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -27,8 +31,23 @@ export function intervalOutOfRange(): SqlError {
 
 export function checkedInterval(months: number, days: number, micros: bigint): Interval {
   const fits = months === (months | 0) && days === (days | 0) && BigInt.asIntN(64, micros) === micros;
-  if (!fits) throw intervalOutOfRange();
-  return new Interval(months + 0, days + 0, micros);
+  const interval = new Interval(months + 0, days + 0, micros);
+  if (!fits || infinityOf(interval) !== 0) throw intervalOutOfRange();
+  return interval;
+}
+
+/** As `infinityOf`. */
+const infinityOfTimestamp = (at: bigint): number => (isFiniteTimestamp(at) ? 0 : at > 0n ? 1 : -1);
+
+/** The sum of two terms of which at least one is infinite, given as by `infinityOf`. */
+function infiniteSum(a: number, b: number): Interval {
+  if (a + b === 0) throw intervalOutOfRange();
+  return infiniteInterval(a + b);
+}
+
+function addInfinity(at: bigint, sign: number): bigint {
+  if (infinityOfTimestamp(at) === -sign) throw new SqlError("22008", "timestamp out of range");
+  return sign > 0 ? TIMESTAMP_INFINITY : TIMESTAMP_NEGATIVE_INFINITY;
 }
 
 /** Adds months and days to a local time. */
@@ -41,13 +60,16 @@ function addDate(local: bigint, months: number, days: number): bigint {
   return checkedTimestamp(joinTimestamp(daysOfCivil(newYear, newMonth, newDay) + days, micros));
 }
 
-export function addToTimestamp(at: bigint, { months, days, micros }: Interval): bigint {
+export function addToTimestamp(at: bigint, interval: Interval): bigint {
+  if (infinityOf(interval) !== 0) return addInfinity(at, infinityOf(interval));
   if (!isFiniteTimestamp(at)) return at;
+  const { months, days, micros } = interval;
   return checkedTimestamp(addDate(at, months, days) + micros);
 }
 
 /** Adds months and days in the session's local time, so the time of day stays the same across a DST change. */
 export function addToInstant(at: bigint, interval: Interval, environment: SqlEnvironment): bigint {
+  if (infinityOf(interval) !== 0) return addInfinity(at, infinityOf(interval));
   if (!isFiniteTimestamp(at)) return at;
   const { months, days, micros } = interval;
   // Two steps: if the months lead into a gap of daylight saving time, the days count from the shifted time.
@@ -58,22 +80,28 @@ export function addToInstant(at: bigint, interval: Interval, environment: SqlEnv
 
 export const addToDate = (date: number, interval: Interval): bigint => addToTimestamp(timestampOfDate(date), interval);
 
-export function negateInterval({ months, days, micros }: Interval): Interval {
-  return checkedInterval(-months, -days, -micros);
+export function negateInterval(a: Interval): Interval {
+  return infinityOf(a) === 0 ? checkedInterval(-a.months, -a.days, -a.micros) : infiniteInterval(-a.months);
 }
 
 /** Negates an interval without a range check, for subtraction from a timestamp. */
-export const negateUnchecked = ({ months, days, micros }: Interval): Interval =>
-  new Interval(0 - months, 0 - days, -micros);
+export const negateUnchecked = (a: Interval): Interval =>
+  infinityOf(a) === 0 ? new Interval(0 - a.months, 0 - a.days, -a.micros) : infiniteInterval(-a.months);
 
 export function addIntervals(a: Interval, b: Interval): Interval {
+  if (infinityOf(a) !== 0 || infinityOf(b) !== 0) return infiniteSum(infinityOf(a), infinityOf(b));
   return checkedInterval(a.months + b.months, a.days + b.days, a.micros + b.micros);
+}
+
+export function subtractIntervals(a: Interval, b: Interval): Interval {
+  if (infinityOf(a) !== 0 || infinityOf(b) !== 0) return infiniteSum(infinityOf(a), -infinityOf(b));
+  return checkedInterval(a.months - b.months, a.days - b.days, a.micros - b.micros);
 }
 
 /** The difference between two timestamps, in days of 24 hours. */
 export function subtractTimestamps(a: bigint, b: bigint): Interval {
   if (!isFiniteTimestamp(a) || !isFiniteTimestamp(b))
-    throw new SqlError("22008", "cannot subtract infinite timestamps");
+    return infiniteSum(infinityOfTimestamp(a), -infinityOfTimestamp(b));
   const micros = a - b;
   return checkedInterval(0, Number(micros / DAY), micros % DAY);
 }
@@ -82,12 +110,15 @@ const micro = (seconds: number): number => roundEven(seconds * 1_000_000) / 1_00
 
 export function scaleInterval(interval: Interval, factor: number): Interval {
   if (Number.isNaN(factor)) throw intervalOutOfRange();
+  if (infinityOf(interval) !== 0 || !Number.isFinite(factor))
+    return infiniteSum(Math.sign(Number(intervalMicros(interval))) * Math.sign(factor), 0);
   return withCarries(interval.months * factor, interval.days * factor, Number(interval.micros) * factor);
 }
 
 export function divideInterval(interval: Interval, by: number): Interval {
   if (by === 0) throw divisionByZero();
   if (Number.isNaN(by)) throw intervalOutOfRange();
+  if (infinityOf(interval) !== 0) return infiniteSum(Number.isFinite(by) ? infinityOf(interval) * Math.sign(by) : 0, 0);
   return withCarries(interval.months / by, interval.days / by, Number(interval.micros) / by);
 }
 
@@ -109,7 +140,7 @@ function withCarries(months: number, days: number, micros: number): Interval {
 
 /** The difference in calendar years, months and days: from 31 January to 1 March is a month and a day. */
 export function ageBetween(a: bigint, b: bigint): Interval {
-  if (!isFiniteTimestamp(a) || !isFiniteTimestamp(b)) throw new SqlError("22008", "timestamp out of range");
+  if (!isFiniteTimestamp(a) || !isFiniteTimestamp(b)) return subtractTimestamps(a, b);
   const isNegative = a < b;
   const [later, earlier] = isNegative ? [localTimeOf(b), localTimeOf(a)] : [localTimeOf(a), localTimeOf(b)];
   let micros = later.micros - earlier.micros;
@@ -129,6 +160,7 @@ export function ageBetween(a: bigint, b: bigint): Interval {
 
 /** 30 days become a month, 24 hours a day, and all fields get the same sign. */
 export function justify(interval: Interval, areHours: boolean, areDays: boolean): Interval {
+  if (infinityOf(interval) !== 0) return interval;
   let { months, days, micros } = interval;
   if (areHours) {
     days += Number(micros / DAY);
@@ -159,6 +191,7 @@ export function justify(interval: Interval, areHours: boolean, areDays: boolean)
 export function binOf(stride: Interval, at: bigint, origin: bigint): bigint {
   if (!isFiniteTimestamp(at)) return at;
   if (!isFiniteTimestamp(origin)) throw new SqlError("22008", "origin out of range");
+  if (infinityOf(stride) !== 0) throw new SqlError("22008", "timestamps cannot be binned into infinite intervals");
   if (stride.months !== 0) {
     throw new SqlError("0A000", "timestamps cannot be binned into intervals containing months or years");
   }

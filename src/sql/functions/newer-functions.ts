@@ -10,6 +10,7 @@ import { SqlError } from "../sql-error.ts";
 import { checkedTimestamp } from "../values/date-time.ts";
 import { Numeric } from "../values/numeric.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import { baseTypeOf } from "../values/sql-type.ts";
 import { type Interval, SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { uuidOfHex } from "../values/text-types.ts";
 import { sizeOf } from "../values/value-size.ts";
@@ -120,6 +121,13 @@ const dateFunctions = Object.entries({ date_add: (by: Interval) => by, date_subt
   },
 );
 
+/** A type that Althing only names, such as `xml`, is its own base. */
+function baseOidOf({ types, names }: SqlEnvironment, oid: number): number | null {
+  const type = types.byOid(oid);
+  if (type !== undefined) return baseTypeOf(type).oid;
+  return names.textOf("regtype", oid) === undefined ? null : oid;
+}
+
 const radixFunctions = Object.entries({ to_bin: 2, to_oct: 8 }).flatMap(([name, radix]) =>
   [4, 8].map((bytes) =>
     fn(`${name}(int${bytes}) text`, (_, n: number | bigint) => BigInt.asUintN(8 * bytes, BigInt(n)).toString(radix)),
@@ -160,6 +168,7 @@ export const newerFunctions = (): readonly FunctionDefinition[] =>
       () => (environment, from: bigint, to: bigint, step: Interval, zone: string) =>
         instants(inZone(environment, zone), from, to, step),
     ),
+    fn("pg_basetype(regtype) regtype", baseOidOf, stable),
     ...jsonAggregateVariants,
     ...dateFunctions,
     ...radixFunctions,

@@ -1,6 +1,7 @@
 /** generate_series, which produces its values lazily. */
 import { SqlError } from "../sql-error.ts";
 import { intervalMicros } from "../values/comparison.ts";
+import { infinityOf } from "../values/infinite-interval.ts";
 import { Numeric } from "../values/numeric.ts";
 import { compareNumeric, numericOf, signOf } from "../values/numeric-arithmetic.ts";
 import { rescale } from "../values/numeric-text.ts";
@@ -47,6 +48,7 @@ function* timestamps(
 ): Iterable<bigint> {
   const direction = intervalMicros(step);
   if (direction === 0n) throw zeroStep();
+  if (infinityOf(step) !== 0) throw new SqlError("22023", "step size cannot be infinite");
   let value = from;
   while (direction > 0n ? value <= to : value >= to) {
     yield value;

@@ -163,7 +163,7 @@ class FormatReader {
     const number = numberFields.get(field);
     if (words !== undefined) this.#readWord(token, ...words);
     else if (field === "FX") this.#isFixed = true;
-    else if (field === "TZH") {
+    else if (field === "TZH" || field === "OF") {
       const sign = this.#text.charAt(this.#at);
       // In `10:15 -07` read by `HH24:MI TZH`, the pattern's separator may have taken the minus.
       const wasSkipped = this.#skipped > 0 && this.#text.charAt(this.#at - 1) === "-";
@@ -171,10 +171,14 @@ class FormatReader {
       this.zoneSign = (hasSign ? sign === "-" : wasSkipped) ? -1 : 1;
       if (hasSign) this.#at++;
       this.#set("zoneHour", this.#integer(token, next, 2), token);
+      if (field === "OF" && this.#text.charAt(this.#at) === ":") {
+        this.#at++;
+        this.#set("zoneMinute", this.#integer(token, next, 2), token);
+      }
     } else if (number !== undefined) this.#readNumber(token, next, ...number);
     else if (field === "Y,YYY") this.#readYearWithComma(token);
     else throw new SqlError("0A000", `formatting field "${token.spelling}" is only supported in to_char`);
-    if (token.ordinal === undefined || words !== undefined || /^(FX|TZ)/.test(field)) return;
+    if (token.ordinal === undefined || words !== undefined || /^(FX|TZ|OF)/.test(field)) return;
     this.#skipCharacter();
     this.#skipCharacter();
   }

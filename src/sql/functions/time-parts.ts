@@ -16,6 +16,7 @@ import {
   timestampOfDate,
   weekdayOf,
 } from "../values/date-time.ts";
+import { infinityOf } from "../values/infinite-interval.ts";
 import { unitOf } from "../values/interval-parser.ts";
 import { Numeric } from "../values/numeric.ts";
 import { addNumeric, divideNumeric, numericOf } from "../values/numeric-arithmetic.ts";
@@ -180,8 +181,12 @@ export function partOfTimeOfDay(unitText: string, micros: number, eastSeconds?: 
   throw (isKnownUnit(unit) ? unsupportedUnit : unknownUnit)(unitText, typeName);
 }
 
-export function partOfInterval(unitText: string, { months, days, micros }: Interval): Numeric {
+export function partOfInterval(unitText: string, interval: Interval): Numeric | null {
   const unit = canonical(unitText);
+  if (infinityOf(interval) !== 0 && /^(hour|day|year|decade|century|millennium|epoch)$/.test(unit))
+    return interval.months > 0 ? Numeric.INFINITY : Numeric.NEGATIVE_INFINITY;
+  if (infinityOf(interval) !== 0 && /^(\w*second|minute|month|quarter)$/.test(unit)) return null;
+  const { months, days, micros } = interval;
   const years = Math.trunc(months / 12);
   const rest = micros % BigInt(HOUR);
   switch (unit) {
@@ -262,7 +267,12 @@ export function truncateTimestamp(unitText: string, at: bigint, typeName: string
   }
 }
 
-export function truncateInterval(unitText: string, { months, days, micros }: Interval): Interval {
+export function truncateInterval(unitText: string, interval: Interval): Interval {
+  const truncated = truncateFields(unitText, interval); // fails for a wrong unit
+  return infinityOf(interval) === 0 ? truncated : interval;
+}
+
+function truncateFields(unitText: string, { months, days, micros }: Interval): Interval {
   const unit = truncationUnit(unitText);
   const size = microsOf.get(unit);
   if (size !== undefined) return new Interval(months, days, micros - (micros % BigInt(size)));

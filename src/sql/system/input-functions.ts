@@ -10,7 +10,6 @@ import { typeOf } from "../query/bind/type-names.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { hasState, isInputError, type SqlError } from "../sql-error.ts";
 import { parseTypeName } from "../syntax/stored-text.ts";
-import { baseTypeOf } from "../values/sql-type.ts";
 import { planContextOf } from "./plan-context.ts";
 import { type SystemCall, type SystemPart, systemFunction, tableFunction } from "./system-part.ts";
 
@@ -60,10 +59,6 @@ export const inputPart: SystemPart = {
         if (hasState(error, "42704") || hasState(error, "3F000")) return null;
         throw error;
       }
-    }),
-    systemFunction("pg_basetype(regtype) regtype", ({ catalog }, oid: number) => {
-      const type = catalog.types.byOid(oid);
-      return type && baseTypeOf(type).oid;
     }),
     tableFunction(
       "pg_input_error_info(text, text)",

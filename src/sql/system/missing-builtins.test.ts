@@ -30,7 +30,7 @@ const FUNCTIONS: Reasons = {
     d(exp|log1|log10|round|trunc) numeric_(div_trunc|exp|ln|log|sqrt) textlen (not)?like like_escape nameconcatoid`,
   "obsolete, or without a known user": String.raw`
     acl(contains|insert|remove) cash_words currtid2 tid(larger|smaller) to_ascii overlaps\(timetz ts_stat ts_rewrite
-    system_user pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage erfc?
+    pg_sequence_parameters pg_settings_get_flags pg_get_catalog_foreign_keys pg_notification_queue_usage erfc?
     jsonb_populate_record_valid`,
   "other encodings, and versions of collations": String.raw`(icu_)?unicode_\w+ convert length\(bytea pg_\w*collation_actual_version`,
   "only an xid8 is ordered by snapshots, and no outcome is kept after a transaction": String.raw`
@@ -48,7 +48,7 @@ const FUNCTIONS: Reasons = {
     pg_stat_get_tuples_newpage_updated pg_get_wait_events
     pg_stat_(reset_\w+|have_stats|force_next_flush) pg_get_replication_slots pg_prepared_xact`,
   "the addresses of objects": String.raw`
-    pg_identify_object\w* pg_get_object_address`,
+    pg_get_object_address`,
   "for initdb, pg_upgrade, extension scripts and PostgreSQL's own tests": String.raw`
     binary_upgrade_\w+ pg_nextoid pg_stop_making_pinned_objects pg_import_system_collations \w+_validator
     pg_extension_(config_dump|update_paths) pg_isolation_test_session_is_blocked pg_safe_snapshot_blocking_pids`,

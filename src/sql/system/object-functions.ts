@@ -4,31 +4,88 @@ import { identityIndex } from "../catalog/publications.ts";
 import { type AccessMethod, accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
 import { keywords } from "../catalog/system-list.ts";
 import { objectsWithin } from "../ddl/dependency-graph.ts";
-import { SqlError } from "../sql-error.ts";
-import type { SqlArray } from "../values/sql-value.ts";
+import { identify, type ObjectIdentity } from "../ddl/events/object-identity.ts";
+import { qualifiedName } from "../definitions/sql-names.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlArray } from "../values/sql-value.ts";
 import { classOid, DEFAULT_TABLESPACE, partOid } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
+import { rolesOf } from "./role-rows.ts";
 import { numberIn, textIn } from "./row-values.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction, tableFunction } from "./system-part.ts";
 
 /** By the addresses of `pg_depend`. A tool describes all its rows. */
-const descriptions = new WeakMap<SystemCall, ReadonlyMap<string, () => string>>();
+const addresses = new WeakMap<SystemCall, ReadonlyMap<string, Addressed>>();
 
-function describers(call: SystemCall): ReadonlyMap<string, () => string> {
+interface Addressed {
+  readonly describe: () => string;
+  readonly identify: () => ObjectIdentity;
+}
+
+function allAddressed(call: SystemCall): ReadonlyMap<string, Addressed> {
   const context = planContextOf(call.execution);
-  const found = new Map<string, () => string>();
+  const found = new Map<string, Addressed>();
   for (const holder of call.catalog.objects()) {
-    for (const { kind, object } of objectsWithin(holder, context)) {
+    for (const each of objectsWithin(holder, context)) {
+      const { kind, object } = each;
       const { oid, column = 0 } = object;
       const address = kind.catalog === "pg_attrdef" ? [partOid(oid, column), 0] : [oid, column];
       const describe = (): string => kind.describe(object, context);
-      found.set([classOid(kind.catalog), ...address].join(), describe);
+      found.set([classOid(kind.catalog), ...address].join(), { describe, identify: () => identify(context, each) });
       if (kind.catalog === "pg_class" && column === 0 && call.first("pg_rewrite", "oid", oid) !== undefined)
-        found.set([classOid("pg_rewrite"), oid, 0].join(), () => `rule _RETURN on ${describe()}`);
+        found.set([classOid("pg_rewrite"), oid, 0].join(), {
+          describe: () => `rule _RETURN on ${describe()}`,
+          identify: () => ruleOf(identify(context, each)),
+        });
     }
   }
   return found;
 }
+
+const ruleOf = ({ identity, addressNames }: ObjectIdentity): ObjectIdentity => ({
+  type: "rule",
+  identity: `"_RETURN" on ${identity}`,
+  addressNames: [...addressNames, "_RETURN"],
+});
+
+const addressed = (call: SystemCall, ...address: readonly number[]): Addressed | undefined =>
+  addresses.getOrInsertComputed(call, allAddressed).get(address.join());
+
+/** Columns of tables and views, roles, and the objects that `pg_depend` can name. */
+function identityOf(call: SystemCall, table: Oid, oid: Oid, column: number): ObjectIdentity {
+  const own = addressed(call, table, oid, column)?.identify();
+  if (own !== undefined) return own;
+  const relation = table === classOid("pg_class") ? addressed(call, table, oid, 0)?.identify() : undefined;
+  const attribute = relation && call.where("pg_attribute", "attrelid", oid).find(({ attnum }) => attnum === column);
+  if (relation !== undefined && attribute !== undefined) {
+    const addressNames = [...relation.addressNames, textIn(attribute, "attname")];
+    return { ...relation, type: `${relation.type} column`, identity: qualifiedName(addressNames), addressNames };
+  }
+  const name = table === classOid("pg_authid") ? rolesOf(call).get(oid)?.name : undefined;
+  if (name !== undefined) return { type: "role", name, identity: quoteIdentifier(name), addressNames: [name] };
+  throw notSupported("the identity of a built-in or missing object");
+}
+
+const identityFunctions = [
+  tableFunction(
+    "pg_identify_object(oid, oid, int4)",
+    "type text, schema text, name text, identity text",
+    (call, table: Oid, oid: Oid, column: number) => {
+      const { type, schema, name, identity } = identityOf(call, table, oid, column);
+      const own = name ?? (column === 0 ? undefined : addressed(call, table, oid, 0)?.identify().name);
+      return [[type, ...[schema, own].map((it) => (it === undefined ? null : quoteIdentifier(it))), identity]];
+    },
+  ),
+  tableFunction(
+    "pg_identify_object_as_address(oid, oid, int4)",
+    "type text, object_names text[], object_args text[]",
+    (call, table: Oid, oid: Oid, column: number) => {
+      const { type, addressNames, addressArguments = [] } = identityOf(call, table, oid, column);
+      return [[type, new SqlArray(addressNames), new SqlArray(addressArguments)]];
+    },
+  ),
+];
 
 /** The built-in objects and the derived rows that have no kind in the dependency graph. */
 const OTHERS = [
@@ -40,10 +97,8 @@ const OTHERS = [
 ] as const;
 
 function describeObject(call: SystemCall, table: Oid, oid: Oid, column: number): string | undefined {
-  let known = descriptions.get(call);
-  if (known === undefined) descriptions.set(call, (known = describers(call)));
-  const own = known.get([table, oid, column].join());
-  if (own !== undefined) return own();
+  const own = addressed(call, table, oid, column);
+  if (own !== undefined) return own.describe();
   const { names } = call.execution.environment;
   const relation = table === classOid("pg_class") ? call.first("pg_class", "oid", oid) : undefined;
   if (relation !== undefined) {
@@ -170,6 +225,7 @@ export const objectPart: SystemPart = {
       const table = catalog.tableOf(oid);
       return table && identityIndex(table)?.oid;
     }),
+    ...identityFunctions,
     systemFunction("pg_size_bytes(text) int8", sizeBytes),
     systemFunction("pg_jit_available() bool", () => false),
   ],

@@ -14,6 +14,8 @@ export interface CopyFormat {
   readonly isBinary?: boolean;
   readonly delimiter: string;
   readonly null: string;
+  /** The option DEFAULT: the string that stands for the default of the column. */
+  readonly default?: string | undefined;
   readonly quote: string;
   readonly escape: string;
   readonly hasHeader: boolean;
@@ -27,7 +29,9 @@ export interface CopyFormat {
   readonly forceNull: ReadonlySet<string>;
 }
 
-export type CopyField = string | null | LongInput;
+export const DEFAULT_FIELD: unique symbol = Symbol("DEFAULT");
+
+export type CopyField = string | null | LongInput | typeof DEFAULT_FIELD;
 
 /** More columns than any table has. The rest of a longer line is not split, because the line is an error anyway. */
 export const FIELDS_MAX = 2_000;
@@ -59,7 +63,7 @@ export class LineFields {
   /** The size of the fields so far. */
   get bytes(): number {
     const sizeOf = (field: CopyField | undefined): number =>
-      field instanceof LongInput ? field.memoryBytes : (field?.length ?? 0);
+      field instanceof LongInput ? field.memoryBytes : typeof field === "string" ? field.length : 0;
     return this.fields.reduce((sum, field) => sum + sizeOf(field), sizeOf(this.#input) + this.#value.length);
   }
 
@@ -69,7 +73,8 @@ export class LineFields {
     this.#rest = text.slice(this.#scan(text, text.length - 1));
     if (this.fields.length >= FIELDS_MAX) this.#rest = "";
     const value = this.#value;
-    if (value.length <= this.#format.null.length + TAIL_LENGTH) return; // it may still be NULL
+    const { null: nullText, default: defaultText = "" } = this.#format;
+    if (value.length <= nullText.length + defaultText.length + TAIL_LENGTH) return; // it may still be one of them
     const end = this.#format.isCsv ? value.length : escapeBoundary(value, value.length - TAIL_LENGTH);
     (this.#input ??= new LongInput(this.#types[this.fields.length] ?? textType)).add(
       this.#decoded(value.slice(0, end)),
@@ -126,7 +131,8 @@ export class LineFields {
     if (input !== undefined) {
       input.add(this.#decoded(value));
       this.fields.push(input);
-    } else {
+    } else if (value === this.#format.default && !this.#wasQuoted) this.fields.push(DEFAULT_FIELD);
+    else {
       const name = this.#names[this.fields.length] ?? "";
       const isNull = value === this.#format.null && (this.#wasQuoted ? forceNull.has(name) : !forceNotNull.has(name));
       this.fields.push(isNull ? null : this.#decoded(value));

@@ -12,6 +12,7 @@ import {
   type CopyField,
   type CopyFormat,
   carriageReturn,
+  DEFAULT_FIELD,
   FIELDS_MAX,
   isEscaped,
   LineFields,
@@ -212,7 +213,9 @@ export class CopyParser {
     const { isHeaderMatched } = this.#format;
     // If lines end with a carriage return alone, this one has all the data, which must not be skipped.
     if (isHeaderMatched !== true && !line.includes("\r")) return;
-    const fields = this.#fields(rawLine, line) as readonly (string | null)[]; // only a line in parts has others
+    const fields = this.#fields(rawLine, line).map((it) =>
+      it === DEFAULT_FIELD ? this.#format.default : it,
+    ) as readonly (string | null)[]; // only a line in parts has others
     if (isHeaderMatched !== true) return;
     const { length } = this.#names;
     if (fields.length !== length)
@@ -252,7 +255,8 @@ export class CopyParser {
 
   #fields(rawLine: string, line: string): readonly CopyField[] {
     const { isCsv, delimiter } = this.#format;
-    if (isCsv || line.includes("\\") || line.includes("\r")) return this.#newLine().finish(rawLine);
+    if (isCsv || this.#format.default !== undefined || line.includes("\\") || line.includes("\r"))
+      return this.#newLine().finish(rawLine);
     return line.split(delimiter, FIELDS_MAX).map((field) => (field === this.#format.null ? null : field));
   }
 

@@ -65,7 +65,8 @@ export class CopyLines {
   /** By column: the defaults of the current line, and otherwise NULL. */
   readonly #defaults: SqlValue[];
 
-  static supports({ forceNull, forceNotNull }: CopyFormat, loader: TableLoader): boolean {
+  static supports({ forceNull, forceNotNull, default: marker }: CopyFormat, loader: TableLoader): boolean {
+    if (marker !== undefined) return false;
     return loader.acceptsStoredRows && loader.columns.length > 0 && forceNull.size + forceNotNull.size === 0;
   }
 

@@ -47,6 +47,16 @@ export function checkFormat(format: CopyFormat, { options = [], is_from: isFrom 
     throw new SqlError("22023", "COPY delimiter character must not appear in the NULL specification");
   if (isCsv && format.null.includes(quote))
     throw new SqlError("22023", "CSV quote character must not appear in the NULL specification");
+  if (format.default === undefined) return;
+  const invalid = (message: string): SqlError => new SqlError("0A000", message);
+  if (!isFrom) throw invalid("COPY DEFAULT cannot be used with COPY TO");
+  if (/[\r\n]/.test(format.default))
+    throw new SqlError("22023", "COPY default representation cannot use newline or carriage return");
+  if (format.default.includes(delimiter))
+    throw invalid("COPY delimiter character must not appear in the DEFAULT specification");
+  if (isCsv && format.default.includes(quote))
+    throw invalid("CSV quote character must not appear in the DEFAULT specification");
+  if (format.default === format.null) throw invalid("NULL specification and DEFAULT specification cannot be the same");
 }
 
 export function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
@@ -78,7 +88,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
   if (filename === undefined ? kind === "parquet" : kind === "binary")
     throw notSupported(`COPY in the format ${kind} with ${filename === undefined ? "STDIN and STDOUT" : "a bucket"}`);
   const isBinary = kind === "binary";
-  const textual = isBinary ? ["delimiter", "null"].find((name) => given.has(name)) : undefined;
+  const textual = isBinary ? ["delimiter", "null", "default"].find((name) => given.has(name)) : undefined;
   if (textual !== undefined) throw new SqlError("42601", `cannot specify ${textual.toUpperCase()} in BINARY mode`);
   if (kind !== "text" && kind !== "csv" && !isBinary && records === undefined)
     throw new SqlError("22023", `COPY format "${kind}" not recognized`);
@@ -88,6 +98,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
     "freeze",
     "delimiter",
     "null",
+    "default",
     "header",
     "quote",
     "escape",
@@ -139,6 +150,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
     isCsv,
     delimiter: single("delimiter", isCsv ? "," : "\t"),
     null: text("null") ?? (isCsv ? "" : "\\N"),
+    default: text("default"),
     quote,
     escape: single("escape", quote),
     hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),

@@ -27,6 +27,7 @@ import { LongInput } from "../values/long-input.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { binaryCopyIn } from "./copy-binary.ts";
+import { DEFAULT_FIELD } from "./copy-fields.ts";
 import { checkText } from "./copy-files.ts";
 import { CopyParser } from "./copy-format.ts";
 import { CopyLines, countLines } from "./copy-lines.ts";
@@ -236,6 +237,7 @@ function textInput({ session, loader, format, skipped }: Load, label: string, is
         throw new SqlError("22P04", `missing data for column "${columns[fields.length]?.name ?? ""}"`, { where });
       }
       return fields.map((field, i) => {
+        if (field === DEFAULT_FIELD) return DEFAULT_VALUE;
         if (typeof field !== "string") return field && (long[i] ?? null);
         try {
           return types[i]?.parse(field, columns[i]?.typmod ?? -1, environment) ?? null;

@@ -22,6 +22,7 @@ import {
 import { parseTimeOfDay, parseTimestamp } from "./date-time-parser.ts";
 import { dateText, timestampText, timestamptzText, timeText } from "./date-time-text.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
+import { admittedInterval } from "./infinite-interval.ts";
 import { intervalText } from "./interval-text.ts";
 import { fitInterval, intervalBytes, intervalModifier, intervalTypmod, parseIntervalAs } from "./interval-typmod.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -195,11 +196,13 @@ export const intervalType: SqlType = defineType({
   length: 16,
   arrayOid: 1187,
   textOf: (value: Interval, { settings }) => intervalText(value, settings.intervalStyle),
-  parse: (text, typmod, { settings }) => parseIntervalAs(text, typmod, settings),
+  parse: (text, typmod, environment) =>
+    admittedInterval(environment, parseIntervalAs(text, typmod, environment.settings)),
   binaryOf: (value: Interval) => intervalBytes(value),
-  readBinary(bytes, typmod) {
+  readBinary(bytes, typmod, environment) {
     const view = binaryView(bytes, 16);
-    return fitInterval(new Interval(view.getInt32(12), view.getInt32(8), view.getBigInt64(0)), typmod);
+    const interval = new Interval(view.getInt32(12), view.getInt32(8), view.getBigInt64(0));
+    return fitInterval(admittedInterval(environment, interval), typmod);
   },
   coerce: (value: Interval, typmod) => fitInterval(value, typmod),
   typmodOf: intervalTypmod,

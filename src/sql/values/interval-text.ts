@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/datetime.c, EncodeInterval().
  */
 import { fractionText } from "./date-time-text.ts";
+import { infinityOf } from "./infinite-interval.ts";
 import type { Interval } from "./sql-value.ts";
 import type { ValueSettings } from "./value-environment.ts";
 
@@ -43,6 +44,7 @@ const timeText = (fields: Fields): string => {
 };
 
 export function intervalText(value: Interval, style: ValueSettings["intervalStyle"] = "postgres"): string {
+  if (infinityOf(value) !== 0) return value.months > 0 ? "infinity" : "-infinity";
   const fields = fieldsOf(value);
   switch (style) {
     case "postgres":

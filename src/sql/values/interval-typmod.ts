@@ -7,6 +7,7 @@
  */
 import { SqlError } from "../sql-error.ts";
 import { PRECISION_MAX, roundMicros } from "./date-time.ts";
+import { infiniteInterval, infinityOf } from "./infinite-interval.ts";
 import { parseInterval, type Unit } from "./interval-parser.ts";
 import { Interval } from "./sql-value.ts";
 import type { ValueSettings } from "./value-environment.ts";
@@ -58,6 +59,7 @@ export function intervalModifier(typmod: number): string {
 
 /** A number without a unit is in the smallest field of the range: interval '90' minute is an hour and a half. */
 export function parseIntervalAs(text: string, typmod: number, settings: ValueSettings): Interval {
+  if (/^\s*(?:[+-]\s*)?infinity\s*$/i.test(text)) return infiniteInterval(text.includes("-") ? -1 : 1);
   const range = rangeOf(typmod);
   const smallest = [SECOND, MINUTE, HOUR, DAY, MONTH].find((field) => (range & field) !== 0) ?? YEAR;
   const unit = ranges.get(smallest) as Unit; // the range of one field is named after its unit
@@ -68,6 +70,7 @@ export function parseIntervalAs(text: string, typmod: number, settings: ValueSet
 
 /** Truncates the fields below the range, and rounds the seconds. Fields above the range are unchanged. */
 export function fitInterval(value: Interval, typmod: number): Interval {
+  if (infinityOf(value) !== 0) return value;
   const range = rangeOf(typmod);
   const precision = precisionOf(typmod);
   let { months, days, micros } = value;

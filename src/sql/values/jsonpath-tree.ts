@@ -14,7 +14,9 @@ const OTHER_METHODS = ["abs", "size", "type", "floor", "double", "ceiling", "key
 export type ScalarMethod = (typeof SCALAR_METHODS)[number];
 export type TimeMethod = (typeof TIME_METHODS)[number];
 export type Method = ScalarMethod | TimeMethod | (typeof OTHER_METHODS)[number];
-export const METHODS: readonly Method[] = [...OTHER_METHODS, ...SCALAR_METHODS, ...TIME_METHODS];
+/** Those of PostgreSQL 17. */
+export const NEWER_METHODS: readonly Method[] = [...SCALAR_METHODS, ...TIME_METHODS];
+export const METHODS: readonly Method[] = [...OTHER_METHODS, ...NEWER_METHODS];
 
 interface Binary<Type, Operator> {
   readonly type: Type;

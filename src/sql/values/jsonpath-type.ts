@@ -9,13 +9,22 @@ import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "./ascii.ts";
 import { defineType } from "./define-type.ts";
 import { PathScanner, type PathToken, pathSyntaxError } from "./jsonpath-tokens.ts";
-import { isPredicate, JsonPath, METHODS, type PathNode, type Predicate, type Step } from "./jsonpath-tree.ts";
+import {
+  isPredicate,
+  JsonPath,
+  METHODS,
+  NEWER_METHODS,
+  type PathNode,
+  type Predicate,
+  type Step,
+} from "./jsonpath-tree.ts";
 import { parseInteger } from "./number-types.ts";
 import { Numeric } from "./numeric.ts";
 import { negateNumeric } from "./numeric-arithmetic.ts";
 import { parseNumeric } from "./numeric-text.ts";
 import type { SqlType } from "./sql-type.ts";
 import { textOfBytes } from "./text-types.ts";
+import { newerVersionRequired, type ValueEnvironment } from "./value-environment.ts";
 
 const DEPTH_MAX = 400;
 const CONSTANTS: ReadonlyMap<string, boolean | null> = new Map(
@@ -23,6 +32,7 @@ const CONSTANTS: ReadonlyMap<string, boolean | null> = new Map(
 );
 
 class PathParser {
+  newerMethod: string | undefined;
   readonly #scanner: PathScanner;
   readonly #depthMax: number;
   #token: PathToken;
@@ -219,6 +229,7 @@ class PathParser {
     const name = this.#next(...METHODS);
     const key = this.#take("word", "string");
     if (name === undefined || this.#accept("(") === undefined) return { type: "key", key };
+    if (NEWER_METHODS.includes(name)) this.newerMethod = name;
     const template = name === "datetime" && this.#token.type === "string" ? this.#take("string") : undefined;
     const modifiers = this.#modifiers(name === "decimal" ? 2 : name.startsWith("time") ? 1 : 0);
     this.#expect(")");
@@ -278,7 +289,13 @@ function regexFlags(flags: string): string {
   return ["i", "s", "m", "x", "q"].filter((flag) => flags.includes(flag)).join("");
 }
 
-const parsePath = (text: string): JsonPath => new PathParser(text).parse(text);
+function parsePath(text: string, { hasOlderNodes }: ValueEnvironment): JsonPath {
+  const parser = new PathParser(text);
+  const path = parser.parse(text);
+  if (hasOlderNodes === true && parser.newerMethod !== undefined)
+    throw newerVersionRequired(`the jsonpath method .${parser.newerMethod}()`);
+  return path;
+}
 
 const VERSION = 1;
 
@@ -297,11 +314,11 @@ export const jsonpathTypes = (): readonly SqlType[] => [
       sortKey: ({ text }: JsonPath) => utf8(text),
     },
     textOf: ({ text }: JsonPath) => text,
-    parse: parsePath,
+    parse: (text, _, environment) => parsePath(text, environment),
     binaryOf: ({ text }: JsonPath) => concatBytes([Uint8Array.of(VERSION), utf8(text)]),
-    readBinary(bytes) {
+    readBinary(bytes, _, environment) {
       if (bytes[0] !== VERSION) throw new SqlError("22P03", `unsupported jsonpath version number: ${bytes[0] ?? 0}`);
-      return parsePath(textOfBytes(bytes.subarray(1)));
+      return parsePath(textOfBytes(bytes.subarray(1)), environment);
     },
   }),
 ];

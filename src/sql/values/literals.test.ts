@@ -33,7 +33,7 @@ allballs ¦ 2100-07-01 00:00 Europe/Berlin ¦ 2024-01-01 10:00:00 GMT`,
 1 day ago ¦ -1 day ¦ 1.5 hours ¦ 1.5 days ¦ 1.5 months ¦ 1.5 years ¦ 0.1 month ¦ 2 weeks ¦ 1.5 weeks ¦ 1 century ¦ 1 decade ¦ 
 1 millennium ¦ 500 ms ¦ 5 us ¦ 1:30 ¦ 1:30:05.5 ¦ -1:30 ¦ +1:30 ¦ 1 day -1:30 ¦ -1 day 1:30 ¦ 1 mon -1 day ¦ 10 ¦ 1.25 ¦ x ¦  ¦ P ¦ PT ¦ 
 P1W ¦ PT1.5H ¦ P-1Y ¦ 1 fortnight ¦ 1 day 1 day ¦ 12:60 ¦ 1 year -2 months ¦ -1-2 ¦ +1-2 ¦ 1-13 ¦ 1h ¦ 1d 2h 3m 4s ¦ 1y2mon ¦ 
-99999999999 years ¦ 1 hour 30 min ago ¦ 1.5 mon 3 d ¦ 0.5 century ¦ 2562047788:00:54.775807 ¦ 3 days 04 ¦ 1e3 s ¦ -0.5 s ¦ 
+99999999999 years ¦ 1 hour 30 min ago ¦ 1.5 mon 3 d ¦ 0.5 century ¦ 2562047788:00:54.775807 ¦ 3 days 04 ¦ 1e3 s ¦ infinity ¦ -Infinity ¦ +infinity ¦ infinity ago ¦ -0.5 s ¦ 
 1 12:59:10 ¦ PT0.0000001S ¦ 1 day 2 ¦ -1.5 months ¦ 0.333333 years ¦ 1 quarter`,
   int4: String.raw`1 ¦  1  ¦ +5 ¦ -5 ¦  ¦ x ¦ 1.5 ¦ 2147483647 ¦ 2147483648 ¦ -2147483648 ¦ -2147483649 ¦ 0x10 ¦ -0X_8000_0000 ¦ 0x80000000 ¦ 0o17 ¦ 0b2 ¦ 0x ¦ 0x1_ ¦ 1__0 ¦ _1 ¦ 1_000 ¦ 00012 ¦ 1 2 ¦ - 5 ¦ 
 99999999999999999999999999999999999999999999999999`,

@@ -1,6 +1,7 @@
 /** The context that the text format of some values depends on: time, settings and catalog names. */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { Budget } from "../budget/budget.ts";
+import { SqlError } from "../sql-error.ts";
 import type { DictionaryDefinition, Mappings } from "./text-search/search-objects.ts";
 
 export interface ValueEnvironment {
@@ -11,7 +12,13 @@ export interface ValueEnvironment {
   readonly names: CatalogNames;
   /** The session's budget. Calls and casts charge it automatically; a function needs it only inside a long loop. */
   readonly budget: Budget;
+  /** The feature `builtins` is not active yet, so no value may be created that older nodes would misread. */
+  readonly hasOlderNodes?: boolean;
 }
+
+/** `used`: what older nodes lack. */
+export const newerVersionRequired = (used: string): SqlError =>
+  new SqlError("55000", `${used} requires cluster version 3`, { hint: "Finalize the upgrade of this cluster." });
 
 /** The parsed session settings that values depend on. */
 export interface ValueSettings {

@@ -72,10 +72,8 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   // The excerpt for a conjunction or a phrase is chosen as in PostgreSQL 15.
   ({ name, sql, expected, literal }) =>
     name.startsWith("ts_headline") && /&|<[-\d]>/.test(sql) && isValue(expected) && isValue(literal),
-  // An interval cannot be infinite.
-  ({ expected, literal }) => /^\(-?infinity\)$/.test(expected) && literal === "22008",
   // These are reported as not supported.
-  ({ name, sql, literal }) => /^to_(date|timestamp)/.test(name) && literal === "0A000" && /OF|TZ/i.test(sql),
+  ({ name, sql, literal }) => /^to_(date|timestamp)/.test(name) && literal === "0A000" && /TZ/i.test(sql),
   ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
 ];
 

@@ -13,9 +13,10 @@ import type {
   SubLink,
   TypeCast,
 } from "@pgsql/types";
+import { isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
-import { baseTypeOf, builtinNameOf } from "../../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, isUnknownType } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, nullTest, some, startOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
@@ -195,6 +196,8 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
     if (column !== undefined) return traced(column);
     const table = findTable(binding, scope, undefined, last, location);
     if (table !== undefined) return rowOf(table);
+    // The keyword is parsed as a name (`syntax/newer-keywords.ts`), so that a column can have it.
+    if (last === "system_user") return namedCall(binding, scope, last, [], location);
     throw missingColumn(binding, scope, undefined, last, location);
   }
   if (names.length > 4)
@@ -337,6 +340,9 @@ function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location 
   if (as(collated, "A_Const")?.sval !== undefined && (baseTypeOf(type).element ?? type).category !== "S")
     e = bindExpression(binding, scope, collated as Node);
   checkVersionCast(e, type);
+  // A cast to a polymorphic type only checks the value's own type.
+  const isGeneric = type.kind === "pseudo" && isPolymorphic(type.name) && !isUnknownType(e.dataType);
+  if (isGeneric && matchGenerics([type.name], [e.dataType], binding.catalog.types) !== undefined) return { ...e };
   // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const coerced = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));
