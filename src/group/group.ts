@@ -113,6 +113,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       state: this.#applier,
       encodeMeta: (start, retained) => replica.encodeMeta(start, this.#members.leaving(start.configuration), retained),
       trimmable: (target) => this.#snapshots.trimmable(target),
+      hasNoLaggards: () => this.#driver.settings.peers.isAlone || this.#quiescence.isUnanimous,
       spaceChanged: () => this.#leaderTracker.changed(),
     });
     this.#members = new MemberTracker(this.#driver, {

@@ -91,6 +91,13 @@ export class Quiescence implements WaitingGroup {
     return this.#state.type === "quiescent" || this.#state.type === "postponed";
   }
 
+  /** All replicas are reachable and quiescent, so they have the whole log (quiescence/leader-last). */
+  get isUnanimous(): boolean {
+    if (this.#state.type !== "quiescent") return false;
+    const { core, nodeId: self, settings } = this.#driver;
+    return replicas(core.status().configuration).every((id) => id === self || settings.peers.isConnected(id));
+  }
+
   get isSaturated(): boolean {
     return this.#driver.settings.awake?.isSaturated === true;
   }

@@ -1,7 +1,9 @@
 /** The order of a checkpoint and the trimming of the log, with a scripted core. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
+import { Peers } from "../peers/peers.ts";
+import { Quiescence } from "../quiescence.ts";
 import { command, Rig } from "../testing/group-rig.ts";
 import { RETAINED_ENTRIES_MAX } from "./checkpoints.ts";
 
@@ -29,5 +31,24 @@ test("a log of small entries is trimmed long before it reaches logRetentionBytes
   await rig.commit(...Array.from({ length: RETAINED_ENTRIES_MAX + 100 }, (_, i) => command(i + 1, 1)));
   await rig.group.checkpoint();
   expect(rig.wal.trims.at(-1)).toBe(99);
+  await rig.group.close();
+});
+
+test.each([
+  { who: "a node with followers", count: 300, isTrimmed: false },
+  { who: "a lone node", count: 300, isTrimmed: true, spy: () => vi.spyOn(Peers.prototype, "isAlone", "get") },
+  { who: "a lone node", count: 3, isTrimmed: false, spy: () => vi.spyOn(Peers.prototype, "isAlone", "get") },
+  {
+    who: "an idle group",
+    count: 300,
+    isTrimmed: true,
+    spy: () => vi.spyOn(Quiescence.prototype, "isUnanimous", "get"),
+  },
+])("checkpoint/retained-if-useful: $who after $count entries", async ({ count, isTrimmed, spy }) => {
+  const rig = await new Rig().open({ limits: { logRetentionBytes: 500 } });
+  await rig.commit(...Array.from({ length: count }, (_, i) => command(i + 1, 1)));
+  using _ = spy?.().mockReturnValue(true);
+  await rig.group.checkpoint();
+  expect(rig.wal.trims.at(-1) === count - 1).toBe(isTrimmed);
   await rig.group.close();
 });

@@ -16,6 +16,8 @@
  * copies such a record into new segments. The entry itself would pin its segment and all later ones, which all groups
  * share.
  *
+ * checkpoint/retained-if-useful. A long tail of entries is not retained if no follower can lack it. Otherwise every
+ *     tablet that a load has filled would keep megabytes in memory for good.
  * checkpoint/retained-across-restarts. While `retainsLog` holds, the core keeps its entries, and each checkpoint says
  *     where those in the WAL begin, so that a restart restores them. A follower needs no earlier ones: in Paxos it
  *     records with each slot which earlier ones are chosen. A disk that is short of space keeps them in memory only.
@@ -44,6 +46,8 @@ export interface CheckpointsPort {
   encodeMeta(start: LogStart, retained: LogStart | undefined): Uint8Array;
   /** How far the log may be trimmed, at most to `target` (transfer/log-retained). */
   trimmable(target: LogIndex): LogIndex;
+  /** checkpoint/retained-if-useful: there is no follower, or all of them have the whole log. */
+  hasNoLaggards(): boolean;
   /** The disk has become full, or has free space again. */
   spaceChanged(): void;
 }
@@ -257,6 +261,9 @@ export class Checkpoints {
       retainedBytes += entry.bytes;
       keepFrom--;
     }
+    // checkpoint/retained-if-useful
+    if (2 * retainedBytes > settings.limits.logRetentionBytes && this.#port.hasNoLaggards())
+      keepFrom = this.#recent.findLastIndex(({ index }) => index <= checkpoint) + 1;
     const last = this.#recent[keepFrom - 1];
     if (last === undefined) return;
     const start = core.startAt(this.#port.trimmable(logIndex(Math.min(last.index, checkpoint))));
