@@ -89,15 +89,16 @@ class Steps {
     const [attempt, link, target] = [this.#attempt, this.#link, this.#target];
     await this.#execute(before, 0);
     if (attempt.job.result === null) {
-      await attempt.enter("copying");
       const tables = await attempt.rows.tables(attempt.job.id);
       await this.#discard(tables.filter(({ lsn }) => lsn !== null));
+      const remaining = await this.#remaining();
+      await attempt.enter("copying");
       await link.rows(BEGIN_SNAPSHOT);
       // As pg_dump does: a table that is truncated or rewritten later would appear empty.
       if (tables.length > 0) await link.rows(`lock ${tables.map(nameOf).join(", ")} in access share mode`);
       const name = await link.value("select pg_export_snapshot()");
       await checkSchema(link, fingerprints);
-      await copyTables(attempt, { name, lsn: NO_LSN }, await this.#remaining());
+      await copyTables(attempt, { name, lsn: NO_LSN }, remaining);
       const copied = { rows: attempt.progress.rows, checksumMs: null, differences: [] };
       const comparison = attempt.job.verifies ? await compareTables(attempt, name, tables) : copied;
       if (comparison.differences.length > 0) throw differ(comparison, START_AGAIN);
@@ -225,9 +226,9 @@ class Steps {
   async #startSlot(): Promise<void> {
     const [attempt, link] = [this.#attempt, this.#link];
     const slot = attempt.job.slot ?? "";
+    const tables = await this.#remaining();
     await attempt.enter("copying");
     await cleanUp(attempt);
-    const tables = await this.#remaining();
     const list = tables.length === 0 ? "" : ` for table ${tables.map((table) => `only ${nameOf(table)}`).join(", ")}`;
     await link.rows(`create publication ${quotedName(slot)}${list}${publicationOptions(link)}`);
     using exporter = await attempt.connect(true);
@@ -250,7 +251,7 @@ class Steps {
     await copyTables(attempt, snapshot, tables);
   }
 
-  /** The tables that are not copied yet. Also resets the progress to the others. */
+  /** The tables that are not copied yet. Also resets the progress to the others, so it precedes `enter`. */
   async #remaining(): Promise<readonly TableRow[]> {
     const { rows, job, progress } = this.#attempt;
     const tables = await rows.tables(job.id);

@@ -308,6 +308,18 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
     expect(await rig.leftovers("late")).toBe("");
   });
 
+  test("the first report of a copy has the estimated number of rows", async () => {
+    await rig.create("sized", "create table t (id int primary key); insert into t values (1), (2); analyze t");
+    // The slot waits for this transaction, so the state lasts.
+    const blocker = query(rig.source("sized"), "select txid_current(), pg_sleep(100)");
+    expect(await rig.import("sized", "--follow", "--detach")).toMatchObject({ code: 0 });
+    const { progress } = await rig.reach("sized", ({ state }) => state === "copying");
+    await rig.there("sized", "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'PgSleep'");
+    await blocker;
+    expect(await rig.cli("cancel", "sized")).toMatchObject({ code: 0 });
+    expect(progress.totalRows).toBeGreaterThanOrEqual(2);
+  });
+
   test("cancel drops the slot, and the import can start again", async () => {
     await rig.create("again", "create table t (id int primary key)");
     await follow("again");
