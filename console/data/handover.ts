@@ -16,9 +16,10 @@ let isHandedOver = false;
 
 /** Adds the work to the query of the next page's fragment. The oldest history is omitted if it does not fit. */
 export function handOver(search: URLSearchParams): void {
-  const { user = "", draft, history, drafts, runs } = sqlMemory();
+  const { user = "", database, draft, history, drafts, runs } = sqlMemory();
   const unknown = [...runs].filter(([, { value }]) => value.isBusy || value.isUnknown === true).map(([key]) => key);
   const carried = new URLSearchParams({ user, theme: theme.value });
+  if (database !== undefined) carried.set("database", database);
   for (const key of unknown) carried.append("unknown", key);
   const texts: readonly (readonly [string, string])[] = [
     ["draft", withoutPasswords(draft)],
@@ -50,6 +51,7 @@ export function takeHandover(): void {
   if (carried.get("theme") !== theme.value) switchTheme();
   forgetSql(carried.get("user") ?? "");
   const memory = sqlMemory();
+  memory.database = carried.get("database") ?? undefined;
   const [draft, entries] = [carried.get("draft") ?? "", carried.getAll("history")];
   for (const [name, text] of carried) if (name.startsWith(OTHER)) memory.drafts.set(name.slice(OTHER.length), text);
   Object.assign(memory, { draft, history: entries, lastRun: draft === entries[0] ? draft : "" });

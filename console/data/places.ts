@@ -2,9 +2,10 @@
 
 import { useObservable } from "./observable.ts";
 import { nameOf } from "./names.ts";
-import { hrefOf } from "./route.ts";
+import { hrefOf, route } from "./route.ts";
 import { session } from "./session.ts";
 import { DEFAULT_DATABASE } from "./sql-api.ts";
+import { sqlMemory } from "./sql-history.ts";
 
 /** The actions with which a page can show something. */
 const opening = {
@@ -56,10 +57,17 @@ function filesHref(): string {
   return hrefOf("files", others.length === 0 && !only.startsWith("*") && folder.endsWith("/") ? folder : "");
 }
 
-function sqlHref(): string {
+export function firstDatabase(): string {
   const places = placesOf("database");
   const [database = "*"] = places;
-  return hrefOf("sql", "", database === "*" || places.includes(DEFAULT_DATABASE) ? {} : { database });
+  return database === "*" || places.includes(DEFAULT_DATABASE) ? DEFAULT_DATABASE : database;
+}
+
+/** The editor keeps its text, so the link keeps its database: the text must not run in another one unnoticed. */
+export function sqlHref(branch = route.value.branch): string {
+  const { page, query } = route.value;
+  const database = (page === "sql" ? query.get("database") : sqlMemory().database) ?? firstDatabase();
+  return hrefOf("sql", "", { ...(database !== DEFAULT_DATABASE && { database }), branch });
 }
 
 function sagasHref(): string {

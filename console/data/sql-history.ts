@@ -1,5 +1,6 @@
 /**
- * What the SQL page keeps while other pages are open: the editor's text, its history, and the requests that may write.
+ * What the SQL page keeps while other pages are open: the database, the editor's text and history, and the requests
+ * that may write.
  *
  * console/sql-stays-private. Statements can contain passwords and data. They stay in the page's memory, never in its
  *     address bar or in the browser's storage, and are forgotten when another user logs in. Passwords are removed from
@@ -15,6 +16,8 @@ const CHARACTERS_MAX = 200_000;
 
 interface SqlMemory {
   readonly user: string | undefined;
+  /** The last one that the page has shown. The draft is meant for it. */
+  database?: string | undefined;
   draft: string;
   /** The text of the last run, which may have a password. */
   lastRun: string;

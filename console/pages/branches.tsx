@@ -13,10 +13,10 @@ import { reloadBranches, useBranches } from "../data/branches.ts";
 import { formatBytes, formatDuration, formatTime } from "../data/format.ts";
 import { useAction } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
-import type { Need } from "../data/permissions.ts";
-import { usePlaces } from "../data/places.ts";
+import { type Need, useDenial } from "../data/permissions.ts";
+import { sqlHref, usePlaces } from "../data/places.ts";
 import { call } from "../data/request.ts";
-import { hrefInBranch, hrefOf, MAIN, navigate, route } from "../data/route.ts";
+import { hrefInBranch, MAIN, navigate, route } from "../data/route.ts";
 import { BranchDiffPage } from "./branch-diff.tsx";
 
 const POLL_MS = 5_000;
@@ -30,15 +30,13 @@ export function Branches({ compared }: { readonly compared: string }): JSX.Eleme
   const { value, error } = useBranches(POLL_MS);
   const { isBusy, error: failure, run } = useAction(reloadBranches);
   const permitted = usePlaces("branch");
+  const seesAll = useDenial(["monitor", "cluster"]) === undefined || permitted.includes("*");
+  const none = seesAll ? "There are no branches." : "There are no branches that you may use.";
   const names = [MAIN, ...(value?.branches ?? []).map(({ name }) => name)];
   if (compared !== "") return <BranchDiffPage to={compared} names={names} />;
   const link = ({ name }: BranchInfo): JSX.Element => (
     <>
-      {permitted.includes("*") || permitted.includes(name) ? (
-        <a href={hrefOf("sql", "", { branch: name })}>{name}</a>
-      ) : (
-        name
-      )}
+      {permitted.includes("*") || permitted.includes(name) ? <a href={sqlHref(name)}>{name}</a> : name}
       {name === current && <span class="badge">current</span>}
     </>
   );
@@ -93,7 +91,7 @@ export function Branches({ compared }: { readonly compared: string }): JSX.Eleme
       <Table
         rows={value?.branches}
         keyOf={({ name }) => name}
-        empty="There are no branches. A branch is a writable copy of all tables, files and saga runs."
+        empty={`${none} A branch is a writable copy of all tables, files and saga runs.`}
         columns={[
           ["Branch", link, "header"],
           ["Parent", ({ parent, atMs }) => `${parent} as of ${formatTime(atMs)}`],

@@ -55,6 +55,10 @@ export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JS
     });
     onFinished();
   };
+  /** A short run has ended before the second half of a double click, which would repeat its changes. */
+  const executeOnce = (mode: Mode, { detail }: MouseEvent): void => {
+    if (detail <= 1) void execute(mode);
+  };
   const host = useRef<HTMLDivElement>(null);
   const { editor, error: loadError } = useEditor(host, { relations, onRun: () => void execute("run") });
   const isDisabled = isBusy || editor === undefined;
@@ -63,16 +67,16 @@ export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JS
   return (
     <>
       {loadError !== undefined && <Alert>Cannot load the SQL editor: {loadError}. Reload the page.</Alert>}
-      <section class="editor" aria-label="Query">
+      <section class="editor" aria-label="Query" onKeyDownCapture={ignoreHeldRunKey}>
         <div class="code" ref={host} />
         <div class="buttons">
-          <Button class="main" isDisabled={isDisabled} onClick={() => void execute("run")}>
+          <Button class="main" isDisabled={isDisabled} onClick={(event) => executeOnce("run", event)}>
             Run <kbd aria-hidden="true">{RUN_KEYS}</kbd>
           </Button>
-          <Button isDisabled={isDisabled} onClick={() => void execute("explain")}>
+          <Button isDisabled={isDisabled} onClick={(event) => executeOnce("explain", event)}>
             Explain
           </Button>
-          <Button isDisabled={isDisabled} onClick={() => void execute("analyze")}>
+          <Button isDisabled={isDisabled} onClick={(event) => executeOnce("analyze", event)}>
             Explain analyze
           </Button>
           {isBusy && <Button onClick={() => run.cancel()}>Cancel</Button>}
@@ -91,6 +95,14 @@ export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JS
       )}
     </>
   );
+}
+
+/** A key that is held down runs the text once. A plain Enter in the editor still repeats. */
+function ignoreHeldRunKey(event: KeyboardEvent): void {
+  const runs = event.ctrlKey || event.metaKey || event.target instanceof HTMLButtonElement;
+  if (!event.repeat || event.key !== "Enter" || !runs) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 /** Omits the results of the transaction around the plan. */

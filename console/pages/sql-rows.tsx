@@ -189,9 +189,10 @@ function SelectedRows(
     const isSame = sort?.column === column;
     select({ filters, sort: isSame && sort.isDescending ? undefined : { column, isDescending: isSame } });
   };
-  const none = filters.length === 0 ? "No rows" : "No matching rows";
-  const range = rows.length === 0 ? none : `Rows ${formatCount(before + 1)}–${formatCount(before + rows.length)}`;
   const failure = state.outcome?.failure ?? null;
+  const hasFailed = failure !== null || state.error !== undefined;
+  const none = hasFailed ? "Not loaded" : filters.length === 0 ? "No rows" : "No matching rows";
+  const range = rows.length === 0 ? none : `Rows ${formatCount(before + 1)}–${formatCount(before + rows.length)}`;
   const importFile = (): void => navigate("sql", "import", { database, schema: relation.schema, table: relation.name });
   return (
     <div aria-busy={state.isBusy}>

@@ -98,7 +98,8 @@ function StatementPlan({ database, statement }: StatementJson): JSX.Element {
         {failure !== null && <SqlAlert failure={failure} location="Cannot plan the statement without its values" />}
         {plan === undefined ? result && <ResultGrid {...result} /> : <PlanTree plan={plan} />}
         <p class="quiet">
-          This is today's plan for unknown values and your search path. To measure it,{" "}
+          {result !== undefined && "This is today's plan for unknown values and your search path. "}
+          To measure the statement,{" "}
           <a href={hrefOf("sql", "", { database, text, branch: MAIN })}>open it in the editor</a>, fill in the values
           and choose Explain analyze.
         </p>

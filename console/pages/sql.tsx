@@ -14,9 +14,11 @@ import { Icon, type IconName } from "../components/icon.tsx";
 import { formatCount } from "../data/format.ts";
 import { usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
+import { firstDatabase } from "../data/places.ts";
 import { hrefOf, navigate, route } from "../data/route.ts";
 import { session } from "../data/session.ts";
 import { DEFAULT_DATABASE } from "../data/sql-api.ts";
+import { sqlMemory } from "../data/sql-history.ts";
 import { CsvImport } from "./sql-import.tsx";
 import { SqlQuery } from "./sql-query.tsx";
 import { TopStatements } from "./sql-statements.tsx";
@@ -31,9 +33,11 @@ export function Sql(): JSX.Element {
 function SqlPage(): JSX.Element {
   const { rest: view, query } = useObservable(route);
   const database = query.get("database") ?? DEFAULT_DATABASE;
+  sqlMemory().database = query.get("database") ?? undefined;
   const { value, error, refresh } = usePolling("GET console/sql", { database }, { intervalMs: 10_000 });
   const [filter, setFilter] = useState("");
-  const { relations = [], databases = [], total = 0 } = value ?? {};
+  // A database that was dropped lists no others, and the page must still offer a way out.
+  const { relations = [], databases = [firstDatabase()], total = 0 } = value ?? {};
   const isBrowsing = !["", "import", "statements"].includes(view);
   const link = (name: string, icon: IconName, title: string): JSX.Element => (
     <a href={hrefOf("sql", name, { database })} aria-current={view === name ? "page" : undefined}>

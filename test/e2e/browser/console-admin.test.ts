@@ -299,6 +299,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["app/"]);
       await page.getByRole("link", { name: "Tablets" }).click();
       await page.getByText("app lacks the permission monitor on the cluster.").waitFor();
+      await page.getByRole("link", { name: "Branches" }).click();
+      await page.getByText("There are no branches that you may use.").waitFor();
     });
   }),
 );

@@ -113,6 +113,39 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await rowsOf("table t")).toEqual([["1"]]);
     });
 
+    test("a double click or a held key runs the text once", async () => {
+      const isIdle = (): Promise<void> => button("Run").and(page.locator(":not([aria-disabled])")).waitFor();
+      await type("insert into t values (2)");
+      await button("Run").click();
+      await page.getByText("INSERT 0 1").waitFor();
+      await isIdle();
+      for (const half of ["down", "up"] as const) await page.mouse[half]({ clickCount: 2 });
+      await isIdle();
+      await type("insert into t values (3) returning 'third'");
+      for (const key of ["Control", "Enter"]) await page.keyboard.down(key);
+      await page.getByRole("cell", { name: "third" }).waitFor();
+      await page.keyboard.down("Enter");
+      await page.keyboard.up("Control");
+      await button("Run").focus();
+      await page.keyboard.down("Enter");
+      await page.keyboard.up("Enter");
+      await isIdle();
+      expect(await rowsOf("table t order by n")).toEqual([["1"], ["2"], ["3"]]);
+    });
+
+    test("the editor's text returns to its database after another page", async () => {
+      await page.getByLabel("Database").selectOption("postgres");
+      await type("select current_database()");
+      for (const name of ["SQL", "Jobs", "SQL"]) {
+        await page.getByRole("link", { name, exact: true }).click();
+        await page.getByRole("heading", { name, exact: true }).waitFor();
+      }
+      await editor().press("Control+Enter");
+      await page.getByRole("cell", { name: "postgres" }).waitFor();
+      await page.getByLabel("Database").selectOption("althing");
+      await page.getByRole("link", { name: "orders" }).waitFor();
+    });
+
     test("a result is exported whole, and its formulas stay text", async () => {
       await run("select id, status from orders order by id");
       await page.getByText("Showing the first 1000 rows").waitFor();
@@ -135,7 +168,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
 
       await sql.query("select pg_stat_statements_reset()");
       await sql.query("select total from orders where id = 7 and now() > now() - interval '1 day'");
+      await sql.query("select status from orders group by 1");
       await page.getByRole("link", { name: "Top statements" }).click();
+      await page.getByRole("row", { name: "select status" }).getByRole("button", { name: "Plan" }).press("Enter");
+      await page.getByText("Cannot plan the statement").waitFor();
+      expect(await page.getByText("This is today's plan").count()).toBe(0);
       await page.getByRole("row", { name: "select total" }).getByRole("button", { name: "Plan" }).press("Enter");
       await page.getByRole("rowheader", { name: "Index Scan using orders_pkey" }).waitFor();
     });
@@ -159,6 +196,15 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         if (message !== "Rows 1–2") await page.getByRole("cell", { name: "sent" }).waitFor();
       }
       expect(await downloaded(button("Export CSV"))).toBe("\ufeffid,status,total\r\n1,paid,1.00\r\n3,new,3.00\r\n");
+    });
+
+    test("a filter that fails does not claim that no rows match", async () => {
+      await page.getByRole("textbox", { name: "Value" }).fill("many");
+      await page.keyboard.press("Enter");
+      await page.getByText("invalid input syntax").waitFor();
+      await page.getByText("Not loaded").waitFor();
+      await page.goBack();
+      await page.getByText("Rows 1–2").waitFor();
     });
 
     test("values stay exact when they are added, edited, exported and imported", async () => {

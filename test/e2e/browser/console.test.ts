@@ -726,7 +726,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("after the leader is killed the page shows the new one, and fails over if its own node is down", async () => {
       mayLackQuorum = true;
       const running = "begin; create table sent (n int); commit; select pg_sleep(300)";
-      const page = await at(`sql?text=${encodeURIComponent(running)}`);
+      const page = await at(`sql?database=postgres&text=${encodeURIComponent(running)}`);
       const editor = page.getByRole("textbox", { name: "SQL editor" });
       await editor.getByText("pg_sleep").waitFor();
       await editor.press("Control+Enter");
@@ -760,6 +760,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Light theme" }).waitFor();
       await page.getByRole("link", { name: "SQL" }).click();
       await expect.poll(() => editor.innerText()).toBe("create user ida password <password>");
+      expect(await page.getByLabel("Database").inputValue()).toBe("postgres");
       await page.getByText("The outcome is unknown.").waitFor(); // console/sql-outcome-known
       expect(await page.getByLabel("Query history").innerText()).toContain(running);
       expect(await (await newKeyValue()).inputValue()).toBe("a & b\n100%");
