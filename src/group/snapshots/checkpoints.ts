@@ -17,7 +17,7 @@
  * share.
  *
  * checkpoint/retained-if-useful. A long tail of entries is not retained if no follower can lack it. Otherwise every
- *     tablet that a load has filled would keep megabytes in memory for good.
+ *     tablet that a load has filled would keep megabytes in memory permanently.
  * checkpoint/retained-across-restarts. While `retainsLog` holds, the core keeps its entries, and each checkpoint says
  *     where those in the WAL begin, so that a restart restores them. A follower needs no earlier ones: in Paxos it
  *     records with each slot which earlier ones are chosen. A disk that is short of space keeps them in memory only.
