@@ -15,6 +15,9 @@ const RECENT_BYTES = 256 * 1024;
 /** The memory of a cached block, in addition to its bytes. */
 const BLOCK_OVERHEAD_BYTES = 300;
 
+/** The loaded indexes that may have served only scans. One takes a few kilobytes per megabyte of rows. */
+export const SCANNED_INDEXES_MAX = 256;
+
 /** A block, or a page of a filter. The pages of a segment have the numbers after those of its blocks. */
 type Cached = Block | Uint8Array;
 
@@ -109,6 +112,9 @@ export class BlockCache {
   readonly #blocks: ClockBlocks;
   readonly #recent: ClockBlocks;
   readonly #random = new Prng(1);
+  /** A circle of the functions that drop the indexes that were loaded last. */
+  readonly #indexes: (() => void)[] = [];
+  #nextIndex = 0;
   hits = 0;
   misses = 0;
 
@@ -127,6 +133,14 @@ export class BlockCache {
     let blocks = this.#segments.get(segment);
     if (blocks === undefined) this.#segments.set(segment, (blocks = new CachedBlocks(count)));
     return blocks;
+  }
+
+  /** Calls `drop` when many more have been loaded, so that the scan of a large table does not leave all in memory. */
+  indexLoaded(drop: () => void): void {
+    const at = this.#nextIndex;
+    this.#nextIndex = (at + 1) % SCANNED_INDEXES_MAX;
+    this.#indexes[at]?.();
+    this.#indexes[at] = drop;
   }
 
   /** Called after a miss. A page serves thousands of keys, so it is always admitted. */

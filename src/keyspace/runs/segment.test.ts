@@ -5,7 +5,7 @@ import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { containsKey, EVERY_KEY } from "../key-range.ts";
 import { remainingRows } from "../testing/run-commands.ts";
 import { RowKind, TAG_MAX } from "./block.ts";
-import { BlockCache } from "./block-cache.ts";
+import { BlockCache, SCANNED_INDEXES_MAX } from "./block-cache.ts";
 import { affects, includes, NO_DISCARDS, withDiscard } from "./discards.ts";
 import { KeyRows, RowMerge, segmentCursor } from "./row-merge.ts";
 import { isIntactSegment, openSegment } from "./segment.ts";
@@ -158,6 +158,17 @@ test("a saved segment keeps a long index only if a lookup has used it, and other
   expect(readPart).not.toHaveBeenCalled();
   expect(unused.blockOf(utf8("k150"))).toBe(50);
   expect(readPart).toHaveBeenCalledTimes(2);
+
+  for (let i = 0; i < SCANNED_INDEXES_MAX; i++) {
+    const other = store.create(bytes.slice(), kernels);
+    await store.savePinned(other);
+    other.blocks(0, 1);
+  }
+  readPart.mockClear();
+  expect([unused.sizeOf(EVERY_KEY), unused.rowsIn(EVERY_KEY)]).toEqual([used.sizeOf(EVERY_KEY), 100]);
+  expect(readPart, "a whole segment needs no index").not.toHaveBeenCalled();
+  expect(unused.blockOf(utf8("k150"))).toBe(50);
+  expect(readPart, "scans of other segments have displaced it").toHaveBeenCalledTimes(2);
 });
 
 test("the blocks of a deleted segment leave the cache, and those of others stay", async () => {

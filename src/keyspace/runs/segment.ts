@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, compareBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import type { KeyRange } from "../key-range.ts";
+import { containsRange, type KeyRange } from "../key-range.ts";
 import { Block } from "./block.ts";
 import type { BlockCache, CachedBlocks } from "./block-cache.ts";
 import { FILTER_LINE_BYTES, FILTER_PAGE_BYTES, lineAccepts, lineOf } from "./key-filter.ts";
@@ -38,6 +38,8 @@ export interface SegmentOptions {
 
 export interface SegmentSummary {
   readonly rows: number;
+  /** The size of all blocks. */
+  readonly blockBytes: number;
   /** Deletions, locks, and rows below another row of their key. */
   readonly obsoleteRows: number;
   readonly lowestStamp: number;
@@ -81,7 +83,7 @@ export class Segment {
   readonly #source: SegmentSource | undefined;
   #bytes: Uint8Array | undefined;
   #loaded: Index | undefined;
-  /** What `markSaved` has kept of the index. */
+  /** What remains of an index that was dropped. */
   #summary: SegmentSummary | undefined;
   /** Views of `#bytes`. In the node's cache they would keep the whole segment in memory after it is saved. */
   #unsavedBlocks: (Block | undefined)[] = [];
@@ -106,14 +108,17 @@ export class Segment {
    */
   markSaved(): void {
     assert(this.#source !== undefined, "a saved segment has a source");
-    const isUnused = this.#bytes !== undefined && this.#unsavedBlocks.length === 0;
-    if (isUnused && this.#loaded !== undefined && this.#loaded.bytes.length > KEPT_INDEX_BYTES) {
-      const { rows, obsoleteRows, lowestStamp, highestStamp, spans } = this.#loaded;
-      this.#summary = { rows, obsoleteRows, lowestStamp, highestStamp, spans };
-      this.#loaded = undefined;
-    }
+    if (this.#bytes !== undefined && this.#unsavedBlocks.length === 0) this.#dropUnusedIndex();
     this.#bytes = undefined;
     this.#unsavedBlocks = [];
+  }
+
+  #dropUnusedIndex(): void {
+    const index = this.#loaded;
+    if (this.#cached !== undefined || index === undefined || index.bytes.length <= KEPT_INDEX_BYTES) return;
+    const { rows, blockBytes, obsoleteRows, lowestStamp, highestStamp, spans } = index;
+    this.#summary = { rows, blockBytes, obsoleteRows, lowestStamp, highestStamp, spans };
+    this.#loaded = undefined;
   }
 
   /** This and all other reads throw DATA_CORRUPT. */
@@ -215,7 +220,10 @@ export class Segment {
   }
 
   /** The size of the blocks that can have keys of `range`. */
-  sizeOf({ from, to }: KeyRange): { readonly bytes: number; readonly rows: number } {
+  sizeOf(range: KeyRange): { readonly bytes: number; readonly rows: number } {
+    const { spans, blockBytes, rows } = this.summary;
+    if (spans.every((span) => containsRange(range, span))) return { bytes: blockBytes, rows }; // without the index
+    const { from, to } = range;
     const index = this.#index;
     const before = this.blockOf(from) - 1;
     const last = to === undefined ? index.blocks - 1 : this.endOfChain(this.blockOf(to)) - 1;
@@ -227,12 +235,12 @@ export class Segment {
 
   /** The exact number of rows in `range`. It reads the blocks at both ends. */
   rowsIn({ from, to }: KeyRange): number {
-    return (to === undefined ? this.#index.rows : this.rowsBelow(to)) - this.rowsBelow(from);
+    return (to === undefined ? this.summary.rows : this.rowsBelow(to)) - this.rowsBelow(from);
   }
 
   /** The exact number of rows with a lower key. Within the segment it reads a block. */
   rowsBelow(key: Uint8Array): number {
-    const { spans, rows } = this.#index;
+    const { spans, rows } = this.summary;
     if (spans.every(({ from }) => compareBytes(key, from) <= 0)) return 0;
     if (spans.every(({ to }) => compareBytes(key, to) >= 0)) return rows;
     const number = this.blockOf(key);
@@ -297,8 +305,10 @@ export class Segment {
   }
 
   get #index(): Index {
-    this.#loaded ??= this.#loadIndex();
-    return this.#loaded;
+    if (this.#loaded !== undefined) return this.#loaded;
+    const index = this.#loadIndex();
+    if (this.#bytes === undefined) this.#source?.blockCache?.indexLoaded(() => this.#dropUnusedIndex());
+    return (this.#loaded = index);
   }
 
   #loadIndex(): Index {
@@ -360,6 +370,7 @@ function decodeIndex(bytes: Uint8Array): Index {
     view,
     blocks,
     rows,
+    blockBytes: field({ view }, blocks - 1, END),
     obsoleteRows,
     lowestStamp,
     highestStamp,
