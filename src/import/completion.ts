@@ -46,7 +46,7 @@ export async function compareTables(
     const query = checksumQuery(table, isFast);
     const [[there = []], [here = []]] = await Promise.all([link.rows(query), target.run(query)]);
     rows += Number(here[0]);
-    if (there[0] !== here[0]) differences.push(`${nameOf(table)} (${there[0]} rows there, ${Number(here[0])} here)`);
+    if (there[0] !== here[0]) differences.push(`${nameOf(table)} (rows: ${there[0]} there, ${Number(here[0])} here)`);
     else if (there[1] !== here[1]) differences.push(`${nameOf(table)} (other values)`);
   });
   return { rows, differences: differences.sort(), checksumMs: Math.round(performance.now() - startMs) };

@@ -14,11 +14,11 @@ import { quotedName } from "../sql/functions/quote.ts";
 import { SqlError } from "../sql/sql-error.ts";
 import type { AdminEnvironment } from "./attempt.ts";
 import { problemOf, SourceError } from "./import-error.ts";
-import { type ImportRows, type JobRow, tableKey, viewOf } from "./import-rows.ts";
+import { type ImportRows, type JobRow, keyOf, tableKey, viewOf } from "./import-rows.ts";
 import { sourceUrl } from "./source-address.ts";
 import { allTables, digestOf, fingerprintsOf } from "./source-catalog.ts";
 import { sourceProblems, versionProblem } from "./source-check.ts";
-import { globalsOf } from "./source-globals.ts";
+import { globalFingerprints, globalsOf } from "./source-globals.ts";
 import { SourceLink } from "./source-link.ts";
 import { TargetSession } from "./target-session.ts";
 
@@ -89,6 +89,7 @@ export class ImportAdmin {
       problems.push({ message: `Database ${database} exists here`, next: "drop it, or choose a name with --database" });
     await using target = await TargetSession.open(sql, MAINTENANCE_DATABASE, signal);
     const existing = new Set((await target.run("select rolname::text from pg_roles")).flat() as string[]);
+    const known = await globalFingerprints(link); // first, so that no change is missed
     const { passwords, ...globals } = await globalsOf(link, subject, existing);
     const [fingerprints, tables] = [await fingerprintsOf(link), await allTables(link)];
     const report: SourceReport = {
@@ -97,7 +98,7 @@ export class ImportAdmin {
       version: await link.value("show server_version"),
       bytes: Number(await link.value("select pg_database_size(current_database())")),
     };
-    return { report, passwords, fingerprints, tables };
+    return { report, passwords, fingerprints, known, tables };
   }
 
   async create(request: ImportRequest): Promise<ImportView> {
@@ -111,7 +112,7 @@ export class ImportAdmin {
       trustKeys: trustsKeys = false,
     } = request;
     this.#env.checkVersion();
-    const { report, passwords, fingerprints, tables } = await this.#inspect(request).catch(throwAsRejected);
+    const { report, passwords, fingerprints, known, tables } = await this.#inspect(request).catch(throwAsRejected);
     if (report.problems[0] !== undefined) throw rejected(report.problems[0]);
     if (report.fingerprint !== request.fingerprint)
       throw rejected({ message: "The schema of the source has changed since it was dumped", next: "try again" });
@@ -135,6 +136,7 @@ export class ImportAdmin {
         if (old.database === database && hasEnded(old)) await rows.remove(tx, old.id);
       rows.put(tx, row);
       rows.putPlan(tx, row.id, { schema, fingerprints });
+      tx.put(keyOf(row.id, "globals"), known);
       for (const table of tables) tx.put(tableKey(row.id, table), { ...table, lsn: null, rows: 0 });
     });
     this.#env.wake();

@@ -21,7 +21,8 @@ export class SourceError extends Error {
     const { code, severity, detail } = Object(cause) as Readonly<Record<string, string | undefined>>;
     const reason = [messageOf(cause) === "" ? code : messageOf(cause), detail]
       .filter((part) => part !== undefined)
-      .join(": ");
+      .join(": ")
+      .replace(/\.$/, ""); // a next step may follow
     super(`${severity === undefined ? "Cannot reach" : "Error from"} ${url}: ${reason}`);
     this.sqlState = severity === undefined ? undefined : code;
   }

@@ -4,6 +4,8 @@
  *
  * import/verified. A cutover succeeds only if every table has the source's checksum, and no change has arrived from
  *     before the checksums began until after they ended.
+ * import/changed-globals. Roles and the database's settings are not replicated. A change of them rejects one cutover
+ *     and does not end the import, because passwords are rotated and other databases share the roles.
  * import/trusted-keys. Foreign keys are added when all tables have the rows of one moment on the source, which has
  *     enforced them. So they are not checked again, unless the user has supplied the schema.
  * import/no-slot-left. The names of the slot and the publication are stored before they are created, and an import ends
@@ -17,8 +19,9 @@ import { type Comparison, compareTables, copySequences, refreshViews } from "./c
 import { Follower } from "./follower.ts";
 import { during, headOf, ImportError, isTransient, START_AGAIN, someOf } from "./import-error.ts";
 import { keyOf, type Plan, receipt, type TableRow, tableKey } from "./import-rows.ts";
-import { checkSchema, nameOf } from "./source-catalog.ts";
+import { changedObjects, checkSchema, type Fingerprints, nameOf } from "./source-catalog.ts";
 import { publicationOptions } from "./source-check.ts";
+import { globalFingerprints } from "./source-globals.ts";
 import type { SourceLink } from "./source-link.ts";
 import { checkSlot, createSlot, dropSlot, releaseSlot, type Snapshot } from "./source-slots.ts";
 import { BEGIN_SNAPSHOT, copyTables } from "./table-copy.ts";
@@ -166,6 +169,17 @@ class Steps {
       return false;
     };
     using link = await attempt.connect();
+    // import/changed-globals: before the checksums, which can take long
+    const [key, globals] = [keyOf(attempt.job.id, "globals"), await globalFingerprints(link)];
+    const known = (await attempt.rows.db.get(key)) as Fingerprints | undefined;
+    const changed = changedObjects(known ?? globals, globals);
+    if (changed.length > 0) {
+      const message = `Cannot cut over: these have changed on the source, and are not replicated: ${changed.join(", ")}`;
+      await reject(new ImportError(message, "repeat the changes here, and cut over again; they are reported once"));
+      await this.#target.run("begin");
+      await this.#target.commit(attempt.fence, [receipt(key, globals)]);
+      return false;
+    }
     // The message commits and is flushed, so the stream passes it even if nothing else happens.
     const mark = "set synchronous_commit = local; select pg_logical_emit_message(true, 'althing', '')";
     const catchUp = async (): Promise<void> => await follower.reach(parseLsn(await link.value(mark)));

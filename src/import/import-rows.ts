@@ -4,6 +4,7 @@
  *     ["althing import", "job", id]                    its settings and its state
  *     ["althing import", "of", id, "owner"]            the attempt that may commit
  *     ["althing import", "of", id, "plan", n]          a part of an import's plan, as JSON text
+ *     ["althing import", "of", id, "globals"]          fingerprints of the roles and settings that the user knows of
  *     ["althing import", "of", id, "statements"]       how many statements of the plan have committed
  *     ["althing import", "of", id, "table", s, t]      a table, and whether it is copied
  *     ["althing import", "of", id, "lsn"]              all changes before this LSN have committed

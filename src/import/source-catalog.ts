@@ -87,6 +87,9 @@ export const fingerprintsOf = async (link: SourceLink): Promise<Fingerprints> =>
 export const digestOf = (fingerprints: Fingerprints): string =>
   createHash("sha256").update(JSON.stringify(fingerprints)).digest("hex");
 
+export const changedObjects = (before: Fingerprints, now: Fingerprints): readonly string[] =>
+  Object.keys({ ...before, ...now }).filter((label) => before[label] !== now[label]);
+
 export const schemaChanged = (objects: readonly string[]): ImportError =>
   new ImportError(
     `The schema of the source has changed during the import, and DDL is not replicated: ${someOf(objects)}`,
@@ -95,7 +98,6 @@ export const schemaChanged = (objects: readonly string[]): ImportError =>
 
 /** Fails unless the schema is still the one that was imported. */
 export async function checkSchema(link: SourceLink, expected: Fingerprints): Promise<void> {
-  const found = await fingerprintsOf(link);
-  const changed = Object.keys({ ...expected, ...found }).filter((label) => expected[label] !== found[label]);
+  const changed = changedObjects(expected, await fingerprintsOf(link));
   if (changed.length > 0) throw schemaChanged(changed);
 }

@@ -4,8 +4,10 @@
  * import/existing-roles. A role that the cluster already has is not changed, and gains or grants no membership. So the
  *     source cannot take over a user of the cluster.
  */
+import { hash } from "node:crypto";
 import type { ImportSubject } from "../api/imports.ts";
 import { quotedName, quoteLiteral } from "../sql/functions/quote.ts";
+import type { Fingerprints } from "./source-catalog.ts";
 import type { SourceLink } from "./source-link.ts";
 
 export interface Globals {
@@ -97,6 +99,27 @@ async function createDatabase(
   return statements;
 }
 
+const readsPasswords = async (link: SourceLink): Promise<boolean> =>
+  (await link.value("select has_table_privilege('pg_authid', 'select')")) === "t";
+
+/** For each role, and for the database. An MD5 hash is left out, because it has no random salt (import/no-secrets). */
+export async function globalFingerprints(link: SourceLink): Promise<Fingerprints> {
+  const parts: (readonly [role: string | null | undefined, ...definition: unknown[]])[] = [];
+  for (const { name, options, password } of await link.objects<Role>(rolesQuery(await readsPasswords(link))))
+    parts.push([name, options, password?.startsWith("SCRAM-") === true ? password : password === null]);
+  for (const [group, member, options] of await link.rows(membersQuery(link.version)))
+    parts.push([member, group, options]);
+  for (const [role, ...setting] of await link.rows(SETTINGS)) parts.push([role, setting]);
+  for (const statement of await createDatabase(link, "", undefined)) parts.push([null, statement]);
+  const objects = Map.groupBy(parts, ([role]) => (typeof role === "string" ? `role ${role}` : "the database"));
+  return Object.fromEntries(
+    objects.entries().map(([label, own]) => {
+      const texts = own.map((part) => JSON.stringify(part));
+      return [label, hash("sha256", texts.sort().join()).slice(0, 16)];
+    }),
+  );
+}
+
 /** `existing`: the roles of the cluster. */
 export async function globalsOf(
   link: SourceLink,
@@ -104,7 +127,7 @@ export async function globalsOf(
   existing: ReadonlySet<string>,
 ): Promise<Globals> {
   const database = quotedName(name);
-  const hasPasswords = (await link.value("select has_table_privilege('pg_authid', 'select')")) === "t";
+  const hasPasswords = await readsPasswords(link);
   const found = await link.objects<Role>(rolesQuery(hasPasswords));
   const added = found.filter((role) => !existing.has(role.name)); // import/existing-roles
   const isNew = (role: string | null | undefined): boolean => added.some((one) => one.name === role);

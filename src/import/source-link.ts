@@ -20,6 +20,12 @@ export const TEXT_SETTINGS: Readonly<Record<string, string>> = {
 const TURN_OFF = `select set_config(name, '0', false) from pg_settings
   where name in ('transaction_timeout', 'idle_session_timeout', 'jit')`;
 
+/** In place of the driver's error, which reads like a fault of the network. */
+const NO_PASSWORD = Object.assign(
+  new Error("it requires a password. Put it into the connection string, or for althing import into PGPASSWORD"),
+  { severity: "FATAL", code: "28P01" },
+);
+
 const CHUNK_BYTES = 256 * 1024;
 const CONNECT_MS = 10_000;
 
@@ -66,14 +72,20 @@ export class SourceLink implements Disposable {
 
   /** `signal` closes the connection. A replication connection also accepts SQL, but without parameters. */
   static async open(source: Source, signal: AbortSignal, isReplication = false): Promise<SourceLink> {
+    return await SourceLink.#open(source, sourceUrl(source), signal, isReplication);
+  }
+
+  /** `url` stays as the user has given it, also without TLS. */
+  static async #open(source: Source, url: string, signal: AbortSignal, isReplication: boolean): Promise<SourceLink> {
     signal.throwIfAborted();
-    const link = new SourceLink(configOf(source), sourceUrl(source), signal, isReplication);
+    const link = new SourceLink(configOf(source), url, signal, isReplication);
     try {
       await link.#client.connect();
     } catch (cause) {
       link[Symbol.dispose]();
       if (source.sslMode === "prefer" && /does not support SSL/.test(String(cause)))
-        return await SourceLink.open({ ...source, sslMode: "disable" }, signal, isReplication);
+        return await SourceLink.#open({ ...source, sslMode: "disable" }, url, signal, isReplication);
+      if (/client password must be/.test(String(cause))) throw new SourceError(url, NO_PASSWORD);
       throw new SourceError(link.url, cause);
     }
     try {

@@ -104,6 +104,10 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
     expect(await rig.here("english", "table t order by 1")).toBe("a\nZ");
   });
 
+  test("an error shows the source as it was given", async () => {
+    expect((await rig.import("absent")).stderr).toContain(`Error from ${rig.source("absent")}: database`);
+  });
+
   test("an owner without further privileges imports LATIN1, with a password over verified TLS", async () => {
     const directory = await rig.there("postgres", "show data_directory");
     const { uid, gid } = statSync(directory);
@@ -130,9 +134,10 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
       const url = `${rig.source("hosted").replace("althing@127.0.0.1", `hosted:${password}@localhost`)}?sslmode=verify-full&sslrootcert=${file}`;
       return rig.cli(url, "--pg-dump", programOf("pg_dump"), "--follow", "--detach");
     };
+    expect((await start("", ca)).stderr).toMatch(/Error from .*requires a password.*PGPASSWORD/);
     expect((await start("wrong", ca)).stderr).toContain("password authentication failed");
     expect((await start("p%40ss", otherCa)).stderr).toMatch(/Cannot reach .*certificate/);
-    expect((await start("p%40ss", ca)).stdout).toContain("Next: connect as a user with REPLICATION");
+    expect((await start("p%40ss", ca)).stdout).toMatch(/\w\. Next: connect as a user with REPLICATION/);
     await rig.there("postgres", "alter role hosted replication");
     expect(await start("p%40ss", ca)).toMatchObject({
       code: 0,
@@ -257,6 +262,24 @@ whenInstalled(postgresBinDirectory !== undefined, "import (PostgreSQL 17)", () =
     await rig.here("busy", "update t set s = 'a' where id = 0");
     expect(await rig.cli("cutover", "busy")).toMatchObject({ code: 0 });
     await expectSame("busy", "select count(*), nextval('t_id_seq') * 0 from t");
+  });
+
+  test("import/changed-globals: one cutover names the roles and settings that have changed", async () => {
+    const roles = ["rotated", "retired", "demoted", "tuned", "same"];
+    const create = roles.map((role) => `create role ${role} login password 'a' in role staff`).join("; ");
+    await rig.create("roles", `create role staff; ${create}`);
+    await follow("roles");
+    await rig.there(
+      "roles",
+      `alter role rotated password 'b'; drop role retired; revoke staff from demoted; create role hired;
+      alter role tuned set lock_timeout = 1; alter database roles set timezone = 'Asia/Tokyo'`,
+    );
+    const { code, stderr } = await rig.cli("cutover", "roles");
+    expect([code, /not replicated: (.*)\. Next/.exec(stderr)?.[1]?.split(", ").sort()]).toEqual([
+      5,
+      ["role demoted", "role hired", "role retired", "role rotated", "role tuned", "the database"],
+    ]);
+    expect(await rig.cli("cutover", "roles")).toMatchObject({ code: 0 });
   });
 
   test.each([
