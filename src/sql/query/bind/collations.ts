@@ -86,7 +86,7 @@ export const collationUseOf = ({ defaultUse }: Binding, type: SqlType): Collatio
 export function orderedType(binding: Binding, type: SqlType, row?: Expression): SqlType {
   const { defaultUse, catalog } = binding;
   const order = defaultUse?.collation.order;
-  if (order === undefined) return type;
+  if (order === undefined && !hasField(type, hasLocaleOrder)) return type;
   if (isCollatable(type))
     return (collationUseOf(binding, type)?.collation.id ?? "default") === "default"
       ? collatedType(type, defaultUse)
@@ -143,6 +143,11 @@ export function withCollation(e: Expression, use: CollationUse | undefined): Exp
 
 const hasField = (type: SqlType, test: (field: SqlType) => boolean): boolean =>
   hasPart(type, (part) => (part as Partial<CompositeType>).fields?.some((it) => test(it.type)) === true);
+
+/** Whether the type has a collation, or has rows with a field that follows a locale. */
+export const involvesCollation = (type: SqlType): boolean =>
+  type.collationUse !== undefined ||
+  ((type.element ?? type).representation === "record" && hasField(type, hasLocaleOrder));
 
 /** collation/never-ignored: a row value knows only the OIDs of its fields' types. */
 function checkFields(binding: Binding, e: Expression, isOrdered = true): void {
@@ -209,12 +214,39 @@ const SEARCHES: readonly (readonly [name: RegExp, what: string])[] = [
   [/^(@>|<@|&&|array_(positions?|remove|replace))$/, "array searches"],
 ];
 
+/** A `record` variable of a routine has no declared type, but its fields are known. */
+function isSameRowType(a: SqlType, b: SqlType): boolean {
+  if (a.kind !== "pseudo" && b.kind !== "pseudo") return a.oid === b.oid;
+  const [own, other] = [a, b].map((type) =>
+    (type as Partial<CompositeType>).fields?.map((it) => `${it.type.oid} ${it.type.order?.name}`).join(),
+  );
+  return own !== undefined && own === other;
+}
+
+/** Rows of one type follow the collations of its fields. Without `collated`, no join hashes them. */
+function collatedRows(
+  binding: Binding,
+  call: ResolvedCall,
+  name: Operator,
+  inputs: readonly Expression[],
+): ResolvedCall | undefined {
+  const [left, right] = inputs.map(({ dataType }) => baseTypeOf(dataType));
+  const test = name === "=" || name === "<>" ? isNondeterministic : hasLocaleOrder;
+  if (left === undefined || right === undefined || !hasField(left, test)) return undefined;
+  if (!isSameRowType(left, left.element === undefined ? (right.element ?? right) : right)) return undefined; // for ANY
+  const type = orderedType(binding, left);
+  const evaluate = byOrder((_, a, b) => type.compare(a, b))[name];
+  return replaced(call, undefined, evaluate);
+}
+
 function collatedComparison(
   binding: Binding,
   call: ResolvedCall,
   name: Operator,
   inputs: readonly Expression[],
 ): ResolvedCall {
+  const ofRows = collatedRows(binding, call, name, inputs);
+  if (ofRows !== undefined) return ofRows;
   const isEquality = name === "=" || name === "<>";
   for (const input of inputs) checkFields(binding, input, !isEquality);
   const [first, second] = call.argumentTypes;

@@ -32,7 +32,7 @@ import {
   unify,
   withoutTypmod,
 } from "./coercion.ts";
-import { bindCollate, collatedExtreme, mergedCollation, withCollation } from "./collations.ts";
+import { bindCollate, collatedExtreme, involvesCollation, mergedCollation, withCollation } from "./collations.ts";
 import { bindCurrentOf } from "./current-of.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { bindJsonConstructor } from "./json-constructors.ts";
@@ -50,7 +50,7 @@ export function bindExpression(binding: Binding, scope: NameScope, node: Node): 
   const bind = (): Expression => bindNode(binding, scope, node);
   const { trace } = binding;
   const e = trace === undefined ? binding.nested(bind) : trace.expression(node, () => binding.nested(bind));
-  if (e.dataType.collationUse !== undefined) binding.hasCollations = true; // of a field, a domain or an outer column
+  if (involvesCollation(e.dataType)) binding.hasCollations = true; // of a field, a domain or an outer column
   return e;
 }
 
