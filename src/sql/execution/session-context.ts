@@ -145,7 +145,8 @@ export interface SessionContext {
   begin(isExplicit?: boolean): TransactionBlock;
   /** Ends the transaction, even if it throws. With `gid`, it is only prepared under that identifier. */
   commit(gid?: string): MaybePromise<"committed" | "rolled-back">;
-  rollBack(): void;
+  /** `countedAs`: a transaction that has only read may also end this way after it has succeeded. */
+  rollBack(countedAs?: "commits" | "rollbacks"): void;
   /** SET TRANSACTION ISOLATION LEVEL or AS OF SYSTEM TIME before the first query. */
   restartBlock(level: IsolationLevel, past?: PastSnapshot): void;
   /** Registers another transaction that the running call waits for, so that a cancel reaches it too. */

@@ -180,3 +180,20 @@ it("the advisory locks of a session are free when pg_terminate_backend returns",
     expect(await ask(`select pg_terminate_backend(${idOf(holder)}, 1000) and pg_try_advisory_lock(${i})`)).toBe("t");
   }
 });
+
+describe("pg_stat_database", () => {
+  it("counts the changed rows of all nodes, and no rollback for an empty result", async () => {
+    const { a, b, ask } = await setUp();
+    const counts = async (): Promise<readonly number[]> => {
+      const columns = "xact_rollback, tup_inserted, tup_updated, tup_deleted";
+      return (await ask(`select ${columns} from pg_stat_database where datname = 'althing'`)).split("|").map(Number);
+    };
+    const before = await counts();
+    await a.run("insert into t (id) values (9001), (9002), (9003)");
+    await b.run("update t set n = 5 where id in (9001, 9002)");
+    await a.run("delete from t where id = 9003");
+    await a.run("select from pg_class where relname = 'missing'");
+    await b.run("begin; rollback");
+    expect((await counts()).map((count, i) => count - (before[i] ?? 0))).toEqual([1, 3, 2, 1]);
+  });
+});

@@ -359,13 +359,13 @@ export class Session implements SqlSession, SessionContext {
     return andThen(this.services.notifications.deliver(this), () => "committed");
   }
 
-  rollBack(): void {
+  rollBack(countedAs: "commits" | "rollbacks" = "rollbacks"): void {
     const block = this.#block;
     if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
     this.sequenceValues.rollBack(block.state.draft);
     this.services.transactionIds.release(block.transaction);
-    this.activity.counts.rollbacks++;
+    this.activity.counts[countedAs]++;
     this.closePortals(block.portals); // including cursors WITH HOLD
     this.#end(this.#settings); // settings roll back too
   }

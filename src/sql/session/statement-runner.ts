@@ -534,7 +534,7 @@ export class StatementRunner implements StatementServices {
       }
       if (isUnverified(plan, execution)) yield* awaited(execution.checked.check());
       const { hasChanged, transaction } = execution.block;
-      if (isSingleStatement && !hasChanged && !transaction.hasWritten) this.session.rollBack(); // it has only read
+      if (isSingleStatement && !hasChanged && !transaction.hasWritten) this.session.rollBack("commits");
       return runOfRows(columns, [], "SELECT", false);
     }
     const all = new BufferedRows(execution, columns);

@@ -4,6 +4,7 @@
  * each view.
  */
 import { oidOfRole } from "../../access/role-oids.ts";
+import type { RelationCounts } from "../catalog/relation-counters.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";
 import { accessTo, queryCluster } from "../execution/cluster-activity.ts";
 import { ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
@@ -93,7 +94,7 @@ function sslRow({ processId, client: { tls } }: SessionReport): SystemRow {
   return { pid: processId, ssl: tls !== undefined, version: tls?.version, cipher: tls?.cipher, bits };
 }
 
-/** What no node counts, such as blocks and tuples, is null. */
+/** What no node counts, such as blocks, is null. So are the rows read (statistics-rows/no-hidden-counts). */
 async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
   const { owner } = call.execution;
   const sessions = await sessionsOf(call);
@@ -101,9 +102,17 @@ async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
   return (await owner.services.store.databases()).map(({ oid, name }) => {
     const sum = (field: "commits" | "rollbacks" | "sessions" | "terminated"): number =>
       reports.reduce((total, report) => total + (report.database === oid ? report[field] : 0), 0);
+    let relations: Promise<readonly RelationCounts[]> | undefined;
+    const changed = (field: "inserted" | "updated" | "deleted") => async (): Promise<number> => {
+      relations ??= queryCluster(owner, { type: "relations", database: oid });
+      return (await relations).reduce((total, counts) => total + counts[field], 0);
+    };
     return {
       datid: oid,
       datname: name,
+      tup_inserted: changed("inserted"),
+      tup_updated: changed("updated"),
+      tup_deleted: changed("deleted"),
       numbackends: sessions.filter(({ database }) => database.oid === oid).length,
       xact_commit: sum("commits"),
       xact_rollback: sum("rollbacks"),
