@@ -2,6 +2,7 @@
  * The tables and views of `pg_catalog` and `information_schema`, with the OIDs and columns of PostgreSQL 17. The list
  * is parsed on first use. `system/` computes their rows.
  */
+import { builtins } from "./builtin-names.ts";
 import type { Oid } from "./relation.ts";
 import { informationSchema, pgCatalog } from "./system-list.ts";
 
@@ -59,6 +60,20 @@ function relations(): Relations {
 export const systemRelations = (): Iterable<SystemRelation> => relations().byOid.values();
 
 export const systemRelationOf = (oid: Oid): SystemRelation | undefined => relations().byOid.get(oid);
+
+/** PostgreSQL's row types of system relations also start here, except for a few with fixed OIDs. */
+const FIRST_ROW_TYPE = 10_000;
+
+let rowTypes: ReadonlyMap<Oid, SystemRelation> | undefined;
+
+/** All system relations, by the OID of their row type. */
+export const systemRowTypes = (): ReadonlyMap<Oid, SystemRelation> =>
+  (rowTypes ??= new Map(
+    Array.from(systemRelations(), (it, i) => [
+      builtins("types").byName.get(it.name)?.[0]?.oid ?? FIRST_ROW_TYPE + i,
+      it,
+    ]),
+  ));
 
 export function systemRelation(schema: string, name: string): SystemRelation | undefined {
   const mayExist = schema === "information_schema" || (schema === "pg_catalog" && name.startsWith("pg_"));

@@ -15,7 +15,7 @@ import { detailOf, visibleOperators } from "../catalog/operators.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject, SearchObject } from "../catalog/relation.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
-import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
+import { findSystemRelation, systemRelationOf, systemRowTypes, withSystemSchema } from "../catalog/system-relations.ts";
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
 import { operatorSignature } from "../definitions/sql-names.ts";
@@ -270,6 +270,8 @@ export class SessionNames implements CatalogNames {
     if (kind === "regtype") {
       if (object?.kind === "view") return this.#ownText("regclass", oid); // its row type
       const type = catalog?.types.byOid(oid);
+      const relation = type === undefined ? systemRowTypes().get(oid) : undefined;
+      if (relation !== undefined) return this.#ownText("regclass", relation.oid);
       if (type === undefined || type.schema === "pg_catalog") return type?.sqlName;
       const element = type.kind === "array" ? type.element : undefined;
       const { name, schema } = element ?? type;

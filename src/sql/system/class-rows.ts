@@ -1,7 +1,6 @@
 /** `pg_class`, `pg_attribute`, `pg_attrdef`, `pg_sequence` and `pg_rewrite`. */
 
 import { oidOfRole } from "../../access/role-oids.ts";
-import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
 import { childrenOf, parentsWith } from "../catalog/inheritance.ts";
@@ -17,14 +16,20 @@ import {
   type StorageParameters,
   type Table,
 } from "../catalog/relation.ts";
-import { columnsOf, INFORMATION_SCHEMA, PG_CATALOG, systemRelations } from "../catalog/system-relations.ts";
+import {
+  columnsOf,
+  INFORMATION_SCHEMA,
+  PG_CATALOG,
+  systemRelations,
+  systemRowTypes,
+} from "../catalog/system-relations.ts";
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { baseTypeOf } from "../values/sql-type.ts";
 import { accessMethodOid, HEAP } from "./access-method-rows.ts";
 import { aclCell } from "./acl-text.ts";
 import { nodeTree } from "./node-tree.ts";
-import { BOOTSTRAP_USER, C_COLLATION, partOid } from "./object-ids.ts";
+import { BOOTSTRAP_USER, C_COLLATION, partOid, ruleOid } from "./object-ids.ts";
 import { ObjectRows } from "./row-cache.ts";
 import { pagesOf, tuplesOf } from "./statistics-rows.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
@@ -132,9 +137,6 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
 const SHARED =
   /^pg_(authid|auth_members|database|db_role_setting|parameter_acl|replication_origin|sh\w+|subscription|tablespace)$/;
 
-/** PostgreSQL's row types of system relations also start here, except for a few with fixed OIDs. */
-const FIRST_ROW_TYPE = 10_000;
-
 /** Introspection tools expect a type for every relation. No value has one of these types. */
 function systemRowType({ oid, relname, relnamespace, reltype }: SystemRow): SystemRow {
   const type = { name: "", schema: "", kind: "composite", category: "C", length: -1, element: undefined } as const;
@@ -145,11 +147,11 @@ function systemRowType({ oid, relname, relnamespace, reltype }: SystemRow): Syst
 }
 
 function* systemClassRows(): Iterable<SystemRow> {
-  for (const [i, relation] of [...systemRelations()].entries()) {
+  for (const [reltype, relation] of systemRowTypes()) {
     const { oid, name, kind } = relation;
     const schema = relation.schema === "pg_catalog" ? PG_CATALOG : INFORMATION_SCHEMA;
     yield classRow({ oid, name, schema, owner: "" }, kind === "table" ? "r" : "v", columnsOf(relation).length, {
-      reltype: builtins("types").byName.get(name)?.[0]?.oid ?? FIRST_ROW_TYPE + i,
+      reltype,
       relowner: BOOTSTRAP_USER,
       relam: kind === "table" ? HEAP : 0,
       relisshared: kind === "table" && SHARED.test(name),
@@ -314,7 +316,7 @@ function* ruleRows(catalog: Catalog): Iterable<SystemRow> {
       object.kind === "view" ? object.query : object.kind === "table" ? object.materialized?.query : undefined;
     if (query === undefined) continue;
     yield {
-      oid: object.oid,
+      oid: ruleOid(object.oid),
       rulename: "_RETURN",
       ev_class: object.oid,
       ev_type: "1",

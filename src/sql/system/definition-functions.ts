@@ -95,7 +95,9 @@ export const definitionPart: SystemPart = {
     ...overloads("pg_get_indexdef", ["oid", "oid, int4, bool"], indexDefinition),
     ...overloads("pg_get_constraintdef", ["oid", "oid, bool"], constraintDefinition),
     // There are no rules other than those of views.
-    ...overloads("pg_get_ruledef", ["oid", "oid, bool"], ({ execution, catalog }, oid: Oid, isPretty?: SqlValue) => {
+    ...overloads("pg_get_ruledef", ["oid", "oid, bool"], (call, rule: Oid, isPretty?: SqlValue) => {
+      const { execution, catalog } = call;
+      const oid = Number(call.first("pg_rewrite", "oid", rule)?.["ev_class"] ?? 0);
       const [view, query] = [catalog.relationOf(oid), viewDefinition(execution, oid, isPretty)];
       if (view === undefined || query === null) return null;
       return `CREATE RULE "_RETURN" AS\n    ON SELECT TO ${fullName(planContextOf(execution), view)} DO INSTEAD ${query}`;

@@ -14,6 +14,7 @@ import { collationOid } from "./class-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
+import { notNullOid } from "./object-ids.ts";
 import { databaseName, numberIn, schemaName } from "./row-values.ts";
 import { dataTypeColumns } from "./standard-types.ts";
 import type { CatalogRows, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
@@ -61,10 +62,9 @@ function checkRow({ oid, schema, domain }: Domain, check: DomainCheck): SystemRo
   };
 }
 
-/** The descriptor has only a flag, so the constraint has the OID of the domain. */
 function notNullRow({ oid, name, schema }: Domain): SystemRow {
   return {
-    ...{ oid, conname: `${name}_not_null`, connamespace: schema, contype: "n", contypid: oid },
+    ...{ oid: notNullOid(oid), conname: `${name}_not_null`, connamespace: schema, contype: "n", contypid: oid },
     ...{ conislocal: true, confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: true },
     ...{ definition: () => "NOT NULL", clause: "VALUE IS NOT NULL" },
   };

@@ -1,4 +1,5 @@
 /** Functions that describe an object, an index or the server, which administration tools call. */
+import { isDomain } from "../catalog/domains.ts";
 import { accessMethods, isAccessMethod } from "../catalog/operator-classes.ts";
 import { identityIndex } from "../catalog/publications.ts";
 import { type AccessMethod, accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
@@ -9,7 +10,8 @@ import { qualifiedName } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { SqlArray } from "../values/sql-value.ts";
-import { classOid, DEFAULT_TABLESPACE, partOid } from "./object-ids.ts";
+import { LANGUAGES } from "./cluster-rows.ts";
+import { classOid, DEFAULT_TABLESPACE, notNullOid, partOid, ruleOid } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
 import { rolesOf } from "./role-rows.ts";
 import { numberIn, textIn } from "./row-values.ts";
@@ -26,6 +28,10 @@ interface Addressed {
 function allAddressed(call: SystemCall): ReadonlyMap<string, Addressed> {
   const context = planContextOf(call.execution);
   const found = new Map<string, Addressed>();
+  found.set([classOid("pg_language"), LANGUAGES.plpgsql, 0].join(), {
+    describe: () => "language plpgsql",
+    identify: () => ({ type: "language", name: "plpgsql", identity: "plpgsql", addressNames: ["plpgsql"] }),
+  });
   for (const holder of call.catalog.objects()) {
     for (const each of objectsWithin(holder, context)) {
       const { kind, object } = each;
@@ -33,11 +39,18 @@ function allAddressed(call: SystemCall): ReadonlyMap<string, Addressed> {
       const address = kind.catalog === "pg_attrdef" ? [partOid(oid, column), 0] : [oid, column];
       const describe = (): string => kind.describe(object, context);
       found.set([classOid(kind.catalog), ...address].join(), { describe, identify: () => identify(context, each) });
-      if (kind.catalog === "pg_class" && column === 0 && call.first("pg_rewrite", "oid", oid) !== undefined)
-        found.set([classOid("pg_rewrite"), oid, 0].join(), {
+      if (kind.catalog === "pg_class" && column === 0 && call.first("pg_rewrite", "ev_class", oid) !== undefined)
+        found.set([classOid("pg_rewrite"), ruleOid(oid), 0].join(), {
           describe: () => `rule _RETURN on ${describe()}`,
           identify: () => ruleOf(identify(context, each)),
         });
+      if (kind.catalog === "pg_type" && isDomain(holder) && holder.domain.isNotNull) {
+        const name = `${holder.name}_not_null`;
+        found.set([classOid("pg_constraint"), notNullOid(oid), 0].join(), {
+          describe: () => `constraint ${name}`,
+          identify: () => domainConstraintOf(name, identify(context, each)),
+        });
+      }
     }
   }
   return found;
@@ -47,6 +60,14 @@ const ruleOf = ({ identity, addressNames }: ObjectIdentity): ObjectIdentity => (
   type: "rule",
   identity: `"_RETURN" on ${identity}`,
   addressNames: [...addressNames, "_RETURN"],
+});
+
+const domainConstraintOf = (name: string, domain: ObjectIdentity): ObjectIdentity => ({
+  type: "domain constraint",
+  schema: domain.schema,
+  identity: `${quoteIdentifier(name)} on ${domain.identity}`,
+  addressNames: [domain.identity],
+  addressArguments: [name],
 });
 
 const addressed = (call: SystemCall, ...address: readonly number[]): Addressed | undefined =>

@@ -235,7 +235,8 @@ async function viewUsageRows(call: SystemCall, hasColumns: boolean): Promise<rea
   const found = new Map<string, SystemRow>();
   for (const { classid, objid, refclassid, refobjid, refobjsubid, deptype } of await call.all("pg_depend")) {
     if (classid !== rules || refclassid !== classes || deptype !== "n") continue;
-    const [view, table] = [call.first("pg_class", "oid", objid), call.first("pg_class", "oid", refobjid)];
+    const view = call.first("pg_class", "oid", call.first("pg_rewrite", "oid", objid)?.["ev_class"]);
+    const table = call.first("pg_class", "oid", refobjid);
     const column = call.where("pg_attribute", "attrelid", refobjid).find(({ attnum }) => attnum === refobjsubid);
     if (view?.["relkind"] !== "v" || !/[rvp]/.test(textIn(table, "relkind")) || (hasColumns && column === undefined))
       continue;

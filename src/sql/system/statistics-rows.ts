@@ -14,7 +14,7 @@ import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import type { AnalyzeHistory, TableActivity } from "../statistics/statistics-store.ts";
 import { type Cell, type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
-import { tablesOf } from "./type-rows.ts";
+import { objectsOf, tablesOf } from "./type-rows.ts";
 
 const PAGE_BYTES = 8_192;
 /** From 1970 to 2000. */
@@ -48,7 +48,7 @@ export const pagesOf =
   ({ owner: { services, database } }) =>
     Math.ceil((services.analyzer.statistics(database.oid).tables.get(rows.storage)?.bytes ?? 0) / PAGE_BYTES);
 
-const namesOf = (catalog: Catalog, { oid, schema, name }: Table): SystemRow => ({
+const namesOf = (catalog: Catalog, { oid, schema, name }: Pick<Table, "oid" | "schema" | "name">): SystemRow => ({
   relid: oid,
   schemaname: catalog.schemaOf(schema)?.name,
   relname: name,
@@ -108,7 +108,16 @@ async function tableRows(call: SystemCall): Promise<readonly SystemRow[]> {
 }
 
 const tableBlockRows = (catalog: Catalog): readonly SystemRow[] =>
-  tablesOf(catalog).map((table) => ({ ...namesOf(catalog, table), ...zeros("heap_blks_read heap_blks_hit") }));
+  tablesOf(catalog).map((table) => ({
+    ...namesOf(catalog, table),
+    ...zeros("heap_blks_read heap_blks_hit"),
+    ...(table.indexes.length > 0 && zeros("idx_blks_read idx_blks_hit")),
+  }));
+
+const sequenceBlockRows = (catalog: Catalog): readonly SystemRow[] =>
+  objectsOf(catalog).flatMap((it) =>
+    it.kind === "sequence" ? [{ ...namesOf(catalog, it), ...zeros("blks_read blks_hit") }] : [],
+  );
 
 const indexBlockRows = (catalog: Catalog): readonly SystemRow[] =>
   tablesOf(catalog).flatMap((table) =>
@@ -172,6 +181,8 @@ export const statisticsPart: SystemPart = {
   rows: {
     pg_statio_all_tables: tableBlockRows,
     pg_statio_user_tables: tableBlockRows,
+    pg_statio_all_sequences: sequenceBlockRows,
+    pg_statio_user_sequences: sequenceBlockRows,
     pg_statio_all_indexes: indexBlockRows,
     pg_statio_user_indexes: indexBlockRows,
   },

@@ -27,7 +27,8 @@ type Described = Pick<SqlType, "name" | "schema" | "kind" | "category" | "length
 
 function alignOf({ name, kind, length, element }: Described): string {
   if (element !== undefined) return alignOf(element) === "d" ? "d" : "i";
-  if (kind === "composite" || /^(record|interval|timetz|anyarray|tstzrange|tsrange|int8range)$/.test(name)) return "d";
+  if (kind === "composite" || /^(record|aclitem|interval|timetz|anyarray|tstzrange|tsrange|int8range)$/.test(name))
+    return "d";
   if (length === 1 || length === -2 || name === "name" || name === "uuid") return "c";
   return length === 8 && name !== "macaddr8" ? "d" : length === 2 ? "s" : "i";
 }
@@ -185,6 +186,7 @@ export const typePart: SystemPart = {
             typnamespace: PG_CATALOG,
             typowner: BOOTSTRAP_USER,
             ...(type.name === "name" ? { typelem: CHAR } : {}),
+            ...(type.element?.name === "record" ? { typtype: "p", typcategory: "P" } : {}),
           }),
         ),
   },

@@ -75,7 +75,7 @@ function aclItemType(): SqlType {
     name: "aclitem",
     representation: "text",
     category: "U",
-    length: 12,
+    length: 16,
     arrayOid: 1034,
     textOf: (value: string) => value,
     parse: (text) => {
