@@ -32,6 +32,8 @@ import type { SortedRecords } from "./sorted-records.ts";
 /** With fewer values per key, the table costs more than it saves. */
 const WORTHWHILE = 1.3;
 const SEEN_MIN = 10_000;
+/** After this many repetitions of a key, its numbers go straight to its row. */
+const REPEATS_MIN = 3;
 /** Bytes per row: its space in the table, and what `sorted` needs. */
 const ROW_COST = 120;
 
@@ -54,9 +56,13 @@ export class NumberTable implements MapBuffer, SumOwner {
   /** The number of pending keys, and the end of the bytes of the long ones. */
   #waiting = 0;
   #longEnd = TEXT;
-  /** The last pending entry has this key as long as `#waiting` equals `#lastWaiting`. */
+  /** The address of the latest entry. */
+  #lastEntry = 0;
+  /** The latest key that was encoded, and how often it has been repeated. */
   #lastKey: unknown;
-  #lastWaiting = -1;
+  #repeats = 0;
+  /** The index in `floats` of that key's number, as long as no other key has arrived and none is pending. Or 0. */
+  #runAt = 0;
   /** The encoded key being looked up. */
   readonly #scratch = new Arena(1024);
   /** The array with the latest keys, and a view of its buffer. Reading `buffer` costs as much as scanning a word. */
@@ -89,14 +95,19 @@ export class NumberTable implements MapBuffer, SumOwner {
 
   add(key: unknown, value: unknown): void {
     const number = this.#numberOf(value);
+    const at = this.#runAt;
+    if (at === 0 || key !== this.#lastKey) return this.#addKey(key, number);
+    // Sorted input and global sums repeat their key, which then need not be encoded.
+    const { floats } = this.#keys;
+    const merge = this.#merge;
+    floats[at] = merge === "sum" ? (floats[at] as number) + number : merge(floats[at] as number, number);
+    this.#added++;
+  }
+
+  #addKey(key: unknown, number: number): void {
+    if (this.#runAt !== 0) this.#endRun();
     // First, because checking the key's type would load it from memory.
     if (this.#countsWords && this.#countWord(key, number)) return;
-    if (this.#countsWords && this.#lastWaiting === this.#waiting && key === this.#lastKey) {
-      // Sorted input and global sums repeat their key, which then need not be encoded.
-      (this.#keys.floats[(ENTRIES + (this.#waiting - 1) * ENTRY_BYTES + NUMBER) / 8] as number) += number;
-      this.#added++;
-      return;
-    }
     if (key instanceof Slice && this.#hasSliceKeys) {
       this.#add(key.bytes, key.from, key.to, key, number);
       return;
@@ -105,8 +116,16 @@ export class NumberTable implements MapBuffer, SumOwner {
     scratch.length = 0;
     this.#plan.key.write(scratch, key, true);
     this.#add(scratch.bytes, 0, scratch.length, key, number);
+    this.#repeats = typeof key !== "object" && key === this.#lastKey ? this.#repeats + 1 : 0; // an object may change
     this.#lastKey = key;
-    this.#lastWaiting = this.#waiting === 0 ? -1 : this.#waiting;
+    if (this.#repeats < REPEATS_MIN || this.#countedWords > 0 || key === 0) return; // a codec may tell 0 from −0
+    this.#settle(key);
+    this.#runAt = this.#keys.numberAt(Math.abs(this.#keys.ints[(this.#lastEntry + ROW) / 4] as number));
+  }
+
+  #endRun(): void {
+    if (!Number.isSafeInteger(this.#keys.floats[this.#runAt])) this.#countsWords = false;
+    this.#runAt = 0;
   }
 
   addWords(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined {
@@ -192,7 +211,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     this.#keys.clear();
     this.#partitions.length = 1;
     this.#waiting = 0;
-    this.#lastWaiting = -1;
+    this.#runAt = 0;
     this.#longEnd = TEXT;
     this.#added = 0;
     this.isFull = false;
@@ -209,7 +228,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     const length = to - from;
     if (length > SHORT_BYTES) this.#storeLong(source, at, length);
     const { view } = this.#keys;
-    const entry = ENTRIES + this.#waiting * ENTRY_BYTES;
+    const entry = (this.#lastEntry = ENTRIES + this.#waiting * ENTRY_BYTES);
     if (at + 16 <= source.byteLength) {
       // The bytes after a short key are ignored.
       view.setBigInt64(entry, source.getBigInt64(at, true), true);
@@ -252,7 +271,6 @@ export class NumberTable implements MapBuffer, SumOwner {
     const keys = this.#keys;
     keys.reserve(count, this.#longEnd - TEXT);
     this.#waiting = 0;
-    this.#lastWaiting = -1;
     this.#longEnd = TEXT;
     this.#added += count;
     const before = keys.count;
