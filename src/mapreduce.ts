@@ -29,10 +29,12 @@ export type { S3Access } from "./client/s3-client.ts";
 export { broadcastJoin } from "./jobs/broadcast-join.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
 export {
+  type ParquetBatch,
   type ParquetOptions,
   type ParquetOutputOptions,
   type ParquetType,
   parquet,
+  parquetBatches,
   parquetOutput,
 } from "./jobs/parquet-formats.ts";
 export {

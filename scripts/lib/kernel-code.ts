@@ -7,6 +7,7 @@ import { root } from "./repository.ts";
 /** The paths without an extension. */
 export const kernels = [
   "src/mapreduce/kernel/keys",
+  "src/formats/parquet/snappy",
   "src/fs/erasure/galois",
   "src/host/fold",
   "src/sql/extensions/vector-index/vectors",

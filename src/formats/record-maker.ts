@@ -5,6 +5,17 @@ const GENERATED_COLUMNS_MAX = 127;
 
 export type RecordMaker<Source> = (source: Source, row: number) => Record<string, unknown>;
 
+/** A larger cache is emptied. */
+const MAKERS_MAX = 16;
+/** V8 inlines a maker only if it is the same function for all files and splits. */
+const makers = new Map<string, unknown>();
+
+function cached<Maker>(kind: string, names: readonly string[], create: () => Maker): Maker {
+  if (names.length > GENERATED_COLUMNS_MAX) return create();
+  if (makers.size > MAKERS_MAX) makers.clear();
+  return makers.getOrInsertComputed(kind + JSON.stringify(names), create) as Maker; // the kind decides the type
+}
+
 /** For the values of one row. */
 export function recordOfFields(names: readonly string[]): RecordMaker<readonly unknown[]> {
   return generated(names, "") ?? ((fields) => Object.fromEntries(names.map((name, i) => [name, fields[i]])));
@@ -15,6 +26,10 @@ export function recordOfFields(names: readonly string[]): RecordMaker<readonly u
  * the prototype, so they cost nothing for a row and are not among its keys.
  */
 export function recordOfHeader(names: readonly string[]): RecordMaker<readonly unknown[]> {
+  return cached("header", names, () => withAliases(names));
+}
+
+function withAliases(names: readonly string[]): RecordMaker<readonly unknown[]> {
   const members: PropertyDescriptorMap = {};
   const taken = new Set(names);
   for (const name of names) {
@@ -53,7 +68,7 @@ function generated<Source>(names: readonly string[], index: string): RecordMaker
   // Without brackets, `__proto__` would set the prototype.
   const keys = names.map((name) => (name === "__proto__" ? '["__proto__"]' : JSON.stringify(name)));
   const code = `return { ${keys.map((key, i) => `${key}: source[${i}]${index}`).join(", ")} };`;
-  return compiled(names, ["source", "row"], code) as RecordMaker<Source> | undefined; // see `code`
+  return cached(index, names, () => compiled(names, ["source", "row"], code)) as RecordMaker<Source> | undefined;
 }
 
 /** The names come from files, and must enter the code only as string literals. */

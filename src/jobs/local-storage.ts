@@ -23,6 +23,9 @@ const isWindows = process.platform === "win32";
 export const withSlashes = (path: string): string => path.replaceAll(sep, "/");
 
 export class LocalStorage implements JobStorage {
+  /** The page of the last read of a range. Parquet needs such a read for each column of each row group. */
+  #sparePage: Uint8Array | undefined;
+
   async list(path: string): Promise<readonly StoredFile[]> {
     if (path.includes("*")) {
       const directory = fixedPart(path);
@@ -42,10 +45,11 @@ export class LocalStorage implements JobStorage {
     to: number = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const fd = opened(file);
+    const page = this.#sparePage ?? new Uint8Array(PAGE_BYTES);
+    this.#sparePage = undefined;
     try {
-      const page = new Uint8Array(Math.min(PAGE_BYTES, to - from));
       for (let at = from; at < to;) {
-        const length = readSync(fd, page, 0, page.length, at);
+        const length = readSync(fd, page, 0, Math.min(PAGE_BYTES, to - at), at);
         // Check after each read, because most splits end before their file does.
         if (versionOf(fstatSync(fd)) !== file.version) throw inputChanged(file.path);
         if (length === 0) break;
@@ -54,6 +58,7 @@ export class LocalStorage implements JobStorage {
       }
     } finally {
       closeSync(fd);
+      if (Number.isFinite(to)) this.#sparePage = page;
     }
   }
 

@@ -12,7 +12,14 @@ import type { ColumnType } from "../formats/columns.ts";
 import { fileOf, rowsOf } from "../formats/testing/parquet-files.ts";
 import { sourceOfBytes } from "../mapreduce/formats/format.ts";
 import { job, run } from "../mapreduce.ts";
-import { type ParquetOptions, type ParquetOutputOptions, parquet, parquetOutput } from "./parquet-formats.ts";
+import {
+  type ParquetBatch,
+  type ParquetOptions,
+  type ParquetOutputOptions,
+  parquet,
+  parquetBatches,
+  parquetOutput,
+} from "./parquet-formats.ts";
 import { runJobFile } from "./run-job.ts";
 
 const days = Array.from({ length: 100 }, (_, i) => [i, i % 10 === 0 ? null : `2026-01-${10 + (i % 20)}`]);
@@ -30,12 +37,13 @@ async function scanned(
   splitBytes = file.length,
   path = "f",
   bytes = file,
+  inputOf: typeof parquet | typeof parquetBatches = parquet,
 ): Promise<readonly unknown[]> {
   const records: unknown[] = [];
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
   for (let start = 0; start < bytes.length; start += splitBytes) {
     const range = { start, end: start + splitBytes };
-    const { columnar } = parquet([], options).format;
+    const { columnar } = inputOf([], options).format;
     for await (const _ of columnar?.scan(sourceOfBytes(path, bytes), range, sink, { row: 0 }) ?? []);
   }
   return records;
@@ -52,6 +60,23 @@ test("where selects rows by columns that are not read, and by directories", asyn
   expect(await scanned({ where }, 500, "k=8/f")).toEqual([]);
   await expect(scanned({ where })).rejects.toThrow('it has no column "k"; choose from n, día');
   await expect(scanned({ where: { día: 5 } })).rejects.toThrow("of type date cannot be compared with the number 5");
+});
+
+test("parquetBatches() has the rows of parquet() in plain arrays", async () => {
+  const doubles = fileOf([{ name: "n", type: { type: "double" } }], [[0.5], [2]]);
+  expect(await scanned({}, doubles.length, "f", doubles, parquetBatches)).toStrictEqual([
+    { rowCount: 2, columns: { n: [0.5, 2] } },
+  ]);
+  for (const options of [{}, { columns: ["n"], where: { día: { gt: "2026-01-27" } } }, { columns: [] }]) {
+    const batches = (await scanned(options, 333, "k=7/f", file, parquetBatches)) as readonly ParquetBatch<object>[];
+    const rows = batches.flatMap(({ rowCount, columns }) =>
+      Array.from({ length: rowCount }, (_, row) =>
+        Object.fromEntries(Object.entries<readonly unknown[]>(columns).map(([name, values]) => [name, values[row]])),
+      ),
+    );
+    expect(rows).toEqual(await scanned(options, 333, "k=7/f"));
+    expect(batches.every(({ rowCount }) => rowCount > 0)).toBe(true);
+  }
 });
 
 test("where compares a directory by value, and also applies to a column that the file has too", async () => {

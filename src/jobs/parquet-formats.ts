@@ -19,6 +19,13 @@ export interface ParquetOptions extends HiveOptions {
   readonly where?: Readonly<Record<string, Constant | { readonly [Name in "lt" | "lte" | "gt" | "gte"]?: Constant }>>;
 }
 
+/** Consecutive rows, as an array for each column. */
+export interface ParquetBatch<T> {
+  /** From 1 to 4,096. */
+  readonly rowCount: number;
+  readonly columns: { readonly [Name in keyof T]: readonly T[Name][] };
+}
+
 /** `["string"]` is a list, and `{ x: "double" }` a struct. */
 export type ParquetType =
   | (typeof simpleTypes)[number]
@@ -43,6 +50,18 @@ export function parquet<T = Readonly<Record<string, unknown>>>(
   paths: string | readonly string[] = [],
   options: ParquetOptions = {},
 ): Input<T> {
+  return { format: formatOf(options, false) as Format<T>, paths: inputPaths("parquet", paths) };
+}
+
+/** As `parquet`, but `map` is called once for many rows. */
+export function parquetBatches<T = Readonly<Record<string, unknown>>>(
+  paths: string | readonly string[] = [],
+  options: ParquetOptions = {},
+): Input<ParquetBatch<T>> {
+  return { format: formatOf(options, true) as Format<ParquetBatch<T>>, paths: inputPaths("parquetBatches", paths) };
+}
+
+function formatOf(options: ParquetOptions, isBatched: boolean): Format<unknown> {
   checkKnownOptions("read Parquet", options, ["columns", "where", "hive"]);
   const { columns, where = {}, hive = true } = options;
   if (columns !== undefined && !(Array.isArray(columns) && columns.every((name) => typeof name === "string")))
@@ -51,9 +70,9 @@ export function parquet<T = Readonly<Record<string, unknown>>>(
   const load = async () => {
     const { nodeCompression } = await import("../host/node-compression.ts");
     const module = await import("../mapreduce/formats/parquet-scan.ts");
-    return { module, settings: { compression: nodeCompression, columns, conditions, hive } };
+    return { module, settings: { compression: nodeCompression, columns, conditions, hive, isBatched } };
   };
-  const format: Format<unknown> = {
+  return {
     canSplit: true,
     headBytes: 0,
     open(_range, _sink, { path }) {
@@ -70,7 +89,6 @@ export function parquet<T = Readonly<Record<string, unknown>>>(
       },
     },
   };
-  return { format: format as Format<T>, paths: inputPaths("parquet", paths) };
 }
 
 function conditionsOf(where: unknown): readonly Condition[] {

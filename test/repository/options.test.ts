@@ -111,7 +111,11 @@ const probes: Probes = {
   ...probesOf("althing ", { start: [{ memory: true, ...unknown }], open: ["memory:", unknown] }, althing),
   ...probesOf("althing/client ", { connect: [node.address, unknown] }, client),
   ...probesOf("althing/mapreduce ", { "join broadcastJoin": [unknown], iterate: [nothing, unknown] }, mapreduce),
-  ...probesOf("althing/mapreduce ", { "jsonl lines parquet parquetOutput": ["file", unknown] }, mapreduce),
+  ...probesOf(
+    "althing/mapreduce ",
+    { "jsonl lines parquet parquetBatches parquetOutput": ["file", unknown] },
+    mapreduce,
+  ),
   ...probesOf("althing/raft ", { replicate: [{ ...member, ...unknown }] }, raft),
   ...probesOf("althing/paxos ", { replicate: [{ ...member, ...unknown }] }, paxos),
   ...probesOf("althing/mapreduce ", { "csv byteCsv run": ["file", unknown], job: [unknown] }, mapreduce),

@@ -21,6 +21,10 @@ export const STEP_VALUES = 4_096;
 /** The estimated size of a decoded value, apart from its bytes. */
 const VALUE_BYTES = 48;
 
+/** The largest page whose memory is used again, and the number of columns for which that is done. */
+const REUSED_BYTES_MAX = 2 * 1024 * 1024;
+const REUSED_COLUMNS_MAX = 8;
+
 export class TooLarge extends RangeError {}
 
 /** parquet/bounded-memory. Shared by the columns of one read. */
@@ -56,6 +60,8 @@ export interface ChunkOptions extends ParquetOptions {
   readonly budget: Budget;
   /** The size of a read from the source, unless a page is larger. */
   readonly readBytes: number;
+  /** Memory for pages that earlier chunks have left. New memory for each page would cause full collections. */
+  readonly sparePages: Map<Leaf, Uint8Array>;
 }
 
 export class ChunkReader {
@@ -70,6 +76,8 @@ export class ChunkReader {
   #buffer: Uint8Array = new Uint8Array(0);
   #offset: number;
   #entryCount = 0;
+  /** The memory of its pages, if their values do not refer to it. */
+  #page: Uint8Array | undefined;
   #dictionary: ArrayLike<unknown> | undefined;
   #definitions: RleDecoder | undefined;
   #repetitions: RleDecoder | undefined;
@@ -86,6 +94,14 @@ export class ChunkReader {
     this.#options = options;
     this.#offset = chunk.from;
     this.pageOffset = chunk.from;
+    this.#page = options.sparePages.get(leaf);
+    options.sparePages.delete(leaf);
+  }
+
+  /** Called after the last batch. */
+  close(): void {
+    const { sparePages } = this.#options;
+    if (this.#page !== undefined && sparePages.size < REUSED_COLUMNS_MAX) sparePages.set(this.leaf, this.#page);
   }
 
   get isDone(): boolean {
@@ -226,7 +242,17 @@ export class ChunkReader {
   }
 
   #unpack(packed: Uint8Array, size: number): Promise<Uint8Array> {
-    return unpackPage(this.#options, this.#chunk.codec, packed, size);
+    return unpackPage(this.#options, this.#chunk.codec, packed, size, (length) => this.#allocate(length));
+  }
+
+  #allocate(size: number): Uint8Array {
+    const { physical, isText = false } = this.leaf;
+    const areViews = !isText && (physical.endsWith("ARRAY") || physical === "INT96");
+    if (areViews || size > REUSED_BYTES_MAX) return new Uint8Array(size);
+    // parquet/bounded-memory: only the size of the page is charged.
+    if (this.#page === undefined || this.#page.length < size || this.#page.length > 2 * size)
+      this.#page = new Uint8Array(size);
+    return this.#page.subarray(0, size);
   }
 
   /** A header does not declare its length, so this reads more until it is complete. */

@@ -5,38 +5,45 @@
  */
 import { CompressionCodecs } from "hyparquet/src/constants.js";
 import type { NativeCodec } from "../compression.ts";
+import { KernelPool } from "../kernel-pool.ts";
 import type { ParquetOptions } from "./parquet.ts";
+import { snappyCode } from "./snappy-code.ts";
 import { Cursor } from "./thrift.ts";
 
 const native: Readonly<Record<string, NativeCodec>> = { GZIP: "gzip", ZSTD: "zstd", BROTLI: "brotli" };
 /** The output of one step. */
 const STEP_BYTES = 1024 * 1024;
-/** A loop copies fewer bytes faster than a call. */
-const SHORT_BYTES = 64;
-const WORD = 8;
+/** The address of the output in the memory of `snappy.wat`, and the spare bytes after the output and the input. */
+const OUTPUT = 64;
+const SPARE_BYTES = 64;
 
+const snappyKernels = new KernelPool<{ step(at: number, pause: number, end: number, inputEnd: number): number }>(
+  snappyCode,
+);
+
+/** `allocate` gives memory of the size for the result, if that is needed. */
 export async function unpackPage(
   { compression, pause }: Pick<ParquetOptions, "compression" | "pause">,
   codec: number,
   packed: Uint8Array,
   size: number,
+  allocate: (size: number) => Uint8Array,
 ): Promise<Uint8Array> {
   const name = CompressionCodecs[codec] ?? String(codec);
   const nativeCodec = native[name];
   let bytes = packed;
   if (size === 0) bytes = new Uint8Array(0);
   else if (nativeCodec !== undefined) bytes = await compression.unpack(nativeCodec, packed, size);
-  else if (name === "SNAPPY" || name === "LZ4_RAW" || name === "LZ4") {
-    const step = name === "SNAPPY" ? snappyStep : lz4Step;
-    bytes = new Uint8Array(size);
+  else if (name === "SNAPPY") bytes = await unpackSnappy(packed, size, allocate, pause);
+  else if (name === "LZ4_RAW" || name === "LZ4") {
+    bytes = allocate(size);
     let at = 0;
     let pausedAt = 0;
     for (const block of name === "LZ4" && isHadoopLz4(packed, size) ? hadoopBlocks(packed) : [{ packed, size }]) {
       const input = new Cursor(block.packed);
-      if (name === "SNAPPY" && input.varint() !== size) throw wrongSize();
       const out = bytes.subarray(at, at + block.size);
-      let end = step(input, out, 0);
-      for (; input.at < block.packed.length; end = step(input, out, end)) await pause?.();
+      let end = lz4Step(input, out, 0);
+      for (; input.at < block.packed.length; end = lz4Step(input, out, end)) await pause?.();
       if (end !== block.size) throw wrongSize();
       at += end;
       if (at === size || at - pausedAt < STEP_BYTES) continue;
@@ -69,62 +76,38 @@ function isHadoopLz4(page: Uint8Array, size: number): boolean {
 
 const wrongSize = (): RangeError => new RangeError("the page does not have the size that its header declares");
 
-// Both formats alternate literals and copies of earlier output. A step continues `out` at `from`, and returns its end.
-
-/**
- * The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input.
- * Where there is space it copies whole words: the next tags overwrite the surplus, and no copy reads it.
- */
-function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
-  const { bytes, view } = input;
-  const words = new DataView(out.buffer, out.byteOffset, out.length);
-  const inputEnd = bytes.length;
-  const outEnd = out.length;
-  const stepEnd = from + STEP_BYTES;
-  let next = input.at;
-  let at = from;
-  while (next < inputEnd && at < stepEnd) {
-    const tag = bytes[next++] as number;
-    const kind = tag & 3;
-    let length = (tag >> 2) + 1;
-    if (kind === 0) {
-      if (length > 60) {
-        const width = length - 60;
-        length = unsignedAt(bytes, next, width) + 1;
-        next += width;
-      }
-      if (at + length > outEnd || next + length > inputEnd) throw wrongSize();
-      if (length > SHORT_BYTES) out.set(bytes.subarray(next, next + length), at);
-      else if (at + length + WORD <= outEnd && next + length + WORD <= inputEnd)
-        for (let i = 0; i < length; i += WORD) words.setBigInt64(at + i, view.getBigInt64(next + i, true), true);
-      else for (let i = 0; i < length; i++) out[at + i] = bytes[next + i] as number;
-      next += length;
-    } else {
-      let distance = bytes[next] as number;
-      if (kind === 1) {
-        distance |= (tag >> 5) << 8;
-        length = ((tag >> 2) & 7) + 4;
-      } else if (kind === 2) distance |= (bytes[next + 1] as number) << 8;
-      else distance = unsignedAt(bytes, next, 4);
-      next += kind === 3 ? 4 : kind;
-      if (distance === 0 || distance > at || at + length > outEnd) throw wrongSize();
-      const end = at + length;
-      if (distance >= WORD && end + WORD <= outEnd)
-        for (let i = at; i < end; i += WORD) words.setBigInt64(i, words.getBigInt64(i - distance, true), true);
-      else for (let i = at; i < end; i++) out[i] = out[i - distance] as number;
+async function unpackSnappy(
+  packed: Uint8Array,
+  size: number,
+  allocate: (size: number) => Uint8Array,
+  pause: ParquetOptions["pause"],
+): Promise<Uint8Array> {
+  const input = new Cursor(packed);
+  if (input.varint() !== size) throw wrongSize();
+  const end = OUTPUT + size;
+  const inputEnd = end + SPARE_BYTES + packed.length;
+  const kernel = snappyKernels.acquire(inputEnd + SPARE_BYTES);
+  try {
+    const { call, bytes, ints } = kernel;
+    bytes.set(packed, end + SPARE_BYTES);
+    ints[0] = end + SPARE_BYTES + input.at;
+    for (let at = OUTPUT; ; await pause?.()) {
+      at = call.step(at, Math.min(end, at + STEP_BYTES), end, inputEnd);
+      const isRead = ints[0] === inputEnd;
+      if (at === 0 || isRead !== (at === end)) throw wrongSize();
+      if (!isRead) continue;
+      const page = bytes.subarray(OUTPUT, end);
+      if (!snappyKernels.keeps(kernel)) return page; // a copy would only double the memory of a large page
+      const copy = allocate(size);
+      copy.set(page);
+      return copy;
     }
-    at += length;
+  } finally {
+    snappyKernels.release(kernel);
   }
-  input.skip(next - input.at);
-  return at;
 }
 
-function unsignedAt(bytes: Uint8Array, at: number, width: number): number {
-  let value = 0;
-  for (let i = width - 1; i >= 0; i--) value = value * 256 + (bytes[at + i] ?? 0);
-  return value;
-}
-
+/** Literals alternate with copies of earlier output. A step continues `out` at `from`, and returns its end. */
 function lz4Step(input: Cursor, out: Uint8Array, from: number): number {
   const lengthOf = (nibble: number): number => {
     let length = nibble;

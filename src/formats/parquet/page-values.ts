@@ -121,16 +121,24 @@ function fixedValues({ physical, isText }: Leaf, width: number, bytes: Uint8Arra
     const values = Array.from({ length }, (_, i) => bytes.subarray(i * width, (i + 1) * width));
     return isText ? values.map(textOf) : values;
   }
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const numbers = new Float64Array(length);
+  return longsOf(new DataView(bytes.buffer, bytes.byteOffset, bytes.length), length);
+}
+
+/** In a plain array V8 stores small integers as such, so a record needs no boxed number for them. */
+function longsOf(view: DataView, length: number): ArrayLike<unknown> {
+  const numbers = new Array<number>(length);
   for (let i = 0; i < length; i++) {
+    const low = view.getInt32(8 * i, true);
     const high = view.getInt32(8 * i + 4, true);
-    if (high >= 2 ** 21 || high <= -(2 ** 21))
-      return Array.from({ length }, (_, at) => integerOf(view.getBigInt64(8 * at, true)));
-    numbers[i] = high * 2 ** 32 + view.getUint32(8 * i, true);
+    if (high === low >> 31) numbers[i] = low;
+    else if (high < 2 ** 21 && high > -(2 ** 21)) numbers[i] = high * 2 ** 32 + (low >>> 0);
+    else return exactLongsOf(view, length);
   }
   return numbers;
 }
+
+const exactLongsOf = (view: DataView, length: number): ArrayLike<unknown> =>
+  Array.from({ length }, (_, i) => integerOf(view.getBigInt64(8 * i, true)));
 
 function lookUp(dictionary: ArrayLike<unknown>, indexes: Uint32Array): ArrayLike<unknown> {
   const { length } = indexes;

@@ -152,6 +152,7 @@ class OpenFile implements ParquetFile {
   readonly #fields: ReadonlyMap<string, Field>;
   readonly #options: Required<ParquetOptions>;
   readonly #misordersDecimals: boolean;
+  readonly #sparePages = new Map<Leaf, Uint8Array>();
 
   constructor(source: FileSource, { fields, groups, writer }: Footer, options: Required<ParquetOptions>) {
     this.columns = fields.map(({ name, type }) => ({ name, type }));
@@ -191,7 +192,7 @@ class OpenFile implements ParquetFile {
     const budget = new Budget(this.#options.memoryBytes, this.#options.onMemory);
     const leafCount = fields.reduce((sum, { leaves }) => sum + leaves.length, 0);
     const readBytes = Math.ceil(Math.min(4 * MIB, budget.limit / 8 / leafCount));
-    const options = { ...this.#options, source, budget, readBytes };
+    const options = { ...this.#options, source, budget, readBytes, sparePages: this.#sparePages };
     let valueCount = 0;
     const columns = fields.map((field) => ({
       field,
@@ -229,6 +230,7 @@ class OpenFile implements ParquetFile {
         await options.pause();
       }
       for (current of all) if (!current.isDone) throw new RangeError("it has more values than the row group has rows");
+      for (const reader of all) reader.close();
     } catch (error) {
       const where = `row group ${rowGroup}, column "${current?.leaf.path}", row ${group.firstRow + row} or later`;
       throw errorAt(source.path, `at byte ${current?.pageOffset} (${where})`, error);

@@ -232,6 +232,10 @@ test("Snappy has literals and copies of each form, and they stay within the page
     [0x00, 1, 0x01, 1],
     [0x00, 1, 0x0a, 0, 0],
     [0x00, 1],
+    [0x0c, 1, 2, 3], // a literal beyond the input
+    [0x10, 1, 2, 3, 4, 5], // and beyond the output
+    [0x0c, 1, 2, 3, 4, 0x00, 5],
+    [0xfc, 0xff, 0xff, 0xff, 0xff, 0x0c, 1, 2, 3, 4], // a length that wraps around to 0
   ])
     await expect(rowsOf(snappy(4, ...bytes)), bytes.join()).rejects.toThrow(FormatError);
 });
@@ -288,6 +292,14 @@ test("a large Snappy page is unpacked in steps", async () => {
   pauses = 0;
   await file.read(0, ["s"])[Symbol.asyncIterator]().next();
   expect(pauses).toBeGreaterThan(3);
+});
+
+test("Snappy pages that are unpacked at the same time keep their values", async () => {
+  const texts = ["abc".repeat(2 ** 19), "0123456789".repeat(2 ** 17), "x".repeat(2 ** 22)];
+  const files = texts.map((text) => fileOf([{ name: "s", type: { type: "bytes" } }], [[utf8(text)]]));
+  const found = await Promise.all([...files, ...files].map((bytes) => rowsOf(bytes)));
+  const isSame = found.map((rows, i) => new TextDecoder().decode(rows[0]?.[0] as Uint8Array) === texts[i % 3]);
+  expect(isSame).toEqual(new Array(6).fill(true));
 });
 
 test("parquet/bounded-memory the cost of a schema is linear in its size", async () => {

@@ -9,7 +9,7 @@ import { comparisonWith, holds } from "../../formats/conditions.ts";
 import { FormatError } from "../../formats/format-error.ts";
 import type { Condition, FileSource, ParquetFile, RowBatch } from "../../formats/parquet/parquet.ts";
 import { openParquet } from "../../formats/parquet/parquet-reader.ts";
-import { type RecordMaker, recordOfColumns } from "../../formats/record-maker.ts";
+import { recordOfColumns, recordOfFields } from "../../formats/record-maker.ts";
 import type { Range, RecordSink } from "../../formats/text/record-reader.ts";
 import type { ScanPosition } from "./format.ts";
 import { partitionsOf, withPartitions } from "./text-options.ts";
@@ -20,6 +20,8 @@ export interface ScanOptions {
   readonly columns: readonly string[] | undefined;
   readonly conditions: readonly Condition[];
   readonly hive: boolean;
+  /** Whether a record is a `ParquetBatch` instead of a row. */
+  readonly isBatched: boolean;
 }
 
 interface Selection {
@@ -83,7 +85,7 @@ export async function columnsOf(source: FileSource, options: ScanOptions): Promi
 export async function* scan(
   source: FileSource,
   { start, end }: Range,
-  given: RecordSink<unknown>,
+  sink: RecordSink<unknown>,
   position: ScanPosition,
   options: ScanOptions,
 ): AsyncGenerator<number, void, undefined> {
@@ -91,9 +93,9 @@ export async function* scan(
   if (selection === undefined) return;
   const { file, columns, shown, conditions } = selection;
   const names = columns.map(({ name }) => name);
-  const make = recordOfColumns(names.slice(0, shown));
-  const sink = withPartitions(given, source.path, options);
   const matches = matcherOf(source.path, selection);
+  const target = { sink, position, matches, names: names.slice(0, shown), path: source.path };
+  const deliver = options.isBatched ? batchDelivery(target, options) : rowDelivery(target, options);
   for (const [index, { offset, firstRow, rowCount }] of file.rowGroups.entries()) {
     if (offset < start || offset >= end) continue; // job-input/row-group-ownership
     const bytes = Math.max(0, (file.rowGroups[index + 1]?.offset ?? source.size) - offset);
@@ -101,7 +103,7 @@ export async function* scan(
     if (!file.mayMatch(index, conditions)) yield bytes;
     else {
       for await (const batch of file.read(index, names)) {
-        deliver(batch, make, matches, sink, position);
+        deliver(batch);
         yield Math.floor((bytes * batch.rowCount) / rowCount);
       }
     }
@@ -124,13 +126,43 @@ function matcherOf(path: string, { columns, conditions }: Selection): Matcher | 
   return tests.length === 0 ? undefined : (values, row) => tests.every((test) => test(values, row));
 }
 
-function deliver(
-  { columns, rowCount }: RowBatch,
-  make: RecordMaker<RowBatch["columns"]>,
-  matches: Matcher | undefined,
-  sink: RecordSink<unknown>,
-  position: ScanPosition,
-): void {
-  for (let row = 0; row < rowCount; row++, position.row++)
-    if (matches === undefined || matches(columns, row)) sink.record(make(columns, row));
+interface Target {
+  readonly sink: RecordSink<unknown>;
+  readonly position: ScanPosition;
+  readonly matches: Matcher | undefined;
+  /** Of the first columns of a batch, which are those of the records. */
+  readonly names: readonly string[];
+  readonly path: string;
+}
+
+type Delivery = (batch: RowBatch) => void;
+
+function rowDelivery({ sink: given, position, matches, names, path }: Target, options: ScanOptions): Delivery {
+  const make = recordOfColumns(names);
+  const sink = withPartitions(given, path, options);
+  return ({ columns, rowCount }) => {
+    for (let row = 0; row < rowCount; row++, position.row++)
+      if (matches === undefined || matches(columns, row)) sink.record(make(columns, row));
+  };
+}
+
+function batchDelivery({ sink, position, matches, names, path }: Target, options: ScanOptions): Delivery {
+  const partitions = [...partitionsOf(path, options)].filter(([name]) => !names.includes(name));
+  const make = recordOfFields([...names, ...partitions.map(([name]) => name)]);
+  return ({ columns, rowCount: all }) => {
+    const rows = matches && Array.from({ length: all }, (_, row) => row).filter((row) => matches(columns, row));
+    const rowCount = rows?.length ?? all;
+    const arrays = columns.slice(0, names.length).map((values) => rows?.map((row) => values[row]) ?? arrayOf(values));
+    for (const [, value] of partitions) arrays.push(new Array<unknown>(rowCount).fill(value));
+    if (rowCount > 0) sink.record({ rowCount, columns: make(arrays, 0) });
+    position.row += all;
+  };
+}
+
+/** The encoding of a page decides whether its numbers are in a typed array, which a map should not notice. */
+function arrayOf(values: ArrayLike<unknown>): unknown[] {
+  if (Array.isArray(values)) return values;
+  const array = new Array<unknown>(values.length);
+  for (let i = 0; i < array.length; i++) array[i] = values[i];
+  return array;
 }
