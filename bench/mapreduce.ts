@@ -10,6 +10,7 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
+import { QUOTED_WHAT } from "./lib/format-bench.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
 import { JobBench, jobBenchParts } from "./lib/job-bench.ts";
 import type { Measurement } from "./lib/job-runner.ts";
@@ -117,6 +118,8 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
     ratio(what, "Althing", "DuckDB", 2, `${what}: at most 2 × the time of DuckDB`);
   ratio("sort, lines()", "Althing", "GNU sort", 2, "sort, lines(): at most 2 × the time of GNU sort");
   ratio("sum, parquet()", "Althing", "DuckDB", 4, "sum of a Parquet column: at most 4 × the time of DuckDB");
+  for (const what of ["sum, parquetBatches()", QUOTED_WHAT])
+    ratio(what, "Althing", "DuckDB", 1 / 0.7, `${what}: at least 0.7 × the speed of DuckDB`);
   for (const { who, seconds } of measured.filter(({ what }) => what === "small job on a cluster"))
     add(
       `small job on a cluster, ${who.replace("Althing, ", "")}: at most 1 s`,

@@ -17,6 +17,7 @@ const jobs = {
   sumCsv: fileURLToPath(new URL("./jobs/sum-csv.ts", import.meta.url)),
   sumJsonl: fileURLToPath(new URL("./jobs/sum-jsonl.ts", import.meta.url)),
   sumParquet: fileURLToPath(new URL("./jobs/sum-parquet.ts", import.meta.url)),
+  sumParquetBatches: fileURLToPath(new URL("./jobs/sum-parquet-batches.ts", import.meta.url)),
   scanParquet: fileURLToPath(new URL("./jobs/scan-parquet.ts", import.meta.url)),
 };
 
@@ -25,6 +26,7 @@ const tsv = (path: string, columns: string): string =>
 const LISTING = tsv("listing/files.tsv", "path: 'VARCHAR', package: 'VARCHAR'");
 const PACKAGES = tsv("packages.tsv", "package: 'VARCHAR', section: 'VARCHAR', size: 'BIGINT'");
 const SMALL_ROUNDS = 5;
+export const QUOTED_WHAT = "sum, csv() with quotes, whole command";
 
 /** Runs a job and a query, and compares their results. */
 async function compare(
@@ -75,16 +77,42 @@ export async function measureLines(run: JobRunner): Promise<void> {
   rmSync(listing);
 }
 
+/** Seven columns, with accents, quoted separators and doubled quotes. A row has about 79 bytes. */
+function writeOrders(run: JobRunner, name: string, bytes: number): void {
+  const pick = (salt: number, texts: readonly string[]): string =>
+    `['${texts.join("', '")}'][1 + (hash(range + ${salt}) % ${texts.length})::INT]`;
+  const customers = [
+    "Müller, Anna",
+    "José García",
+    'Zoë "Z" Smith',
+    "Łukasz Nowak",
+    "Jean-François Côté",
+    "John Smith",
+  ];
+  const columns = [
+    "range AS id, DATE '2024-01-01' + (hash(range) % 700)::INT AS day",
+    `${pick(5, customers)} || ' ' || hash(range + 7) % 5000 AS customer`,
+    `${pick(2, ["São Paulo", "Zürich", "Washington, D.C.", "Kraków", "Berlin"])} || ' ' || hash(range + 3) % 200 AS city`,
+    "(hash(range + 1) % 100000)::BIGINT AS cents, ((hash(range + 9) % 10000) / 100)::DECIMAL(6, 2) AS price",
+    `${pick(4, ["", "livré à domicile, 2ème étage", "ok", "paid by card"])} AS note`,
+  ];
+  run.shell(run.duckCommand(`COPY (SELECT ${columns.join(", ")} FROM range(${Math.ceil(bytes / 79)})) TO '${name}'`));
+}
+
 export async function measureRows(run: JobRunner): Promise<void> {
   const sales = run.input("sales.csv", writeSales);
   const sums = (from: string): string => `SELECT city, sum(cents) FROM ${from} GROUP BY 1`;
   await compare(run, "count, csv()", jobs.sumCsv, ["sales.csv"], sums("'sales.csv'"));
+  writeOrders(run, "orders.csv", statSync(sales).size);
+  await run.duck(QUOTED_WHAT, `COPY (${sums("'orders.csv'")}) TO 'duck.tsv' (DELIMITER '\t', HEADER false)`);
+  await run.command(QUOTED_WHAT, jobs.sumCsv, "orders.csv", "orders");
+  run.mustBe(run.sorted("duck.tsv"), run.sorted("orders/*"), `the results of "${QUOTED_WHAT}"`);
   // A line of JSON has about 90 bytes.
   const rowCount = Math.ceil(statSync(sales).size / 90);
   run.shell(run.duckCommand(`COPY (FROM 'sales.csv' LIMIT ${rowCount}) TO 'sales.jsonl' (FORMAT json)`));
   await compare(run, "count, jsonl()", jobs.sumJsonl, ["sales.jsonl"], sums("'sales.jsonl'"));
   await measureFloor(run, "count, jsonl()", "jsonl", "sales.jsonl");
-  for (const name of ["sales.csv", "sales.jsonl"]) rmSync(run.path(name));
+  for (const name of ["sales.csv", "orders.csv", "sales.jsonl"]) rmSync(run.path(name));
 }
 
 /** A row takes about 40 bytes in the file. */
@@ -96,13 +124,9 @@ function writeParquet(run: JobRunner, name: string, megabytes: number): void {
 export async function measureParquet(run: JobRunner, megabytes: number, largeGb: number): Promise<void> {
   const path = run.path("sales.parquet");
   writeParquet(run, path, megabytes);
-  await compare(
-    run,
-    "sum, parquet()",
-    jobs.sumParquet,
-    ["sales.parquet"],
-    "SELECT 'cents', sum(cents) FROM 'sales.parquet'",
-  );
+  const total = "SELECT 'cents', sum(cents) FROM 'sales.parquet'";
+  await compare(run, "sum, parquet()", jobs.sumParquet, ["sales.parquet"], total);
+  await compare(run, "sum, parquetBatches()", jobs.sumParquetBatches, ["sales.parquet"], total);
   if (largeGb > 0) {
     // Links to one file: a task reads at most 128 MB of it either way, and writing 5 GB would take minutes.
     const copies = Math.ceil((largeGb * 1e9) / statSync(path).size);

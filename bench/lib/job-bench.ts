@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
 import { measureLines, measureParquet, measureRows, measureSmallJob } from "./format-bench.ts";
 import { writeSales, writeText } from "./job-data.ts";
-import { type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
+import { cli, type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { measureShuffle } from "./job-shuffle.ts";
 import { measureSpark, SPARK_WHAT } from "./job-spark.ts";
 import { type Cost, childrenOf, costOf } from "./process-cost.ts";
@@ -33,7 +33,6 @@ const jobs = {
   sort: fileURLToPath(new URL("../../examples/sort-records.ts", import.meta.url)),
   sales: fileURLToPath(new URL("./sales-job.ts", import.meta.url)),
 };
-const cli = fileURLToPath(new URL("../../dist/bundle/main.js", import.meta.url));
 
 const START_ROUNDS = 5;
 

@@ -25,6 +25,7 @@ export interface JobBenchOptions {
   readonly say: (line: string) => void;
 }
 
+export const cli = fileURLToPath(new URL("../../dist/bundle/main.js", import.meta.url));
 const WATCH_MS = 100;
 const duckVersion = (createRequire(import.meta.url)("@duckdb/node-api/package.json") as { readonly version: string })
   .version;
@@ -60,6 +61,12 @@ export class JobRunner {
     const cost = await costOf(() => this.submit(file, { input, output, executors: 2, ...options }));
     this.note({ what, who, megabytes: this.#options.megabytes, ...cost });
     return output;
+  }
+
+  /** As `ours`, with the start of the command. */
+  command(what: string, file: string, input: string, output: string): Promise<void> {
+    const flags = `--input ${input} --output ${output} --executors 2 --here --quiet`;
+    return this.theirs(what, "Althing", `"${process.execPath}" "${cli}" job run "${this.asUserJob(file)}" ${flags}`);
   }
 
   /** Runs a job of this repository as a user's job, which imports the package. */

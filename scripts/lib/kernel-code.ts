@@ -8,6 +8,7 @@ import { root } from "./repository.ts";
 export const kernels = [
   "src/mapreduce/kernel/keys",
   "src/formats/parquet/snappy",
+  "src/formats/text/csv",
   "src/fs/erasure/galois",
   "src/host/fold",
   "src/sql/extensions/vector-index/vectors",

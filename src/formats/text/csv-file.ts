@@ -5,7 +5,8 @@
 import { FormatError } from "../format-error.ts";
 import { type CsvLayout, hasOnlyNames, isBlank, layoutOf, type LayoutOptions } from "./csv-layout.ts";
 import { CsvReader, type CsvRow, distinctNames, type RowSink } from "./csv-reader.ts";
-import { beginsLabel, Totals, unclearTotal } from "./csv-totals.ts";
+import type { CsvScanner } from "./csv-scanner.ts";
+import { beginsLabel, mayBeginTotal, Totals, unclearTotal } from "./csv-totals.ts";
 import type { Encoding } from "./encoding.ts";
 import type { UnclearError } from "./file-options.ts";
 import { RowStarts } from "./quoted-rows.ts";
@@ -23,12 +24,10 @@ export interface CsvFileOptions extends LayoutOptions {
   /** Whether an empty field without quotes is null, as in PostgreSQL. A blank line is then a row of one column. */
   readonly isEmptyNull?: boolean | undefined;
   readonly quotedNewlines?: boolean | undefined;
-  /** Whether the sink copies what it keeps of a row. */
-  readonly reusesRow?: boolean | undefined;
 }
 
-/** `hasFirstRow`: the sink gets the first row of the table, which may be its header. */
-export type SinkOf = (layout: CsvLayout, hasFirstRow: boolean) => Pick<RowSink, "row" | "bad">;
+/** `hasFirstRow`: the sink gets the table's first row, which may be its header. `take` gets only tidy rows. */
+export type SinkOf = (layout: CsvLayout, hasFirstRow: boolean) => Pick<RowSink, "row" | "take" | "bad">;
 
 /** Its methods throw UnclearError. */
 export class CsvFile implements RecordReader {
@@ -107,7 +106,7 @@ export class CsvFile implements RecordReader {
     const isSingle = rows[0]?.length === 1;
     const checksAllRows = totals?.needsAllRows === true;
     let isFirst = this.#hasLines;
-    const row = (fields: CsvRow, numbers: number): string | undefined => {
+    const row = (fields: CsvRow): string | undefined => {
       const label = fields[0] ?? "";
       const code = label === "" ? 0 : label.charCodeAt(0);
       if (code <= 32 && !isRaw && (!isSingle || (isFirst && header !== false)) && fields.every(isBlank))
@@ -115,19 +114,31 @@ export class CsvFile implements RecordReader {
       if (width !== undefined && fields.length > width && fields.slice(width).every(isBlank)) fields.length = width;
       const isHeader = isFirst && (header ?? hasOnlyNames(fields));
       isFirst = false;
-      if (isHeader) return sink.row(fields, numbers);
+      if (isHeader) return sink.row(fields);
       if ((beginsLabel(code) || code <= 32 || checksAllRows) && totals !== undefined && this.#isSkipped(fields, totals))
         return undefined;
       if (nullTexts !== undefined)
         for (const [i, text] of fields.entries())
           if (nullTexts.has(text?.trim() ?? "")) fields[i] = isEmptyNull ? null : "";
-      return sink.row(fields, numbers);
+      return sink.row(fields);
     };
+    const take = (scanned: CsvScanner): boolean => {
+      if (isFirst || (width !== undefined && scanned.count > width)) return false;
+      const code = scanned.firstByte;
+      if ((code <= 32 || beginsLabel(code)) && mayBeginTotal(scanned.field(0))) return false;
+      return sink.take?.(scanned) === true;
+    };
+    const mayTake = sink.take !== undefined && !checksAllRows && nullTexts === undefined;
     // PostgreSQL and DuckDB write NULL in the only column as a blank line.
     const blank = (): void => {
-      if (isSingle && isEmptyNull && !isFirst) sink.row([null], 0);
+      if (isSingle && isEmptyNull && !isFirst) sink.row([null]);
     };
-    return { row, blank: isSingle ? blank : () => this.#passEmptyRow(), bad: sink.bad };
+    return {
+      row,
+      take: mayTake ? take : undefined,
+      blank: isSingle ? blank : () => this.#passEmptyRow(),
+      bad: sink.bad,
+    };
   }
 }
 

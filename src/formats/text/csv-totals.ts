@@ -28,6 +28,8 @@ export const beginsLabel = (code: number): boolean =>
   code > 68 && code < 91 && (code === 69 || code === 71 || code === 83 || code === 84 || code === 90);
 const isLabel = (text: string): boolean =>
   text.length < 20 && text !== "" && beginsLabel(text.charCodeAt(0)) && (TOTAL.test(text) || RESULT.test(text));
+/** Whether a row with this first field can be a total, unless `needsAllRows`. */
+export const mayBeginTotal = (first: string | null): boolean => isLabel(first ?? "") || isBlank(first);
 const textAt = (row: Row | undefined, column: number): string => row?.[column]?.trim() ?? "";
 const isSame = (a: Row, b: Row): boolean => a.every((_, i) => textAt(a, i) === textAt(b, i));
 /** In 1, 2, 3, the last number is no sum. */
@@ -91,7 +93,7 @@ export class Totals {
 
   /** For the rows below the header, in order. */
   isTotal(row: Row): boolean {
-    if (!this.needsAllRows && !isLabel(row[0] ?? "") && !isBlank(row[0] ?? null)) return false;
+    if (!this.needsAllRows && !mayBeginTotal(row[0] ?? null)) return false;
     const column = row.findIndex((text, i) => text !== null && this.#isLabelled(text, i));
     if (column !== -1) {
       if (this.#proven.some((one) => isSame(row, one))) return true;

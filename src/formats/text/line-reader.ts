@@ -28,9 +28,9 @@ export interface LineOptions {
   readonly rows?: RowRules | undefined;
   /**
    * Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. `bytes` are those of
-   * `text`, and undefined for the first block, which may begin with a byte order mark.
+   * `text`.
    */
-  readonly onBlock?: (text: string, bytes: Uint8Array | undefined) => void;
+  readonly onBlock?: (text: string, bytes: Uint8Array) => void;
 }
 
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
@@ -91,10 +91,11 @@ export class LineReader extends LayeredReader implements LineTarget {
       }
       return;
     }
-    if (text.length === bytes.length) this.#moveTo(offset);
-    else this.#moveTo(offset === 0 ? bytes.length - utf8(text).length : offset, text); // after a byte order mark
+    const isMultibyte = text.length < bytes.length;
+    const markBytes = offset === 0 && isMultibyte ? bytes.length - utf8(text).length : 0; // of a byte order mark
+    this.#moveTo(offset + markBytes, isMultibyte ? text : undefined);
     const { onBlock } = this.#options;
-    if (onBlock !== undefined) return onBlock(text, offset === 0 ? undefined : bytes);
+    if (onBlock !== undefined) return onBlock(text, bytes.subarray(markBytes));
     currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#deliverLines(text, text.length === bytes.length && this.#decoder === undefined);
     currentLine.text = undefined; // the page is reused

@@ -8,6 +8,7 @@
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { FormatError } from "../format-error.ts";
+import { wholeRowsEnd } from "./csv-scanner.ts";
 import type { LineTarget } from "./line-blocks.ts";
 import type { Range } from "./record-reader.ts";
 
@@ -16,14 +17,6 @@ const RETURN = 13;
 const SPACE = 32;
 const QUOTE = 34;
 const BYTE_ORDER_MARK = 0xef_bb_bf;
-
-/** Not zero if one of the four bytes is a quote. */
-function quotesIn(bytes: number): number {
-  const word = bytes ^ 0x22_22_22_22;
-  return ((word - 0x01_01_01_01) | 0) & ~word & 0x80_80_80_80;
-}
-
-const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
 class RowEnds {
   /** The file offset of the current row. */
@@ -75,19 +68,14 @@ class RowEnds {
   }
 
   /**
-   * Skips whole rows without quotes, which is much faster than `next`. `bytes[from]` must start the current row, and no
+   * Skips rows that are one well-formed line, much faster than `next`. `bytes[from]` must start the current row, and no
    * row that ends at `limit` in the file or later is skipped. Returns the index of the next row.
    */
-  skipPlain(view: DataView, from: number, offset: number, limit: number): number {
+  skipPlain(bytes: Uint8Array, from: number, offset: number, limit: number): number {
     if (this.start !== offset + from) return from;
-    const last = Math.min(view.byteLength, limit - offset - 1) - 4;
-    let at = from;
-    for (; at + 12 <= last; at += 16) {
-      const first = quotesIn(view.getInt32(at, true)) | quotesIn(view.getInt32(at + 4, true));
-      if ((first | quotesIn(view.getInt32(at + 8, true)) | quotesIn(view.getInt32(at + 12, true))) !== 0) break;
-    }
-    while (at <= last && quotesIn(view.getInt32(at, true)) === 0) at += 4;
-    while (at > from && view.getUint8(at - 1) !== NEWLINE) at--;
+    // After a longer separator, a quote is left to `next`.
+    const separator = this.#separatorMask === 0xff ? this.#separator : NEWLINE;
+    const at = wholeRowsEnd(bytes, from, Math.min(bytes.length, limit - offset - 1), separator);
     this.start = offset + at;
     return at;
   }
@@ -146,9 +134,8 @@ export class RowBlocks {
     const position = this.#position;
     let blockAt = 0;
     let rowAt = 0;
-    const view = viewOf(bytes);
     while (this.#ends.start < this.#end) {
-      rowAt = this.#ends.skipPlain(view, rowAt, position, this.#end);
+      rowAt = this.#ends.skipPlain(bytes, rowAt, position, this.#end);
       const next = this.#ends.next(bytes, rowAt, position);
       if (next === -1) {
         this.#deliver(bytes, blockAt, rowAt);
@@ -216,12 +203,11 @@ export class RowStarts {
   }
 
   push(bytes: Uint8Array): boolean {
-    const view = viewOf(bytes);
     for (let at = 0; at !== -1; at = this.#ends.next(bytes, at, this.#position)) {
       while (this.#ends.start >= (this.#offsets[this.found.length] ?? Number.POSITIVE_INFINITY))
         this.found.push(this.#ends.start);
       if (this.found.length === this.#offsets.length) return false;
-      at = this.#ends.skipPlain(view, at, this.#position, this.#offsets[this.found.length] ?? 0);
+      at = this.#ends.skipPlain(bytes, at, this.#position, this.#offsets[this.found.length] ?? 0);
     }
     this.#position += bytes.length;
     return true;

@@ -7,7 +7,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { FileSource } from "../../formats/parquet/parquet.ts";
 import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
-import { type Columnar, TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
+import { type Columnar, type Projection, TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
 import { isAsync } from "../is-async.ts";
 import type { AnyJob, MapContext, TaskContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
@@ -16,6 +16,7 @@ import { AsyncMap } from "./async-map.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
 import type { Partitioner } from "./partitioner.ts";
+import { readProperties } from "./read-properties.ts";
 import type { EngineHost, Run } from "./run-file.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import {
@@ -120,8 +121,10 @@ export class MapTask {
     if (format === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the job has no input ${input}`);
     const { recordBytesMax = isSqlPath(path) ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
-    const sink = this.#sink(input, path, () => reader.offset);
-    const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax });
+    const names = this.#async === undefined ? readProperties(Reflect.get(this.#job, "map")) : undefined;
+    const projection = names && { names };
+    const sink = this.#sink(input, path, () => reader.offset, projection);
+    const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax, projection });
     return reader;
   }
 
@@ -157,7 +160,7 @@ export class MapTask {
     return { runs, counters: this.#counters.all };
   }
 
-  #sink(input: number, path: string, offset: () => number): RecordSink<unknown> {
+  #sink(input: number, path: string, offset: () => number, projection?: Projection): RecordSink<unknown> {
     // map/bad-record-emits-nothing: what a map emits counts only when it has returned.
     const staged: unknown[] = [];
     const stagedNamed: [name: string, key: unknown, value: unknown][] = [];
@@ -192,6 +195,8 @@ export class MapTask {
       }
       this.#bad.append(utf8(`${JSON.stringify({ path, offset: at, reason, record: raw.slice(0, 1_000) })}\n`));
     };
+    const failed = (error: unknown, record: unknown): void =>
+      bad(reasonOf(error), describeRecord(projection?.whole?.() ?? record), error);
     const takeWords = (bytes: Uint8Array, from: number, to: number, value: unknown): boolean => {
       const count = this.#shuffle?.addWords(bytes, from, to, value);
       this.#emitCount += count ?? 0;
@@ -219,7 +224,7 @@ export class MapTask {
           try {
             result = this.#job.map(record, emit, context);
           } catch (error) {
-            bad(reasonOf(error), describeRecord(record), error);
+            failed(error, record);
           }
           if (result !== undefined) rejectPromise("map", result);
           this.#recordCount++;
@@ -237,7 +242,7 @@ export class MapTask {
         try {
           result = this.#job.map(record, stage, context);
         } catch (error) {
-          bad(reasonOf(error), describeRecord(record), error);
+          failed(error, record);
           return;
         }
         if (result !== undefined) rejectPromise("map", result);

@@ -1,4 +1,5 @@
 /** Appends strings to an arena as UTF-8, by the fastest way for their length. */
+import { picked } from "../../formats/text/csv-scanner.ts";
 import type { Arena } from "./arena.ts";
 
 /** V8 copies shorter substrings. Longer ones point into their line, and reading their characters one by one is slow. */
@@ -10,6 +11,11 @@ const scratchView = new DataView(scratch.buffer);
 
 /** Half a surrogate pair becomes U+FFFD. Returns false if there may have been one. */
 export function putText(out: Arena, text: string): boolean {
+  const { row } = picked;
+  if (row?.find(text) === true) {
+    out.appendWords(row.view, row.from, row.to);
+    return true;
+  }
   const { length } = text;
   out.reserve(length * 3);
   if (length <= FLAT_LENGTH_MAX) {

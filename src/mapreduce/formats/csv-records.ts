@@ -15,11 +15,13 @@ import {
 } from "../../formats/text/column-types.ts";
 import type { CsvFileOptions, SinkOf } from "../../formats/text/csv-file.ts";
 import type { CsvLayout } from "../../formats/text/csv-layout.ts";
-import { bitOf, type CsvRow, distinctNames } from "../../formats/text/csv-reader.ts";
+import { type CsvRow, distinctNames } from "../../formats/text/csv-reader.ts";
+import { bitOf, type CsvScanner } from "../../formats/text/csv-scanner.ts";
 import { misfitAdvice, shown, UnclearError, widthAdvice } from "../../formats/text/file-options.ts";
 import type { RecordSink } from "../../formats/text/record-reader.ts";
 import type { ValueStyle } from "../../formats/text/value-styles.ts";
-import { spellForJob } from "./text-options.ts";
+import type { ReadOptions } from "./format.ts";
+import { type HiveOptions, partitionAdder, spellForJob, withPartitions } from "./text-options.ts";
 
 interface TypedColumn {
   readonly at: number;
@@ -28,31 +30,65 @@ interface TypedColumn {
   /** Undefined: it is empty in the first rows. */
   readonly type: string | undefined;
   readonly isTime: boolean;
-  /** Its bit in the `numbers` of a row, if those need no conversion. Otherwise 0. */
+  /** Its bit in the `dates` or `numbers` of a scanned row, if those need no conversion. Otherwise 0. */
   readonly bit: number;
 }
+
+const isPlain = ({ isTime, style }: TypedColumn, text: string): boolean =>
+  isTime ? style.isPlainDate(text) : style.isPlainNumber(text);
 
 export function csvRecords(
   layout: CsvLayout,
   hasFirstRow: boolean,
-  sink: RecordSink<unknown>,
-  options: CsvFileOptions,
+  given: RecordSink<unknown>,
+  options: CsvFileOptions & HiveOptions & Pick<ReadOptions, "projection">,
 ): ReturnType<SinkOf> {
-  const { header = true, path, isRaw = false } = options;
+  const { header = true, path, isRaw = false, projection } = options;
+  const sink = withPartitions(given, path, options);
   let width = layout.width ?? layout.rows[0]?.length ?? 0;
   let columns: readonly TypedColumn[] = [];
   let make: RecordMaker<readonly unknown[]> | undefined;
+  /** The columns that the map reads, and the maker of records with only those. */
+  let read: readonly number[] = [];
+  let makeRead: RecordMaker<readonly unknown[]> | undefined;
+  /** The scanner of the record that the sink is receiving, if `makeRead` has made that. */
+  let taken: CsvScanner | undefined;
   const begin = (first: readonly (string | null)[]): void => {
     const texts = first.map((name, i) => (!header ? String(i) : isRaw ? (name ?? "") : (name ?? "").trim()));
     const names = distinctNames(texts);
     width = names.length;
     if (!isRaw) columns = typedColumns(layout, names, options);
-    if (header) make = isRaw ? recordOfFields(names) : recordOfHeader(names);
+    if (!header) return;
+    const isRead = (name: string): boolean =>
+      projection === undefined || projection.names.has(name) || projection.names.has(name.toLowerCase());
+    const makerOf = isRaw ? recordOfFields : recordOfHeader;
+    make = makerOf(names);
+    makeRead = makerOf(names.filter(isRead));
+    read = names.flatMap((name, i) => (isRead(name) ? i : []));
   };
+  if (projection !== undefined) {
+    const addPartitions = partitionAdder(path, options) ?? ((record: unknown) => record);
+    projection.whole = () => taken && addPartitions(make?.(taken.fields(), 0));
+  }
   let awaitsHeader = header && hasFirstRow;
   if (!awaitsHeader) begin(layout.rows[0]?.slice(0, width) ?? []);
   return {
-    row(fields, numbers) {
+    take(row) {
+      if (row.count !== width) return false;
+      for (let i = 0; i < columns.length; i++) {
+        const column = columns[i] as TypedColumn; // in range by the loop's bound
+        const isKnown = ((column.isTime ? row.dates : row.numbers) & column.bit) !== 0;
+        if (!isKnown && !isPlain(column, row.field(column.at) ?? "")) return false;
+      }
+      if (makeRead === undefined) sink.record(row.fields());
+      else {
+        if (taken !== row) taken = row; // a store costs a write barrier
+        sink.record(makeRead(row.pick(read), 0));
+      }
+      return true;
+    },
+    row(fields) {
+      taken = undefined;
       if (awaitsHeader) {
         awaitsHeader = false;
         begin(fields);
@@ -61,10 +97,8 @@ export function csvRecords(
       if (fields.length === width) {
         for (let i = 0; i < columns.length; i++) {
           const column = columns[i] as TypedColumn; // in range by the loop's bound
-          if ((numbers & column.bit) !== 0) continue;
           const text = fields[column.at] ?? "";
-          if (column.isTime ? column.style.isPlainDate(text) : column.style.isPlainNumber(text)) continue;
-          const problem = convert(fields, column, text);
+          const problem = isPlain(column, text) ? undefined : convert(fields, column, text);
           if (problem !== undefined) return problem;
         }
       } else if (header)
@@ -98,7 +132,7 @@ function typedColumns(
     const { candidates } = evidence;
     const type = candidates && narrowest(candidates);
     const isTime = type !== undefined && isTimeType(type);
-    const bit = !isTime && style.isPlainNumber("1.5") ? bitOf(at) : 0;
+    const bit = (isTime ? style.isPlainDate("2026-01-31") : style.isPlainNumber("1.5")) ? bitOf(at) : 0;
     return type === undefined || isTime || isNumberType(type) ? { at, name, style, type, isTime, bit } : [];
   });
 }

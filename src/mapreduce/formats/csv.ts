@@ -7,7 +7,7 @@ import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import { csvRecords } from "./csv-records.ts";
 import { type Format, hasHeaderRow, isCsvOutput } from "./format.ts";
-import { checkEncoding, explained, type HiveOptions, type TextOptions, withPartitions } from "./text-options.ts";
+import { checkEncoding, explained, type HiveOptions, type TextOptions } from "./text-options.ts";
 
 export interface CsvOptions extends TextOptions, HiveOptions {
   /** Whether the first row names the columns. If so, a record is an object, and otherwise an array. */
@@ -48,11 +48,10 @@ export function csv(paths: string | readonly string[] = [], options: CsvOptions 
     hasHeader: header,
     headBytes: CSV_HEAD_BYTES,
     isHeadOptional: !header && options.skip === undefined,
-    open(range, sink, { path, head, recordBytesMax }) {
-      const all = { ...fileOptions(options, path, recordBytesMax), head };
-      const records = withPartitions(sink, path, options);
+    open(range, sink, { path, head, recordBytesMax, projection }) {
+      const all = { ...fileOptions(options, path, recordBytesMax), head, projection };
       const open = (): CsvFile =>
-        new CsvFile(range, all, (layout, hasFirstRow) => csvRecords(layout, hasFirstRow, records, all));
+        new CsvFile(range, all, (layout, hasFirstRow) => csvRecords(layout, hasFirstRow, sink, all));
       return explained(path, open);
     },
   };
@@ -77,7 +76,6 @@ function fileOptions(options: CsvOptions, path: string, recordBytesMax: number):
     nullTexts: typeof nullText === "string" ? [nullText] : nullText,
     textColumns: typeof raw === "boolean" ? undefined : raw,
     isRaw: raw === true,
-    reusesRow: header,
   };
 }
 

@@ -67,6 +67,14 @@ export interface ReadOptions {
   readonly recordBytesMax: number;
   /** The first bytes of the file, if the format wants them and the split is not the first. */
   readonly head: Uint8Array;
+  readonly projection?: Projection | undefined;
+}
+
+/** Lets a format omit the properties of its records that the map does not read. It must still check their values. */
+export interface Projection {
+  readonly names: ReadonlySet<string>;
+  /** The format sets it. For messages, it returns the whole record, if the sink is receiving only a part. */
+  whole?: () => unknown;
 }
 
 /** A table's rows are always terminated, so they are limited only by V8's maximum string length. */

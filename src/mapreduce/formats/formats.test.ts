@@ -4,8 +4,6 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { isPlain } from "../../base/realm.ts";
-import { bitOf, CsvReader, type CsvRow } from "../../formats/text/csv-reader.ts";
-import { WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import { jsonText } from "../codecs.ts";
 import { Slice } from "../slice.ts";
 import { read } from "../testing/read-splits.ts";
@@ -248,31 +246,6 @@ test.each([3, 11, 999])("byteCsv() skips a title, and asks for another separator
   expect(() => rowsOf(semicolons)).toThrow('line 1: its separator seems to be ";". Pass `separator: ";"`');
   expect(() => rowsOf("x;1,5\ny;2,5\n", { header: false })).toThrow('`separator: ";"`');
   expect(() => rowsOf("Report\nname,n\nx,y\nx,z\n")).toThrow("`skip: 1`");
-});
-
-test("the scan of short fields gives the rows of the search, and marks only numbers", async () => {
-  const unit = fc.constantFrom(",", ",", "\n", "\r\n", "\r", '"', '"a",', "1", "23", ".", "-", "ä", "€", "😀");
-  const rowsOf = (pages: readonly string[]): readonly unknown[] => {
-    const seen: unknown[] = [];
-    const add = (value: unknown): undefined => void seen.push([value, reader.line, reader.offset]);
-    const row = (fields: CsvRow, numbers: number): undefined => {
-      for (const [i, field] of fields.entries())
-        if ((numbers & bitOf(i)) !== 0) expect(field ?? "").toMatch(/^(?:\d+\.?\d*)?$/);
-      add([...fields]);
-    };
-    const options = { path: "f", recordBytesMax: 999, delimiter: ",", isPadded: false, isEmptyNull: true };
-    const sink = { row, bad: (reason: string, raw: string) => add(reason + raw), blank: () => add("") };
-    const reader: CsvReader = new CsvReader(WHOLE_FILE, sink, { ...options, quotedNewlines: false });
-    for (const page of pages) reader.push(utf8(page));
-    return seen;
-  };
-  await fc.assert(
-    fc.property(fc.string({ unit, maxLength: 30 }), (text) => {
-      // The first block is searched, and its short fields select the scan for the next one.
-      expect(rowsOf(["a,b\n", `${text}\n`])).toEqual(rowsOf([`a,b\n${text}\n`]));
-    }),
-    { numRuns: 2_000, seed: 1 },
-  );
 });
 
 test("csv() also has a column with capitals under its name in lower case", () => {

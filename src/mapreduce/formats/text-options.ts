@@ -67,16 +67,20 @@ export function partitionsOf(path: string, { hive = true }: HiveOptions): Readon
   return hive && !isSqlPath(path) && !NO_DIRECTORIES.test(path) ? partitionValues(path) : new Map();
 }
 
-/** Adds the columns of the file's directories to records that are objects, unless they have them already. */
-export function withPartitions<R>(sink: RecordSink<R>, path: string, options: HiveOptions): RecordSink<R> {
+/** Adds the columns of the file's directories to a record that is an object, unless it has them. Undefined: none. */
+export function partitionAdder(path: string, options: HiveOptions): (<R>(record: R) => R) | undefined {
   const values = [...partitionsOf(path, options)].filter(([name]) => name !== "__proto__");
-  if (values.length === 0) return sink;
-  return {
-    bad: (reason, raw) => sink.bad(reason, raw),
-    record(record) {
-      if (typeof record === "object" && record !== null && !Array.isArray(record))
-        for (const [name, value] of values) if (!Object.hasOwn(record, name)) Reflect.set(record, name, value);
-      sink.record(record);
-    },
+  if (values.length === 0) return undefined;
+  return (record) => {
+    if (typeof record === "object" && record !== null && !Array.isArray(record))
+      for (const [name, value] of values) if (!Object.hasOwn(record, name)) Reflect.set(record, name, value);
+    return record;
   };
+}
+
+export function withPartitions<R>(sink: RecordSink<R>, path: string, options: HiveOptions): RecordSink<R> {
+  const add = partitionAdder(path, options);
+  return add === undefined
+    ? sink
+    : { bad: (reason, raw) => sink.bad(reason, raw), record: (one) => sink.record(add(one)) };
 }
