@@ -9,6 +9,7 @@ export const kernels = [
   "src/mapreduce/kernel/keys",
   "src/formats/parquet/snappy",
   "src/formats/text/csv",
+  "src/formats/text/json",
   "src/fs/erasure/galois",
   "src/host/fold",
   "src/sql/extensions/vector-index/vectors",

@@ -5,10 +5,11 @@
  *
  * Each line of a malformed row counts as a bad record, because an unmatched quote can enclose many valid rows.
  */
-import { type CsvRow, CsvScanner, SCANNED_BYTES, type ScanOptions } from "./csv-scanner.ts";
+import { type CsvRow, CsvScanner, type ScanOptions } from "./csv-scanner.ts";
 import type { Encoding } from "./encoding.ts";
 import { LineReader } from "./line-reader.ts";
 import { LayeredReader, type Range } from "./record-reader.ts";
+import { SCANNED_BYTES } from "./scanner.ts";
 
 export type { CsvRow };
 
@@ -52,9 +53,10 @@ export class CsvReader extends LayeredReader {
     const mayScan = !isPadded && /^\p{ASCII}$/u.test(delimiter);
     const empty = isEmptyNull === true ? null : "";
     const scan: ScanOptions = { separator: delimiter.charCodeAt(0), empty, isUtf8: encoding === "utf-8" };
-    const onBlock = (text: string, bytes: Uint8Array): void => {
-      if (mayScan && bytes.length <= SCANNED_BYTES) this.#scan(text, new CsvScanner(text, bytes, scan));
-      else this.#parseLines(text);
+    const onBlock = (text: string, bytes: Uint8Array): boolean => {
+      if (!mayScan || bytes.length > SCANNED_BYTES) return false;
+      this.#scan(text, new CsvScanner(text, bytes, scan));
+      return true;
     };
     const target = {
       record: (row: string) => this.#line(row),
@@ -80,7 +82,7 @@ export class CsvReader extends LayeredReader {
     const sink = this.#sink;
     try {
       for (let start = 0; row.next(); this.source.lineAt = start = row.end + 1) {
-        if (row.count === 0) this.#line(text.slice(start, row.end));
+        if (row.count < 0) this.#line(text.slice(start, row.end));
         else {
           const problem = sink.take?.(row) === true ? undefined : sink.row(row.fields());
           if (problem !== undefined) this.#reject(problem, text.slice(start, row.end));
@@ -89,14 +91,6 @@ export class CsvReader extends LayeredReader {
       }
     } finally {
       row.close();
-    }
-  }
-
-  #parseLines(text: string): void {
-    for (let start = 0; start < text.length; this.source.lineAt = start) {
-      const end = text.indexOf("\n", start);
-      this.#line(text.slice(start, end));
-      start = end + 1;
     }
   }
 

@@ -2,9 +2,10 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { CsvReader, type CsvRow } from "./csv-reader.ts";
-import { bitOf, type CsvScanner, SCANNED_BYTES, wholeRowsEnd } from "./csv-scanner.ts";
+import { bitOf, type CsvScanner, wholeRowsEnd } from "./csv-scanner.ts";
 import { RowStarts } from "./quoted-rows.ts";
 import { WHOLE_FILE } from "./record-reader.ts";
+import { SCANNED_BYTES } from "./scanner.ts";
 import { stylesOf } from "./value-styles.ts";
 
 const style = stylesOf({ delimiter: "," }, () => [])(0);

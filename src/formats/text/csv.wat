@@ -5,13 +5,13 @@
 ;;      64  the text, of at most 65536 bytes, and spare bytes
 ;;   66560  the rows, each followed by its fields
 ;;
-;; A row has four numbers: its number of fields, the index of its newline in the string, and the bits of its numbers and of its dates.
+;; A row has four numbers: its number of fields or -1, the index of its newline in the string, and the bits of its numbers and of its dates.
 ;; A field has four too: where it begins and ends in the string, and in memory. That end is 0 if the field has a doubled quote.
 (module
   (memory (export "memory") 18) ;; each byte can be a row or a field
   (data (i32.const 0) "\0a\0d\c0\70\30\76\2e\2d\22")
 
-  ;; Splits lines, the last of which ends at $end. Returns the end of the rows. A line has no fields if it is blank or
+  ;; Splits lines, the last of which ends at $end. Returns the end of the rows. A line has -1 fields if it is blank or
   ;; malformed, or has a CR before its end. Without $isMultibyte, the string has one code unit for each byte.
   (func (export "fields") (param $end i32) (param $separator i32) (param $isMultibyte i32) (result i32)
     (local $at i32) (local $row i32) (local $out i32) (local $from i32) (local $length i32) (local $byte i32)
@@ -104,7 +104,8 @@
             (i32.ge_u (local.get $byte) (i32.const 0xf0)))))))
           (local.set $at (i32.add (local.get $at) (i32.const 1)))
           (br $rest)))
-      (i32.store (local.get $row) (i32.sub (i32.shr_u (i32.sub (local.get $out) (local.get $row)) (i32.const 4)) (i32.const 1)))
+      (local.set $length (i32.sub (i32.shr_u (i32.sub (local.get $out) (local.get $row)) (i32.const 4)) (i32.const 1)))
+      (i32.store (local.get $row) (select (local.get $length) (i32.const -1) (local.get $length)))
       (i32.store offset=4 (local.get $row) (i32.sub (local.get $at) (local.get $shift)))
       (i32.store offset=8 (local.get $row) (local.get $numbers))
       (i32.store offset=12 (local.get $row) (local.get $dates))

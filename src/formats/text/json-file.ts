@@ -1,7 +1,10 @@
 /** The records of a JSON file as lines: a value on each line, or the elements of one array. */
+import type { Encoding } from "./encoding.ts";
 import { UnclearError } from "./file-options.ts";
+import { JsonScanner, memberTable } from "./json-scanner.ts";
 import { LineReader } from "./line-reader.ts";
 import { LayeredReader, type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "./record-reader.ts";
+import { SCANNED_BYTES } from "./scanner.ts";
 import { emptyReader, TextFile, type TextFileOptions } from "./text-file.ts";
 import { stylesOf, type ValueStyle } from "./value-styles.ts";
 
@@ -10,6 +13,14 @@ export interface JsonFileOptions extends TextFileOptions {
   /** Whether a file that begins with this text is one array. Default: if that is `[`. */
   readonly isArray?: (beginning: string) => boolean;
   readonly dateFormat?: string | undefined;
+  readonly members?: MemberSink | undefined;
+}
+
+/** May get the lines that are valid objects instead of the sink, as the values of some members. */
+export interface MemberSink {
+  readonly names: readonly string[];
+  /** The next call overwrites `values`. An absent member is undefined. `line` returns the text of the object. */
+  record(values: readonly unknown[], line: () => string): void;
 }
 
 /** The sink also gets blank lines. Its methods throw UnclearError. */
@@ -28,15 +39,38 @@ export class JsonFile extends LayeredReader {
       const dates = (): readonly (readonly string[])[] => Array.from(text.matchAll(DATE), ([, date = ""]) => [date]);
       this.style = stylesOf(options, dates)(0);
       this.isArray = options.isArray?.(text.trimStart()) ?? /^\s*\[/.test(text);
-      if (!this.isArray) return new LineReader(own, options.recordBytesMax, sink, { encoding });
+      if (!this.isArray) return linesOf(own, sink, encoding, options);
       if (own.start > 0) return emptyReader(own); // job-input/same-head
-      return new ArrayReader(new LineReader(WHOLE_FILE, options.recordBytesMax, sink, { encoding }));
+      return new ArrayReader(linesOf(WHOLE_FILE, sink, encoding, options));
     });
   }
 
   get offset(): number {
     return this.source.offset;
   }
+}
+
+function linesOf(range: Range, sink: RecordSink<string>, encoding: Encoding, options: JsonFileOptions): LineReader {
+  const { recordBytesMax, members } = options;
+  const table = encoding === "utf-8" ? members && memberTable(members.names) : undefined;
+  if (members === undefined || table === undefined) return new LineReader(range, recordBytesMax, sink, { encoding });
+  const indexes = [...members.names.keys()];
+  const onBlock = (text: string, bytes: Uint8Array): boolean => {
+    if (bytes.length > SCANNED_BYTES) return false;
+    const row = new JsonScanner(text, bytes, table);
+    const line = (): string => text.slice(reader.lineAt, row.end);
+    try {
+      for (; row.next(); reader.lineAt = row.end + 1) {
+        if (row.count < 0) sink.record(line());
+        else members.record(row.pick(indexes), line);
+      }
+    } finally {
+      row.close();
+    }
+    return true;
+  };
+  const reader: LineReader = new LineReader(range, recordBytesMax, sink, { encoding, onBlock });
+  return reader;
 }
 
 const DATE = /"(\d\d?[-/.]\d\d?[-/.]\d{4})[" T]/g;

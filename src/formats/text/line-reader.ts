@@ -27,10 +27,10 @@ export interface LineOptions {
   /** Set if a newline inside a quoted CSV field does not end a record. */
   readonly rows?: RowRules | undefined;
   /**
-   * Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. `bytes` are those of
-   * `text`.
+   * Replaces the sink for blocks of whole lines, unless it returns false. It sets `lineAt` before it delivers a record.
+   * `bytes` are those of `text`.
    */
-  readonly onBlock?: (text: string, bytes: Uint8Array) => void;
+  readonly onBlock?: (text: string, bytes: Uint8Array) => boolean;
 }
 
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
@@ -94,8 +94,7 @@ export class LineReader extends LayeredReader implements LineTarget {
     const isMultibyte = text.length < bytes.length;
     const markBytes = offset === 0 && isMultibyte ? bytes.length - utf8(text).length : 0; // of a byte order mark
     this.#moveTo(offset + markBytes, isMultibyte ? text : undefined);
-    const { onBlock } = this.#options;
-    if (onBlock !== undefined) return onBlock(text, bytes.subarray(markBytes));
+    if (this.#options.onBlock?.(text, bytes.subarray(markBytes)) === true) return;
     currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#deliverLines(text, text.length === bytes.length && this.#decoder === undefined);
     currentLine.text = undefined; // the page is reused

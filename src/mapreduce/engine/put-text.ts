@@ -1,5 +1,5 @@
 /** Appends strings to an arena as UTF-8, by the fastest way for their length. */
-import { picked } from "../../formats/text/csv-scanner.ts";
+import { picked } from "../../formats/text/scanner.ts";
 import type { Arena } from "./arena.ts";
 
 /** V8 copies shorter substrings. Longer ones point into their line, and reading their characters one by one is slow. */

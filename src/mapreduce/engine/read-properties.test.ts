@@ -1,10 +1,11 @@
 import { runInThisContext } from "node:vm";
-import { expect, test } from "vitest";
+import { assert, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import { sum } from "../aggregates.ts";
 import { csv } from "../formats/csv.ts";
 import type { Projection } from "../formats/format.ts";
+import { jsonl } from "../formats/jsonl.ts";
 import { runInline } from "../inline.ts";
 import { job } from "../job.ts";
 import { readProperties } from "./read-properties.ts";
@@ -87,6 +88,37 @@ test("map/unread-properties a bad record is the same whichever columns the map r
     "never,Bern,d,1",
     '{"Day":"2026-02-03","City":"Bern","note":"e","cents":"9"}',
   ]);
+});
+
+test("map/unread-properties jsonl() gives the same results whichever members the map reads", () => {
+  type Sale = { readonly city?: string; readonly cents: number };
+  const input = ['{"city":"Zürich","cents":5,"more":[1]}', "", '{"cents":7}', '{"city":"Bern","more":[1,]}', "null"]
+    .concat('{"c\\u0069ty":"Z\\u00fcrich","cents":1.5}', '{"city":"Bern","cents":"9","id":9007199254740993}', "")
+    .join("\r\n");
+  const resultOf = (map: (row: Sale, emit: (city: string, cents: number) => void) => void): unknown => {
+    const { text, badRecords } = runInline(job({ input: jsonl<Sale>(), map, reduce: sum(), badRecords: { max: 3 } }), {
+      input,
+    });
+    return { text, badRecords: badRecords.map(({ offset, record }) => [offset, record]) };
+  };
+  const cityOf = (row: Sale): string => row.city ?? "none";
+  const centsOf = (row: Sale): number => (typeof row.cents === "number" ? row.cents : assert.fail("text"));
+  const found = resultOf((row, emit) =>
+    emit(row.city ?? "none", typeof row.cents === "number" ? row.cents : assert.fail("text")),
+  );
+  expect(found).toEqual(resultOf((row, emit) => emit(cityOf(row), centsOf(row))));
+  expect(found).toMatchObject({ text: "Zürich\t6.5\nnone\t7\n", badRecords: { length: 3 } });
+});
+
+test("jsonl() omits the other members, and takes an absent one from a directory", () => {
+  const seen: unknown[] = [];
+  const sink = { record: (row: unknown) => void seen.push(row), bad() {} };
+  const projection = { names: new Set(["year"]) };
+  const options = { path: "year=2026/f", recordBytesMax: 999, head: new Uint8Array(0), projection };
+  const reader = jsonl().format.open(WHOLE_FILE, sink, options);
+  reader.push(utf8('{"a":1}\n{"a":2,"year":null}\n'));
+  reader.end();
+  expect(seen).toEqual([{ year: "2026" }, { year: null }]);
 });
 
 test("map/unread-properties rows that a map keeps are whole, and stay as they were", () => {
