@@ -231,6 +231,7 @@ class KeyOrder {
 }
 
 class LineRecords implements SortedRecords {
+  readonly isRepeat = false;
   readonly partition = 0;
   bytes: Uint8Array = new Uint8Array(0);
   view: DataView = new DataView(this.bytes.buffer);

@@ -99,6 +99,7 @@ export class GroupReader {
       this.#failure = { error };
       throw error;
     }
+    if (this.#hasRecord && this.#records.isRepeat) return true;
     if (!this.#hasRecord || this.#records.partition !== this.#partition) return false;
     const { view, keyAt } = this.#records;
     const length = this.#keyLength;

@@ -6,6 +6,7 @@
  *     later record would sort the full buffer again.
  */
 import { Arena } from "./arena.ts";
+import { GroupBuffer } from "./group-buffer.ts";
 import { GroupReader } from "./groups.ts";
 import { narrow } from "./merge.ts";
 import { NumberTable } from "./number-table.ts";
@@ -55,16 +56,31 @@ export class MapOutput {
     this.#options = options;
     this.#partitioner = partitioner;
     const { memoryBytes } = options;
-    this.#buffer =
-      plan.mergeNumbers === undefined
-        ? new RecordBuffer(plan, partitioner, memoryBytes)
-        : new NumberTable(plan, plan.mergeNumbers, partitioner, memoryBytes);
+    const { mergeNumbers } = plan;
+    if (mergeNumbers !== undefined) this.#buffer = new NumberTable(plan, mergeNumbers, partitioner, memoryBytes);
+    else this.#buffer = new (partitioner.needsKey ? RecordBuffer : GroupBuffer)(plan, partitioner, memoryBytes);
   }
 
   add(key: unknown, value: unknown): void {
     if (this.#failure !== undefined) throw this.#failure.error;
     this.#buffer.add(key, value);
+    if (this.#buffer.isFull) this.#makeRoom();
+  }
+
+  #makeRoom(): void {
+    const buffer = this.#buffer;
+    if (buffer instanceof GroupBuffer && buffer.isUseless) {
+      // A spill would leave one more run, which can cost a merge pass.
+      this.#usePlainBuffer().addAll(buffer.sorted());
+      buffer.close();
+    }
     if (this.#buffer.isFull) this.#spill();
+  }
+
+  #usePlainBuffer(): RecordBuffer {
+    const buffer = new RecordBuffer(this.#plan, this.#partitioner, this.#options.memoryBytes);
+    this.#buffer = buffer;
+    return buffer;
   }
 
   /** Like `add` for each word of `bytes[from, to)`. Returns the word count, or undefined if it did not add them. */
@@ -103,10 +119,9 @@ export class MapOutput {
       this.#failure = { error };
       throw error;
     }
-    const isWasteful = this.#buffer instanceof NumberTable && this.#buffer.isWasteful;
-    if (isWasteful) {
+    if (this.#buffer.isWasteful) {
       this.#buffer.close();
-      this.#buffer = new RecordBuffer(this.#plan, this.#partitioner, this.#options.memoryBytes);
+      this.#usePlainBuffer();
     } else this.#buffer.clear();
   }
 }

@@ -17,6 +17,7 @@ export class Merge implements SortedRecords {
   keyAt = 0;
   keyEnd = 0;
   valueEnd = 0;
+  isRepeat = false;
 
   readonly #cursors: readonly RunCursor[];
   /** Each run's partition and key prefix as one number, or infinity at its end. Most comparisons need no more. */
@@ -38,7 +39,15 @@ export class Merge implements SortedRecords {
       for (let i = 0; i < length; i++) this.#advance(i);
       this.#winner = length === 1 ? 0 : this.#play(1);
     } else {
-      this.#advance(this.#winner);
+      const winner = this.#advance(this.#winner);
+      // shuffle/stable-merge: with the same key, the run wins again.
+      this.isRepeat = winner.isRepeat;
+      if (winner.isRepeat) {
+        this.keyAt = winner.keyAt;
+        this.keyEnd = winner.keyEnd;
+        this.valueEnd = winner.valueEnd;
+        return true;
+      }
       this.#replay();
     }
     const cursor = this.#cursors[this.#winner];
@@ -52,9 +61,10 @@ export class Merge implements SortedRecords {
     return true;
   }
 
-  #advance(run: number): void {
+  #advance(run: number): RunCursor {
     const cursor = this.#cursors[run] as RunCursor; // it is a run of the tree
     this.#heads[run] = cursor.next() ? cursor.partition * 2 ** 32 + cursor.prefix : AT_END;
+    return cursor;
   }
 
   /** The first tournament. Returns the winner below `node`. */

@@ -73,6 +73,8 @@ export class NumberTable implements MapBuffer, SumOwner {
   #added = 0;
   /** The encoded records for `sorted`. */
   readonly #arena = new Arena(1024);
+  /** The memory of its keys, apart from pending ones. */
+  byteCount = 0;
   isFull = false;
 
   constructor(plan: ShufflePlan, merge: NumberMerge, partitioner: Partitioner, budgetBytes: number) {
@@ -88,7 +90,11 @@ export class NumberTable implements MapBuffer, SumOwner {
     return this.#keys.count === 0 && this.#waiting === 0 && this.#countedWords === 0;
   }
 
-  /** Whether there were so many distinct keys that a plain buffer is better. */
+  /** The number of keys, as if all pending ones were new. */
+  get count(): number {
+    return this.#keys.count + this.#waiting;
+  }
+
   get isWasteful(): boolean {
     return this.#added >= SEEN_MIN && this.#added < this.#keys.count * WORTHWHILE;
   }
@@ -214,6 +220,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     this.#runAt = 0;
     this.#longEnd = TEXT;
     this.#added = 0;
+    this.byteCount = 0;
     this.isFull = false;
   }
 
@@ -285,7 +292,8 @@ export class NumberTable implements MapBuffer, SumOwner {
   #measure(): void {
     const { count, keyBytes } = this.#keys;
     const rows = count + this.#countedWords;
-    this.isFull = keyBytes * 2 + rows * ROW_COST >= this.#budget || rows + ENTRIES_MAX > ROWS_MAX;
+    this.byteCount = keyBytes * 2 + rows * ROW_COST;
+    this.isFull = this.byteCount >= this.#budget || rows + ENTRIES_MAX > ROWS_MAX;
   }
 
   #join(count: number, merge: (a: number, b: number) => number): void {

@@ -11,13 +11,15 @@ import { RecordRows, ROW_BYTES } from "./record-rows.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
-/** `RecordBuffer`, or `NumberTable`, which has each key once. */
+/** `RecordBuffer`, or `NumberTable` and `GroupBuffer`, which have each key once. */
 export interface MapBuffer {
   readonly isEmpty: boolean;
   /** record-buffer/memory-budget */
   readonly isFull: boolean;
-  /** Whether each key occurs once. */
+  /** Whether each key has one record. */
   readonly isCombined: boolean;
+  /** Whether there were so many distinct keys that a `RecordBuffer` is better. */
+  readonly isWasteful: boolean;
   add(key: unknown, value: unknown): void;
   /** Like `add` for each word of `bytes[from, to)`. Returns the word count, or undefined if it did not add them. */
   addWords?(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined;
@@ -29,6 +31,7 @@ export interface MapBuffer {
 
 export class RecordBuffer implements MapBuffer {
   readonly isCombined = false;
+  readonly isWasteful = false;
   readonly #plan: ShufflePlan;
   readonly #partitioner: Partitioner;
   readonly #budget: number;
@@ -67,6 +70,17 @@ export class RecordBuffer implements MapBuffer {
     } catch (error) {
       arena.length = keyAt; // drop the partial record
       throw error;
+    }
+  }
+
+  /** Adds the records of another buffer. */
+  addAll(records: SortedRecords): void {
+    const arena = this.#arena;
+    while (records.next()) {
+      const { view, keyAt, keyEnd, valueEnd, partition } = records;
+      const at = arena.length;
+      arena.appendWords(view, keyAt, valueEnd);
+      this.#rows.add(arena.bytes, at, at + keyEnd - keyAt, arena.length, partition);
     }
   }
 

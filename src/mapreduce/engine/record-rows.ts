@@ -38,7 +38,7 @@ export class RecordRows {
   }
 }
 
-function doubled(column: Uint32Array): Uint32Array {
+export function doubled(column: Uint32Array): Uint32Array {
   const longer = new Uint32Array(column.length * 2);
   longer.set(column);
   return longer;
@@ -55,6 +55,7 @@ class OrderedRows implements SortedRecords {
   keyAt = 0;
   keyEnd = 0;
   valueEnd = 0;
+  readonly isRepeat = false;
   /** Only there so that the loop is not optimized away. */
   touched = 0;
   readonly #cells: Uint32Array;

@@ -15,7 +15,7 @@ import { AssertionError, assert } from "../../base/assert.ts";
 import { putVarint, utf8, varintSize } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { copyRange, copyWords, prefixAt, viewOf } from "./arena.ts";
+import { commonLength, copyRange, copyWords, prefixAt, viewOf } from "./arena.ts";
 import type { RunSink, RunStore } from "./run-store.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
@@ -164,6 +164,7 @@ export class RunCursor implements SortedRecords {
   valueEnd = 0;
   /** The key's prefix, for fast comparisons. */
   prefix = 0;
+  isRepeat = false;
 
   readonly #host: EngineHost;
   readonly #run: Run;
@@ -183,7 +184,9 @@ export class RunCursor implements SortedRecords {
   }
 
   next(): boolean {
-    if (this.#left === 0 && !this.#load()) return false;
+    const isFirst = this.#left === 0;
+    this.isRepeat = false;
+    if (isFirst && !this.#load()) return false;
     this.#left--;
     const { bytes } = this;
     let at = this.valueEnd;
@@ -206,13 +209,15 @@ export class RunCursor implements SortedRecords {
         if (byte < 0x80) break;
       }
     }
+    if (!isFirst && keyLength === this.keyEnd - this.keyAt)
+      this.isRepeat = commonLength(this.view, this.keyAt, this.view, at, keyLength) === keyLength;
     this.keyAt = at;
     this.keyEnd = at + keyLength;
     this.valueEnd = this.keyEnd + valueLength;
     assert(this.valueEnd <= this.#blockEnd, "run-file/detects-corruption: a record ends in its block", {
       run: this.#run.name,
     });
-    this.prefix = prefixAt(bytes, at, this.keyEnd);
+    if (!this.isRepeat) this.prefix = prefixAt(bytes, at, this.keyEnd);
     return true;
   }
 

@@ -8,5 +8,7 @@ export interface SortedRecords {
   readonly keyAt: number;
   readonly keyEnd: number;
   readonly valueEnd: number;
+  /** True only if the partition and the key are those of the previous record. False proves nothing. */
+  readonly isRepeat: boolean;
   next(): boolean;
 }

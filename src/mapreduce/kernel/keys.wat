@@ -63,7 +63,18 @@
         (i32.shl (i32.and (i32.load offset=36 (local.get $entry)) (i32.const 0xffffff)) (i32.const 5))))))
       (local.set $entry (i32.add (local.get $entry) (i32.const 48)))
       (br $next)))
-    (i32.store offset=56 (i32.const 0) (local.get $touched)) ;; or the loop would be optimized away
+    ;; And for their long keys. A short key has the position of the next long one.
+    (local.set $entry (i32.const 4096))
+    (block $fetched (loop $next
+      (br_if $fetched (i32.or (i32.eqz (local.get $used)) (i32.eq (local.get $entry) (local.get $end))))
+      (local.set $touched (i32.xor (local.get $touched) (i32.load (i32.add (local.get $keys) (select
+        (i32.load offset=24 (i32.add (local.get $rows)
+          (i32.shl (i32.and (i32.load offset=36 (local.get $entry)) (i32.const 0xffffff)) (i32.const 5))))
+        (i32.const 0)
+        (i32.gt_u (i32.load offset=24 (local.get $entry)) (i32.const 15)))))))
+      (local.set $entry (i32.add (local.get $entry) (i32.const 48)))
+      (br $next)))
+    (i32.store offset=56 (i32.const 0) (local.get $touched)) ;; or the loops would be optimized away
 
     (local.set $entry (i32.const 4096))
     (block $done (loop $next
