@@ -27,7 +27,7 @@ export interface CsvFileOptions extends LayoutOptions {
 }
 
 /** `hasFirstRow`: the sink gets the table's first row, which may be its header. `take` gets only tidy rows. */
-export type SinkOf = (layout: CsvLayout, hasFirstRow: boolean) => Pick<RowSink, "row" | "take" | "bad">;
+export type SinkOf = (layout: CsvLayout, hasFirstRow: boolean) => Pick<RowSink, "row" | "take" | "marked" | "bad">;
 
 /** Its methods throw UnclearError. */
 export class CsvFile implements RecordReader {
@@ -136,6 +136,7 @@ export class CsvFile implements RecordReader {
     return {
       row,
       take: mayTake ? take : undefined,
+      marked: sink.marked,
       blank: isSingle ? blank : () => this.#passEmptyRow(),
       bad: sink.bad,
     };

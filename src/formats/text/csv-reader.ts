@@ -5,7 +5,7 @@
  *
  * Each line of a malformed row counts as a bad record, because an unmatched quote can enclose many valid rows.
  */
-import { type CsvRow, CsvScanner, type ScanOptions } from "./csv-scanner.ts";
+import { type CsvRow, CsvScanner, type MarkedColumns, type ScanOptions } from "./csv-scanner.ts";
 import type { Encoding } from "./encoding.ts";
 import { LineReader } from "./line-reader.ts";
 import { LayeredReader, type Range } from "./record-reader.ts";
@@ -18,6 +18,8 @@ export interface RowSink {
   readonly row: (fields: CsvRow) => string | undefined;
   /** Is offered a well-formed line before its fields are strings. If it returns false, `row` gets them. */
   readonly take?: ((row: CsvScanner) => boolean) | undefined;
+  /** For `take`. It is read for each block. */
+  readonly marked?: MarkedColumns | undefined;
   readonly bad: (reason: string, raw: string) => void;
   readonly blank: () => void;
 }
@@ -55,7 +57,7 @@ export class CsvReader extends LayeredReader {
     const scan: ScanOptions = { separator: delimiter.charCodeAt(0), empty, isUtf8: encoding === "utf-8" };
     const onBlock = (text: string, bytes: Uint8Array): boolean => {
       if (!mayScan || bytes.length > SCANNED_BYTES) return false;
-      this.#scan(text, new CsvScanner(text, bytes, scan));
+      this.#scan(text, new CsvScanner(text, bytes, scan, sink.marked));
       return true;
     };
     const target = {

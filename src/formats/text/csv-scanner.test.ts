@@ -22,6 +22,7 @@ function rowsOf(text: string, isPadded: boolean, take: (row: CsvScanner) => void
       take(row);
       return false;
     },
+    marked: { numbers: 2 ** 30 - 1, dates: 2 ** 30 - 1 },
     bad: (reason: string, raw: string) => add(reason + raw),
     blank: () => add(""),
   };

@@ -4,7 +4,7 @@ import { csvCode } from "./csv-code.ts";
 import { SCANNED_BYTES, Scanner, TEXT } from "./scanner.ts";
 
 interface Functions {
-  fields(end: number, separator: number, isMultibyte: number): number;
+  fields(end: number, separator: number, isMultibyte: number, numbers: number, dates: number): number;
   lines(end: number, separator: number): number;
 }
 
@@ -19,6 +19,14 @@ const kernels = new KernelPool<Functions>(csvCode);
 /** Only the first fields have a bit in `numbers` and `dates`, which so stay small integers for V8. */
 export const bitOf = (field: number): number => (field < 30 ? 1 << field : 0);
 
+/** The bits of the columns whose numbers and dates the scanner marks. */
+export interface MarkedColumns {
+  readonly numbers: number;
+  readonly dates: number;
+}
+
+const UNMARKED: MarkedColumns = { numbers: 0, dates: 0 };
+
 export interface ScanOptions {
   /** One byte. */
   readonly separator: number;
@@ -31,11 +39,17 @@ export interface ScanOptions {
 export class CsvScanner extends Scanner<Functions> {
   readonly #empty: "" | null;
 
-  constructor(text: string, bytes: Uint8Array, { separator, empty, isUtf8 }: ScanOptions) {
+  constructor(
+    text: string,
+    bytes: Uint8Array,
+    { separator, empty, isUtf8 }: ScanOptions,
+    marked: MarkedColumns = UNMARKED,
+  ) {
     super(kernels, text, bytes, isUtf8);
     this.#empty = empty;
     this.at = ROWS / 4;
-    this.last = this.kernel.call.fields(TEXT + bytes.length, separator, Number(text.length < bytes.length)) / 4;
+    const isMultibyte = Number(text.length < bytes.length);
+    this.last = this.kernel.call.fields(TEXT + bytes.length, separator, isMultibyte, marked.numbers, marked.dates) / 4;
   }
 
   /** The bits of fields that are known to be empty, or plain by a `ValueStyle` with a decimal point. */

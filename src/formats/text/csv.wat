@@ -12,12 +12,15 @@
   (data (i32.const 0) "\0a\0d\c0\70\30\76\2e\2d\22")
 
   ;; Splits lines, the last of which ends at $end. Returns the end of the rows. A line has -1 fields if it is blank or
-  ;; malformed, or has a CR before its end. Without $isMultibyte, the string has one code unit for each byte.
-  (func (export "fields") (param $end i32) (param $separator i32) (param $isMultibyte i32) (result i32)
+  ;; malformed, or has a CR before its end. Without $isMultibyte, the string has one code unit for each byte. Only the
+  ;; columns with a bit in the last two parameters are examined for numbers and dates.
+  (func (export "fields") (param $end i32) (param $separator i32) (param $isMultibyte i32)
+    (param $numberColumns i32) (param $dateColumns i32) (result i32)
     (local $at i32) (local $row i32) (local $out i32) (local $from i32) (local $length i32) (local $byte i32)
     (local $shift i32) ;; an address less this is an index in the string
     (local $isQuoted i32) (local $hasEscape i32) (local $mask i32) (local $others i32) (local $points i32) (local $dashes i32)
     (local $bit i32) (local $numbers i32) (local $dates i32) (local $bytes v128) (local $stop v128)
+    (local $separators v128) (local $quotes v128)
     (local $newlines v128) (local $returns v128) (local $leads v128) (local $longLeads v128)
     (local $zeros v128) (local $nonDigits v128) (local $allPoints v128) (local $allDashes v128)
     (local.set $newlines (v128.load8_splat (i32.const 0)))
@@ -28,6 +31,8 @@
     (local.set $nonDigits (v128.load8_splat (i32.const 5)))
     (local.set $allPoints (v128.load8_splat (i32.const 6)))
     (local.set $allDashes (v128.load8_splat (i32.const 7)))
+    (local.set $quotes (v128.load8_splat (i32.const 8)))
+    (local.set $separators (i8x16.splat (local.get $separator)))
     (local.set $at (i32.const 64))
     (local.set $shift (i32.const 64))
     (local.set $row (i32.const 66560))
@@ -39,10 +44,12 @@
       (block $ended
         (block $irregular
           (loop $fields
-            (local.set $isQuoted (i32.eq (i32.load8_u (local.get $at)) (i32.const 34)))
-            (local.set $from (local.tee $at (i32.add (local.get $at) (local.get $isQuoted))))
-            (i32.store (local.get $out) (i32.sub (local.get $at) (local.get $shift)))
-            (local.set $stop (i8x16.splat (select (i32.const 34) (local.get $separator) (local.get $isQuoted))))
+            ;; With branches for quotes, the search for the end of a field need not wait for its first byte.
+            (local.set $stop (local.get $separators))
+            (if (local.tee $isQuoted (i32.eq (i32.load8_u (local.get $at)) (i32.const 34))) (then
+              (local.set $stop (local.get $quotes))
+              (local.set $at (i32.add (local.get $at) (i32.const 1)))))
+            (i32.store (local.get $out) (i32.sub (local.tee $from (local.get $at)) (local.get $shift)))
             (local.set $hasEscape (i32.const 0))
             (loop $more
               (local.set $bytes (v128.load (local.get $at)))
@@ -66,29 +73,33 @@
             (i32.store offset=12 (local.get $out) (select (i32.const 0) (local.get $at) (local.get $hasEscape)))
             (local.set $out (i32.add (local.get $out) (i32.const 16)))
 
-            ;; A number has at most 16 bytes: digits, and with another byte also a leading minus and one point.
             (local.set $length (i32.sub (local.get $at) (local.get $from)))
-            (local.set $bytes (v128.load (local.get $from)))
-            (local.set $mask (i32.sub (i32.shl (i32.const 1) (local.get $length)) (i32.const 1)))
-            (local.set $others (i32.and (local.get $mask) (i8x16.bitmask
-              (i8x16.add_sat_u (i8x16.sub (local.get $bytes) (local.get $zeros)) (local.get $nonDigits)))))
-            (local.set $points (i32.and (local.get $mask) (i8x16.bitmask (i8x16.eq (local.get $bytes) (local.get $allPoints)))))
-            (local.set $dashes (i8x16.bitmask (i8x16.eq (local.get $bytes) (local.get $allDashes))))
-            (local.set $numbers (i32.or (local.get $numbers) (select (i32.const 0) (local.get $bit) (i32.or
-              (i32.or (i32.gt_u (local.get $length) (i32.const 16)) (i32.and (i32.eq (local.get $length) (i32.const 1)) (local.get $others)))
-              (i32.and (local.get $others) (i32.xor (i32.const -1) (i32.or
-                (i32.and (local.get $points) (i32.sub (i32.const 0) (local.get $points)))
-                (i32.and (local.get $dashes) (i32.const 1)))))))))
+            ;; A number has at most 16 bytes: digits, and with another byte also a leading minus and one point.
+            (if (i32.and (local.get $bit) (local.get $numberColumns)) (then
+              (local.set $bytes (v128.load (local.get $from)))
+              (local.set $others (i32.and (i32.sub (i32.shl (i32.const 1) (local.get $length)) (i32.const 1)) (i8x16.bitmask
+                (i8x16.add_sat_u (i8x16.sub (local.get $bytes) (local.get $zeros)) (local.get $nonDigits)))))
+              (local.set $points (i8x16.bitmask (i8x16.eq (local.get $bytes) (local.get $allPoints))))
+              (local.set $numbers (i32.or (local.get $numbers) (select (i32.const 0) (local.get $bit) (i32.or
+                (i32.or (i32.gt_u (local.get $length) (i32.const 16)) (i32.and (i32.eq (local.get $length) (i32.const 1)) (local.get $others)))
+                (i32.and (local.get $others) (i32.xor (i32.const -1) (i32.or
+                  (i32.and (local.get $points) (i32.sub (i32.const 0) (local.get $points)))
+                  (i32.eq (i32.load8_u (local.get $from)) (i32.const 45)))))))))))
             ;; A date is empty, or begins with ten ASCII bytes that have the dashes of 2026-01-31.
-            (local.set $dates (i32.or (local.get $dates) (select (local.get $bit) (i32.const 0) (i32.or
-              (i32.eqz (local.get $length))
-              (i32.and (i32.gt_u (local.get $length) (i32.const 9)) (i32.eqz (i32.or
-                (i32.or (local.get $hasEscape) (i32.and (i8x16.bitmask (local.get $bytes)) (i32.const 0x3ff)))
-                (i32.xor (i32.and (local.get $dashes) (i32.const 0x90)) (i32.const 0x90)))))))))
-            (local.set $bit (i32.and (i32.shl (local.get $bit) (i32.const 1)) (i32.const 0x3fffffff)))
+            (if (i32.and (local.get $bit) (local.get $dateColumns)) (then
+              (local.set $bytes (v128.load (local.get $from)))
+              (local.set $dashes (i8x16.bitmask (i8x16.eq (local.get $bytes) (local.get $allDashes))))
+              (local.set $dates (i32.or (local.get $dates) (select (local.get $bit) (i32.const 0) (i32.or
+                (i32.eqz (local.get $length))
+                (i32.and (i32.gt_u (local.get $length) (i32.const 9)) (i32.eqz (i32.or
+                  (i32.or (local.get $hasEscape) (i32.and (i8x16.bitmask (local.get $bytes)) (i32.const 0x3ff)))
+                  (i32.xor (i32.and (local.get $dashes) (i32.const 0x90)) (i32.const 0x90)))))))))))
+            (local.set $bit (i32.shl (local.get $bit) (i32.const 1)))
 
-            (br_if $irregular (i32.and (local.get $isQuoted) (i32.ne (i32.load8_u (local.get $at)) (i32.const 34))))
-            (local.set $byte (i32.load8_u (local.tee $at (i32.add (local.get $at) (local.get $isQuoted)))))
+            (if (local.get $isQuoted) (then
+              (br_if $irregular (i32.ne (i32.load8_u (local.get $at)) (i32.const 34)))
+              (local.set $at (i32.add (local.get $at) (i32.const 1)))))
+            (local.set $byte (i32.load8_u (local.get $at)))
             (if (i32.eq (local.get $byte) (local.get $separator)) (then
               (local.set $at (i32.add (local.get $at) (i32.const 1)))
               (br $fields))))

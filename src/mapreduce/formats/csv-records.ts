@@ -47,6 +47,7 @@ export function csvRecords(
   const sink = withPartitions(given, path, options);
   let width = layout.width ?? layout.rows[0]?.length ?? 0;
   let columns: readonly TypedColumn[] = [];
+  const marked = { numbers: 0, dates: 0 };
   let make: RecordMaker<readonly unknown[]> | undefined;
   /** The columns that the map reads, and the maker of records with only those. */
   let read: readonly number[] = [];
@@ -58,6 +59,7 @@ export function csvRecords(
     const names = distinctNames(texts);
     width = names.length;
     if (!isRaw) columns = typedColumns(layout, names, options);
+    for (const { isTime, bit } of columns) marked[isTime ? "dates" : "numbers"] |= bit;
     if (!header) return;
     const isRead = (name: string): boolean =>
       projection === undefined || projection.names.has(name) || projection.names.has(name.toLowerCase());
@@ -73,12 +75,13 @@ export function csvRecords(
   let awaitsHeader = header && hasFirstRow;
   if (!awaitsHeader) begin(layout.rows[0]?.slice(0, width) ?? []);
   return {
+    marked,
     take(row) {
       if (row.count !== width) return false;
+      const marks = row.numbers | row.dates;
       for (let i = 0; i < columns.length; i++) {
         const column = columns[i] as TypedColumn; // in range by the loop's bound
-        const isKnown = ((column.isTime ? row.dates : row.numbers) & column.bit) !== 0;
-        if (!isKnown && !isPlain(column, row.field(column.at) ?? "")) return false;
+        if ((marks & column.bit) === 0 && !isPlain(column, row.field(column.at) ?? "")) return false;
       }
       if (makeRead === undefined) sink.record(row.fields());
       else {
