@@ -9,7 +9,6 @@ import { Arena, ArenaCursor } from "./arena.ts";
 import { NumberTable } from "./number-table.ts";
 import type { Partitioner } from "./partitioner.ts";
 import type { MapBuffer } from "./record-buffer.ts";
-import { doubled } from "./record-rows.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import { toStarts } from "./sort.ts";
 import type { SortedRecords } from "./sorted-records.ts";
@@ -31,9 +30,9 @@ export class GroupBuffer implements MapBuffer {
   readonly #budget: number;
   readonly #keys: NumberTable;
   readonly #values = new Arena();
-  /** By record: its group, and where its value starts. One more start follows the last. */
-  #groups: Uint32Array = new Uint32Array(1024);
-  #starts: Uint32Array = new Uint32Array(1024);
+  /** By record: its group, and where its value starts. They are signed, or V8 would compute offsets as floats. */
+  #groups: Int32Array = new Int32Array(1024);
+  #starts: Int32Array = new Int32Array(1024);
   #count = 0;
   isFull = false;
   /** Whether the first records have shown that keys do not repeat. `isFull` is then true too. */
@@ -59,8 +58,7 @@ export class GroupBuffer implements MapBuffer {
     const values = this.#values;
     const plan = this.#plan;
     const record = this.#count;
-    if (record + 1 === this.#starts.length)
-      [this.#groups, this.#starts] = [doubled(this.#groups), doubled(this.#starts)];
+    if (record + 1 === this.#starts.length) this.#grow(); // one more start follows the last record
     values.length = this.#starts[record] as number; // drops the value of a record that has failed
     plan.value.write(values, plan.start === undefined ? value : plan.start(value), true);
     this.#groups[record] = record;
@@ -74,10 +72,17 @@ export class GroupBuffer implements MapBuffer {
       this.isUseless || keys.isFull || keys.byteCount + values.length + this.#count * RECORD_BYTES >= this.#budget;
   }
 
+  #grow(): void {
+    const [groups, starts] = [new Int32Array(2 * this.#groups.length), new Int32Array(2 * this.#starts.length)];
+    groups.set(this.#groups);
+    starts.set(this.#starts);
+    [this.#groups, this.#starts] = [groups, starts];
+  }
+
   sorted(): SortedRecords {
     const keys = this.#keys.sorted();
     const groups = this.#groups.subarray(0, this.#count);
-    const ends = new Uint32Array(groups.length);
+    const ends = new Int32Array(groups.length);
     count(groups, ends);
     toStarts(ends, 0);
     return new GroupedRecords(keys, this.#values, ends, scatter(groups, this.#starts, ends));
@@ -97,13 +102,13 @@ export class GroupBuffer implements MapBuffer {
 
 // A counting sort. All indexes are in range, because a group is the index of a record.
 
-function count(groups: Uint32Array, counts: Uint32Array): void {
+function count(groups: Int32Array, counts: Int32Array): void {
   for (let i = 0; i < groups.length; i++) (counts[groups[i] as number] as number) += 1;
 }
 
 /** Returns where each value starts and ends, by group. It moves `offsets` from the start of each group to its end. */
-function scatter(groups: Uint32Array, starts: Uint32Array, offsets: Uint32Array): Uint32Array {
-  const ranges = new Uint32Array(2 * groups.length);
+function scatter(groups: Int32Array, starts: Int32Array, offsets: Int32Array): Int32Array {
+  const ranges = new Int32Array(2 * groups.length);
   for (let i = 0; i < groups.length; i++) {
     const at = 2 * (offsets[groups[i] as number] as number)++;
     ranges[at] = starts[i] as number;
@@ -123,15 +128,15 @@ class GroupedRecords implements SortedRecords {
   isRepeat = false;
   readonly #keys: SortedRecords;
   readonly #values: DataView;
-  readonly #ends: Uint32Array;
-  readonly #ranges: Uint32Array;
+  readonly #ends: Int32Array;
+  readonly #ranges: Int32Array;
   readonly #record = new Arena(1024);
   readonly #cursor = new ArenaCursor(this.#record.bytes);
   /** The rest of the current group in `#ranges`. */
   #next = 0;
   #end = 0;
 
-  constructor(keys: SortedRecords, values: Arena, ends: Uint32Array, ranges: Uint32Array) {
+  constructor(keys: SortedRecords, values: Arena, ends: Int32Array, ranges: Int32Array) {
     this.#keys = keys;
     this.#values = values.view;
     this.#ends = ends;
@@ -155,8 +160,8 @@ class GroupedRecords implements SortedRecords {
   #nextGroup(): boolean {
     const keys = this.#keys;
     if (!keys.next()) return false;
-    const group = f64.read(this.#cursor.move(keys.bytes, keys.keyEnd, keys.valueEnd), true);
-    this.#next = this.#ends[group - 1] ?? 0;
+    const group = f64.read(this.#cursor.move(keys.bytes, keys.keyEnd, keys.valueEnd), true) | 0;
+    this.#next = group === 0 ? 0 : (this.#ends[group - 1] as number);
     this.#end = this.#ends[group] as number;
     this.partition = keys.partition;
     this.#record.length = 0;

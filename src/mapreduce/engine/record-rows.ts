@@ -38,7 +38,7 @@ export class RecordRows {
   }
 }
 
-export function doubled(column: Uint32Array): Uint32Array {
+function doubled(column: Uint32Array): Uint32Array {
   const longer = new Uint32Array(column.length * 2);
   longer.set(column);
   return longer;

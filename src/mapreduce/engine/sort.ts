@@ -53,7 +53,7 @@ function countPartitions(cells: Uint32Array, count: number, counts: Uint32Array)
 }
 
 /** Converts each count to the start offset of its records. */
-export function toStarts(counts: Uint32Array, first: number): void {
+export function toStarts(counts: Uint32Array | Int32Array, first: number): void {
   for (let i = 0, at = first; i < counts.length; i++) {
     const count = counts[i] as number;
     counts[i] = at;
