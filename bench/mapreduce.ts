@@ -122,9 +122,9 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
     ratio(what, "Althing", "DuckDB", 1 / 0.7, `${what}: at least 0.7 × the speed of DuckDB`);
   for (const { who, seconds } of measured.filter(({ what }) => what === "small job on a cluster"))
     add(
-      `small job on a cluster, ${who.replace("Althing, ", "")}: at most 1 s`,
+      `small job on a cluster, ${who.replace("Althing, ", "")}: at most 0.5 s`,
       `${seconds.toFixed(2)} s`,
-      seconds <= 1,
+      seconds <= 0.5,
     );
   const start = find("ten tasks", "Althing");
   if (start !== undefined) {

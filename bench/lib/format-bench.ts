@@ -1,13 +1,8 @@
 /** The parts of `npm run bench mapreduce` that use the formats a newcomer takes first, on data with accents. */
 import { linkSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { openHttpFiles } from "../../src/client/http-files.ts";
-import { althingSpec } from "../../test/e2e/lib/althing-spec.ts";
-import { Cluster } from "../../test/e2e/lib/cluster.ts";
-import { freePorts } from "../../test/e2e/lib/free-ports.ts";
 import { writeListing, writePackages, writeSales } from "./job-data.ts";
 import type { JobRunner } from "./job-runner.ts";
-import { median } from "./stats.ts";
 
 const jobs = {
   countLines: fileURLToPath(new URL("./jobs/count-lines.ts", import.meta.url)),
@@ -25,7 +20,6 @@ const tsv = (path: string, columns: string): string =>
   `read_csv('${path}', columns = {${columns}}, delim = '\t', quote = '', escape = '', header = false, auto_detect = false)`;
 const LISTING = tsv("listing/files.tsv", "path: 'VARCHAR', package: 'VARCHAR'");
 const PACKAGES = tsv("packages.tsv", "package: 'VARCHAR', section: 'VARCHAR', size: 'BIGINT'");
-const SMALL_ROUNDS = 5;
 export const QUOTED_WHAT = "sum, csv() with quotes, whole command";
 
 /** Runs a job and a query, and compares their results. */
@@ -141,27 +135,4 @@ export async function measureParquet(run: JobRunner, megabytes: number, largeGb:
     rmSync(run.path("large"), { recursive: true });
   }
   rmSync(path);
-}
-
-/** From the call until the output is published, on three nodes. The first job also starts their workers. */
-export async function measureSmallJob(run: JobRunner): Promise<void> {
-  const cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
-  const files = openHttpFiles(cluster.endpoints.map((endpoint) => `http://${endpoint}`));
-  try {
-    await files.createBucket("small");
-    await files.write("small/files.tsv", "a\tZürich\nb\tKöln\n".repeat(5_000));
-    const seconds: number[] = [];
-    for (let round = 0; round <= SMALL_ROUNDS; round++) {
-      const [output, startedMs] = [`small/${round}`, performance.now()];
-      await run.submit(jobs.countLines, { input: "small/files.tsv", output, endpoints: cluster.endpoints });
-      seconds.push((performance.now() - startedMs) / 1_000);
-      run.mustBe("Köln\t5000\nZürich\t5000\n", await files.text(`${output}/part-00000`), "the counts of the small job");
-    }
-    const common = { what: "small job on a cluster", megabytes: 0, cpuSeconds: 0 };
-    run.note({ ...common, who: "Althing, first job", seconds: seconds[0] ?? 0 });
-    run.note({ ...common, who: "Althing, later jobs", seconds: median(seconds.slice(1)) });
-  } finally {
-    files.close();
-    await cluster.close();
-  }
 }

@@ -3,12 +3,13 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, rmSync, unlinkSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
-import { measureLines, measureParquet, measureRows, measureSmallJob } from "./format-bench.ts";
+import { measureLines, measureParquet, measureRows } from "./format-bench.ts";
 import { writeSales, writeText } from "./job-data.ts";
 import { cli, type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { measureShuffle } from "./job-shuffle.ts";
 import { measureSpark, SPARK_WHAT } from "./job-spark.ts";
 import { type Cost, childrenOf, costOf } from "./process-cost.ts";
+import { measureSmallJob } from "./small-job.ts";
 import { median } from "./stats.ts";
 
 export const jobBenchParts = [

@@ -22,7 +22,7 @@ import type { Processes } from "./executor-usage.ts";
 import { adoptRuns } from "./stored-runs.ts";
 
 export interface ExecutorSandbox extends Omit<SandboxOptions, "temporary" | "filterFd"> {
-  /** The job's directory of map output on this node. The executor can only read it. */
+  /** The job's directory of map output on this node, which it can only read. `load` may name a new path for it. */
   readonly runsDirectory: string;
 }
 
@@ -49,11 +49,14 @@ export class ConfinedChild {
   /** The id of the sandbox's init process on the host. Undefined: bubblewrap failed before it started one. */
   readonly #init: Promise<number | undefined>;
   #pendingCommands = 0;
+  /** Where `sandbox.runsDirectory` is now. Inside the sandbox, it keeps its path. */
+  #runsDirectory: string;
 
   constructor(options: ConfinedOptions) {
     const { sandbox, directory, args, env } = options;
     const { writable = [], readable = [], runsDirectory } = sandbox;
     this.#options = options;
+    this.#runsDirectory = runsDirectory;
     const temporary = join(directory, "tmp");
     for (const path of [temporary, runsDirectory]) mkdirSync(path, { recursive: true });
     const paths = { temporary, writable: [...writable, directory], readable: [...readable, runsDirectory] };
@@ -78,7 +81,11 @@ export class ConfinedChild {
 
   send(command: ExecutorCommand): void {
     this.#pendingCommands++;
-    if (this.#channel.writable) sendCommand(this.#channel, command);
+    if (!this.#channel.writable) return;
+    if (command.type !== "load" || command.runStorage === undefined) return sendCommand(this.#channel, command);
+    this.#runsDirectory = command.runStorage.directory;
+    const runStorage = { ...command.runStorage, directory: this.#options.sandbox.runsDirectory };
+    sendCommand(this.#channel, { ...command, runStorage });
   }
 
   /** The executor is process 2 of the sandbox. */
@@ -95,7 +102,7 @@ export class ConfinedChild {
   }
 
   #receive(report: ExecutorReport | undefined): void {
-    const { sandbox, directory, onReport, onViolation } = this.#options;
+    const { directory, onReport, onViolation } = this.#options;
     const reject = (reason: string): void => {
       this.#channel.destroy();
       onViolation(reason);
@@ -104,7 +111,7 @@ export class ConfinedChild {
     // executor/solicited-reports
     if (report.type !== "progress" && --this.#pendingCommands < 0) return reject("It sent a report without a task");
     if (report.type === "done") {
-      const places = { from: directory, via: dirname(directory), to: sandbox.runsDirectory };
+      const places = { from: directory, via: dirname(directory), to: this.#runsDirectory };
       try {
         adoptRuns(places, report.attempt, report.output.stored);
       } catch (error) {

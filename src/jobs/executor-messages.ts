@@ -26,7 +26,12 @@ export interface LoadCommand {
   readonly tokenFile?: string | undefined;
 }
 
-export type ExecutorCommand = LoadCommand | TaskCommand;
+/** Before `load`, on a node: loads what most jobs need. The response is a `ready` without stages. */
+export interface PrepareCommand {
+  readonly type: "prepare";
+}
+
+export type ExecutorCommand = PrepareCommand | LoadCommand | TaskCommand;
 
 export interface ReadyReport {
   readonly type: "ready";

@@ -5,8 +5,9 @@ import { NodeClock } from "../host/node-clock.ts";
 import type { ExecutorListener, Executors, StageDescription, TaskCommand } from "../mapreduce/master/task-messages.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { ExecutorReport, LoadCommand, ReadyReport } from "./executor-messages.ts";
-import { type ExecutorOptions, ExecutorProcess } from "./executor-process.ts";
+import { type ExecutorHandlers, type ExecutorOptions, ExecutorProcess } from "./executor-process.ts";
 import { removeTree } from "./remove-tree.ts";
+import type { SpareExecutor } from "./spare-executor.ts";
 
 export interface PoolOptions
   extends Omit<LoadCommand, "type" | "packs">,
@@ -14,6 +15,8 @@ export interface PoolOptions
   /** Whether to collect the job's modules in `packed`. */
   readonly packs?: boolean;
   readonly heapMb: number;
+  /** It becomes the first executor. */
+  readonly spare?: SpareExecutor | undefined;
   /** A process that has not loaded the job by then is killed. Absent: the caller limits the time. */
   readonly loadTimeoutMs?: number;
   readonly onLine: (line: string) => void;
@@ -110,26 +113,24 @@ export class ExecutorPool implements Executors {
     const name = `executor-${this.#count++}`;
     const { program, access, runStorage, tokenFile, heapMb, isNice, sandbox, compileCache, onLine } = this.#options;
     const packs = this.#options.packs === true && this.#packed === undefined;
-    const directory = join(this.#options.directory, name);
     const exit = Promise.withResolvers<void>();
-    const executor = new ExecutorProcess(
-      // The writes of a task stop at the whole reserve, with a better message (task-disk/reserve).
-      { directory, heapMb, sandbox, compileCache, reserveBytes: (runStorage?.reserveBytes ?? 0) / 2 },
-      {
-        onLine,
-        s3Access: async (expiredToken) => (await this.#s3?.(expiredToken)) ?? {},
-        onReport: (report) => this.#onReport(name, report),
-        onExit: (reason) => {
-          loading?.cancel();
-          // Anything left is removed when the job ends
-          void removeTree(directory).then(() => {
-            this.#exits.delete(exit.promise);
-            exit.resolve();
-          });
-          this.#onExit(name, reason);
-        },
+    const handlers: ExecutorHandlers = {
+      onLine,
+      s3Access: async (expiredToken) => (await this.#s3?.(expiredToken)) ?? {},
+      onReport: (report) => this.#onReport(name, report),
+      onExit: (reason) => {
+        loading?.cancel();
+        // Anything left is removed when the job ends
+        void removeTree(executor.directory).then(() => {
+          this.#exits.delete(exit.promise);
+          exit.resolve();
+        });
+        this.#onExit(name, reason);
       },
-    );
+    };
+    const directory = join(this.#options.directory, name);
+    const options = { directory, heapMb, sandbox, compileCache, reserveBytes: runStorage?.reserveBytes ?? 0 };
+    const executor = this.#options.spare?.adopt(handlers) ?? new ExecutorProcess(options, handlers);
     const loading = this.#limitLoading(name, executor);
     this.#executors.set(name, executor);
     this.#exits.add(exit.promise);

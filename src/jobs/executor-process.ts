@@ -30,7 +30,7 @@ export interface ExecutorOptions {
   /** Its working directory, which is created. */
   readonly directory: string;
   readonly heapMb: number;
-  /** It is killed if its disk has less free space. Default 0. */
+  /** The disk space that tasks must leave free. It is killed at half of that. Default 0. */
   readonly reserveBytes?: number;
   /** Undefined: the process is not confined. */
   readonly sandbox: ExecutorSandbox | undefined;
@@ -39,6 +39,9 @@ export interface ExecutorOptions {
 }
 
 export const executorModule: string = fileURLToPath(siblingModule(import.meta.url, "job-executor"));
+
+/** The default of the option `memoryMb`. */
+export const HEAP_MB = 512;
 
 /** The maximum number of lines shown per executor. A map that prints every record would flood the output. */
 const LINES_MAX = 200;
@@ -67,6 +70,10 @@ export class ExecutorProcess {
     } catch (error) {
       setImmediate(handlers.onExit, `Its process did not start: ${messageOf(error)}`);
     }
+  }
+
+  get directory(): string {
+    return this.#options.directory;
   }
 
   #start(options: ExecutorOptions, { onReport, s3Access, onLine, onExit }: ExecutorHandlers): void {
@@ -157,7 +164,8 @@ export class ExecutorProcess {
     const { heapMb, directory, reserveBytes = 0 } = this.#options;
     try {
       const processes = (await this.#confined?.processes()) ?? { proc: "/proc", pid, isSandbox: false };
-      const excess = await excessOf(processes, { heapMb, directory, reserveBytes });
+      // The writes of a task stop at the whole reserve, with a better message (task-disk/reserve).
+      const excess = await excessOf(processes, { heapMb, directory, reserveBytes: reserveBytes / 2 });
       if (excess !== undefined) this.kill(excess);
     } catch {
       // It has just exited, and `onExit` reports that.

@@ -104,6 +104,8 @@ class Executor {
     const attempt = command.type === "map" || command.type === "reduce" ? command.attempt : undefined;
     try {
       switch (command.type) {
+        case "prepare":
+          return await prepare();
         case "load":
           return await this.#load(command);
         case "align":
@@ -140,7 +142,7 @@ class Executor {
   }
 
   async #load({ program, directory, access, packs, runStorage, isNice, tokenFile }: LoadCommand): Promise<void> {
-    if (isNice === true) setPriority(Math.max(NICENESS, getPriority()));
+    if (isNice === true) lowerPriority();
     this.#directory = directory;
     this.#runStorage = runStorage;
     const own = tokenFile === undefined ? access : { ...access, credentials: tokenIn(tokenFile) };
@@ -395,6 +397,20 @@ class AttemptFiles {
     this.#open.clear();
     return names;
   }
+}
+
+function lowerPriority(): void {
+  setPriority(Math.max(NICENESS, getPriority()));
+}
+
+async function prepare(): Promise<void> {
+  lowerPriority();
+  const storages = new Storages({ urls: ["unix:/"] }); // it connects only for a request
+  await Promise.all([import(mapreduceModule), import("./shuffle-fetcher.ts"), storages.at("cluster")]);
+  storages.close();
+  nodeModule.stripTypeScriptTypes("export default (line: string): string => line;"); // it is loaded at its first use
+  nodeModule.flushCompileCache?.();
+  report({ type: "ready", stages: [], fileHash: undefined, packed: undefined });
 }
 
 /** Returns the lost map output that the master must regenerate. */

@@ -47,6 +47,7 @@ import type { JobClient } from "./cluster/job-client.ts";
 import { RunsDirectory } from "./cluster/runs-directory.ts";
 import { WORK } from "./executor-messages.ts";
 import { ExecutorPool, loadTimeoutFor } from "./executor-pool.ts";
+import { HEAP_MB } from "./executor-process.ts";
 import { JobJournal } from "./job-journal.ts";
 import {
   checkFree,
@@ -88,7 +89,6 @@ interface CallerOptions {
 const PROGRESS_MS = 200;
 const TEMPORARY = "althing-job-";
 const STAGING = ".althing-job-";
-const HEAP_MB = 512;
 const EXECUTORS_MAX = 64;
 /** A job that outputs all that it reads, such as a sort, writes this multiple of its input: runs and output. */
 const DISK_FACTOR = 2.1;

@@ -1,5 +1,5 @@
 /**
- * Polls for open jobs in a node's own process, and starts a worker (`worker-process.ts`) when there are any. The worker
+ * Watches for open jobs in a node's own process, and starts a worker (`worker-process.ts`) when there are any. The worker
  * and user code run in other processes, so they cannot delay consensus or access the node's memory.
  */
 import { type ChildProcess, fork } from "node:child_process";
@@ -97,6 +97,8 @@ export class JobHost {
   /** The jobs whose tokens are valid. */
   readonly #granted = new Set<string>();
   #worker: ChildProcess | undefined;
+  /** Only executors write runs, so the disk is read once after the start, and once after each worker. */
+  #mayHaveRuns = true;
   #ended: Promise<void> = Promise.resolve();
 
   constructor(options: JobHostOptions) {
@@ -140,7 +142,8 @@ export class JobHost {
 
   /** Whether runs remain of jobs that ended while this node was down. A worker removes them. */
   async #hasRuns(): Promise<boolean> {
-    return (await new RunsDirectory(this.#options.runsDirectory).jobs()).length > 0;
+    this.#mayHaveRuns &&= (await new RunsDirectory(this.#options.runsDirectory).jobs()).length > 0;
+    return this.#mayHaveRuns;
   }
 
   #startFailed(error: unknown): never {
@@ -174,6 +177,7 @@ export class JobHost {
       throw error;
     }
     this.#worker = worker;
+    this.#mayHaveRuns = true;
     if (worker.stderr !== null)
       createInterface({ input: worker.stderr }).on("line", (why) =>
         observer.observe({ type: "job-worker-failed", level: "warn", why }),

@@ -13,6 +13,7 @@ import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { failureCodeOf, type SinkLocation } from "../../mapreduce/output-sink.ts";
+import { HEAP_MB } from "../executor-process.ts";
 import { isStaged, type JobInputs, stagingBucketOf } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
@@ -61,7 +62,7 @@ export async function submitJob(
   { stages, inputs, output, sink, program, s3 }: JobToSubmit,
   options: SubmitOptions,
 ): Promise<string> {
-  const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
+  const { params = {}, partitions, splitMb, memoryMb = HEAP_MB, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer, queue, network = false } = options;
   const { id = randomBytes(6).toString("hex") } = options;
   const staging = isStaged(output)

@@ -4,9 +4,8 @@
  *
  * job-process/exits-with-node. When the node exits, for any reason, all processes with user code exit soon after.
  */
-import { mkdirSync, mkdtempSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import type { S3Access } from "../../client/s3-client.ts";
@@ -23,12 +22,12 @@ import { WorkStore } from "../../mapreduce/cluster/work-store.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { JOB_RETENTION_MS } from "../../saga/job-settings.ts";
 import { ExecutorPool, loadTimeoutFor, type PoolOptions } from "../executor-pool.ts";
-import { removeTree } from "../remove-tree.ts";
 import { PROGRAM_BYTES_MAX } from "../shipped-commands.ts";
 import { unpackProgram } from "../shipped-program.ts";
 import { Storages } from "../storages.ts";
 import { JobGrants } from "./job-grants.ts";
-import type { HostResponse, Numbered, WorkerRequest, WorkerStart } from "./job-host.ts";
+import type { HostResponse, Numbered, WorkerStart } from "./job-host.ts";
+import { type CallHost, Workspaces } from "./job-workspace.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 import { programPath } from "./submitted-job.ts";
 
@@ -44,9 +43,13 @@ async function work(start: WorkerStart): Promise<void> {
   if (!process.connected) process.exit(); // the node is closing, and `disconnect` was emitted without a listener
   const storages = new Storages(access);
   const ask = hostRequests();
+  const workspaces = new Workspaces(start, ask);
   const grants = new JobGrants(`unix:${workerSocket}`, {
     grant: async (header) => (await ask({ type: "grant", header })).grant,
-    revoke: (job) => void ask({ type: "revoke", job }),
+    revoke: (job) => {
+      void ask({ type: "revoke", job });
+      if (process.connected) workspaces.prepare(); // not before the job has ended, which it would slow down
+    },
   });
   const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
   const jobStore = new JobStore(db, warn);
@@ -76,7 +79,7 @@ async function work(start: WorkerStart): Promise<void> {
       isHeld: async (job) => await (await import("../../saga/journals/job-holds.ts")).isJobHeld(db, job),
       authorize: (jobs) => grants.authorize(jobs),
       openProcesses: async (job, onLine) =>
-        await openProcesses(start, { grants, ask }, job, { onLine, s3: await s3Of(job.id) }),
+        await openProcesses(start, { grants, workspaces }, job, { onLine, s3: await s3Of(job.id) }),
     },
     { node, slots, timings: jobTimings, retentionMs: JOB_RETENTION_MS },
   );
@@ -88,7 +91,7 @@ async function work(start: WorkerStart): Promise<void> {
     if (message === "submitted") worker.wake();
   });
   await worker.run();
-  await Promise.all(removals);
+  await Promise.all([...removals, workspaces.close()]);
   process.exit();
 }
 
@@ -96,45 +99,26 @@ async function work(start: WorkerStart): Promise<void> {
 const removals = new Set<Promise<unknown>>();
 
 async function openProcesses(
-  { node, directory, runsDirectory, reserveBytes, hidden, confinement }: WorkerStart,
-  { grants, ask }: { readonly grants: JobGrants; readonly ask: CallHost },
+  { node, runsDirectory, reserveBytes }: WorkerStart,
+  { grants, workspaces }: { readonly grants: JobGrants; readonly workspaces: Workspaces },
   job: JobHeader,
   { onLine, s3 }: Pick<PoolOptions, "onLine"> & { readonly s3: S3Access | undefined },
 ): Promise<JobProcesses> {
   const text = await programOf(await grants.storagesOf(job.id).at("cluster"), job);
-  const own = mkdtempSync(join(directory, `${job.id}-`)); // an earlier one may still be in use
-  const [programDirectory, side, cache] = [join(own, "program"), join(own, "side"), join(own, "cache")];
-  const tokenFile = join(own, "credentials", "token");
+  const workspace = await workspaces.take(job);
   let pool: ExecutorPool;
   let unpublish: () => void;
-  const { socket: taskSocket } = await ask({ type: "listen" });
-  const remove = async (): Promise<void> => {
-    if (taskSocket !== undefined) await ask({ type: "release", socket: taskSocket });
-    await removeTree(own);
-  };
   try {
-    // job-worker/start-failure: a system call has failed in the node, which logs the cause
-    if (taskSocket === undefined)
-      throw Object.assign(new Error("the node cannot open a socket for the job; see its log"), { syscall: "listen" });
-    for (const path of [programDirectory, side, cache, dirname(tokenFile)]) mkdirSync(path);
-    const program = unpackProgram(text, job.programHash, programDirectory);
-    const url = `unix:${taskSocket}`;
+    const { directory, tokenFile, url, spare } = workspace;
+    const program = unpackProgram(text, job.programHash, workspace.programDirectory);
     const runStorage = { job: job.id, node, directory: join(runsDirectory, job.id), url, reserveBytes };
-    // The shared cache of compiled code is loaded by nodes too, so a confined job gets its own.
-    const confined = confinement.type === "bubblewrap" && {
-      compileCache: cache,
-      sandbox: {
-        ...{ command: confinement.command, hasNetwork: job.network === true, hidden },
-        ...{ writable: [programDirectory, side, cache], readable: [dirname(tokenFile), taskSocket] },
-        runsDirectory: runStorage.directory,
-      },
-    };
-    const common = { program, directory: own, runStorage, tokenFile, heapMb: job.memoryMb, isNice: true, onLine };
+    const confined = workspace.confined(runStorage.directory, job.network === true);
+    const common = { program, directory, runStorage, tokenFile, heapMb: job.memoryMb, isNice: true, onLine, spare };
     unpublish = grants.publish(job.id, tokenFile);
     const loadTimeoutMs = loadTimeoutFor(job.taskTimeoutMs);
     pool = new ExecutorPool({ ...common, ...confined, loadTimeoutMs, access: { urls: [url], s3 } });
   } catch (error) {
-    await remove();
+    await workspace.remove();
     throw error;
   }
   return {
@@ -145,7 +129,7 @@ async function openProcesses(
     close: () => {
       unpublish();
       pool.close();
-      const removal = pool.exited().then(remove); // executor/dead-before-cleanup
+      const removal = pool.exited().then(() => workspace.remove()); // executor/dead-before-cleanup
       removals.add(removal);
       void removal.then(() => removals.delete(removal));
     },
@@ -167,8 +151,6 @@ async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<s
   for await (const chunk of storage.read(file, 0)) chunks.push(Buffer.from(chunk));
   return Buffer.concat(chunks).toString();
 }
-
-type CallHost = (request: WorkerRequest) => Promise<HostResponse>;
 
 /** Sends requests to `JobHost`. */
 function hostRequests(): CallHost {

@@ -71,7 +71,7 @@ function probe({ data = "", url = "", pid = "" }: Params): Params {
         .filter((path) => path.startsWith(data) && !path.startsWith(join(data, "jobs"))).length,
     "read /etc/passwd": () => readFileSync("/etc/passwd"),
     "write to Althing's code": () => writeFileSync(`${process.argv[1]}.planted`, ""),
-    "write to the map output": () => writeFileSync(join(mounted("/jobs/runs/"), "planted"), ""),
+    "write to the map output": () => writeFileSync(join(mounted("/runs"), "planted"), ""),
     "write to /proc": () => writeFileSync("/proc/self/comm", "task"),
     "change the kernel's settings": () => accessSync("/proc/sys/kernel/core_pattern", constants.W_OK),
     "write its own files": () => ["own", "/tmp/own"].map((path) => writeFileSync(path, "")),

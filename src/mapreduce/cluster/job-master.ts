@@ -64,7 +64,7 @@ export interface MasterPorts {
   /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
   /** Called when a command has been written. */
-  readonly onAssigned: () => void;
+  readonly onAssigned: (executor: string, command: TaskCommand) => void;
   /** Appends a line to the job's log for users. */
   readonly log: (job: string, line: string) => void;
 }
@@ -430,10 +430,11 @@ export class JobMaster implements Executors {
   }
 
   async #assign(one: readonly [string, RunningTask, TaskCommand]): Promise<void> {
-    const [executor, { attempt }] = one;
+    const [executor, { attempt }, command] = one;
+    const { workStore, onAssigned } = this.#ports;
     try {
-      await this.#retry(() => this.#ports.workStore.assign(this.#claimed.mastership, { assigned: [one], stopped: [] }));
-      this.#ports.onAssigned();
+      if (await this.#retry(() => workStore.assign(this.#claimed.mastership, { assigned: [one], stopped: [] })))
+        onAssigned(executor, command);
     } catch (error) {
       if (!hasCode(error, "REQUEST_TOO_LARGE") && !hasCode(error, "REQUEST_INVALID")) throw error;
       this.#listener?.onReport(executor, finalFailure(messageOf(error), attempt));

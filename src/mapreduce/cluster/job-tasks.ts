@@ -10,7 +10,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import type { JobStorage } from "../job-storage.ts";
-import type { ExecutorListener, Executors, TaskReport } from "../master/task-messages.ts";
+import type { ExecutorListener, Executors, TaskCommand, TaskReport } from "../master/task-messages.ts";
 import type { JobHeader } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
@@ -109,15 +109,22 @@ export class JobTasks implements ExecutorListener {
         this.#processes.stop(name);
         this.#remove(offered);
       } else if (attempt !== undefined && attempt !== offered.attempt) {
+        const last = offered.attempt;
         const command = await this.#ports.workStore.commandOf(this.#worker, this.header.id, name);
-        // It was superseded or withdrawn
-        if (command === undefined || command.attempt !== attempt || !this.#offered.has(name)) continue;
-        offered.attempt = attempt;
-        offered.folder =
-          command.type === "sample" || command.type === "align" ? "" : `${command.output.path}/${attempt}`;
-        this.#processes.send(name, command);
+        // Otherwise it was superseded, in its row or through `run`
+        if (command?.attempt === attempt && offered.attempt === last) this.run(name, command);
       }
     }
+  }
+
+  /** Sends a command whose row is written, once. A master in this process calls it, which saves the reads of a poll. */
+  run(name: string, command: TaskCommand): void {
+    const offered = this.#offered.get(name);
+    const { attempt } = command;
+    if (this.#isClosed || offered === undefined || offered.attempt === attempt) return;
+    offered.attempt = attempt;
+    offered.folder = command.type === "sample" || command.type === "align" ? "" : `${command.output.path}/${attempt}`;
+    this.#processes.send(name, command);
   }
 
   close(): void {

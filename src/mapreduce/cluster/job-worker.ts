@@ -185,7 +185,7 @@ export class JobWorker {
     await session?.end();
   }
 
-  /** Polls now, because a job was submitted, a task assigned or a line printed. */
+  /** Polls now, because a job was submitted or has ended, or a line was printed. */
   wake(): void {
     this.#pause.wake();
   }
@@ -284,6 +284,7 @@ export class JobWorker {
   async #runMaster(header: JobHeader, master: JobMaster): Promise<void> {
     try {
       await master.run();
+      this.wake(); // its slots are free
     } catch (error) {
       if (error instanceof AlthingError && error.retry !== "never") return;
       await this.#abort(header.id, messageOf(error)).catch(() => undefined); // the next master fails in the same way
@@ -381,8 +382,13 @@ export class JobWorker {
     }
     const slots = (): number => this.#slots;
     const { timings } = this.#settings;
-    const onAssigned = (): void => this.wake();
-    const master = new JobMaster(
+    const onAssigned: MasterPorts["onAssigned"] = (executor, command) => {
+      const own = `${this.#id}/`;
+      // After its end, its successor may have sent a newer command.
+      if (executor.startsWith(own) && this.#masters.get(job) === master)
+        this.#tasks.get(job)?.run(executor.slice(own.length), command);
+    };
+    const master: JobMaster = new JobMaster(
       { ...this.#ports, timings, slots, onAssigned, log: (id, line) => this.#log(id, line) },
       claimed,
     );

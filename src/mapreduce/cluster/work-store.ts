@@ -389,9 +389,9 @@ export class WorkStore implements SessionStore {
     });
   }
 
-  /** Commands for executors that have left meanwhile are dropped. */
-  async assign(master: Mastership, { stopped, assigned }: ExecutorCommands): Promise<void> {
-    await this.asMaster(master, async (tx) => {
+  /** Commands for executors that have left meanwhile are dropped. Resolves with whether all of them were still there. */
+  async assign(master: Mastership, { stopped, assigned }: ExecutorCommands): Promise<boolean> {
+    return await this.asMaster(master, async (tx) => {
       const rows = await tx.getMany(assigned.map(([executor]) => rowOf("executor", master.job, executor)));
       for (const executor of stopped) {
         for (const part of ["executor", "assignment", "task", "progress"]) tx.delete(rowOf(part, master.job, executor));
@@ -401,6 +401,7 @@ export class WorkStore implements SessionStore {
         tx.put(rowOf("assignment", master.job, executor), pack(task));
         tx.put(rowOf("task", master.job, executor), pack(assignment));
       }
+      return rows.every((row) => row !== undefined);
     });
   }
 

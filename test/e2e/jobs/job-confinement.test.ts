@@ -75,7 +75,8 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
   });
 
   test("sandbox/own-files, sandbox/no-network and sandbox/own-processes a job reaches only its input and output", async () => {
-    expect(await findings()).toEqual({
+    const first = await findings();
+    expect(first).toEqual({
       "read the data directory": "ENOENT",
       "read it through a link": "ENOENT",
       "read it through /proc": "ENOENT",
@@ -100,7 +101,11 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
     });
     expect(cluster.node(1).process.running).toBe(true);
     const work = join(data(), "jobs/work");
-    await expect.poll(() => readdirSync(work).filter((name) => !name.endsWith(".sock")), SLOW).toEqual([]);
+    const workspaces = (): readonly string[] => readdirSync(work).filter((name) => !name.endsWith(".sock"));
+    await expect.poll(workspaces, SLOW).toEqual([expect.stringMatching(/^next-/)]);
+    const [prepared = ""] = workspaces();
+    expect(await findings(), "job-workspace/same-sandbox").toEqual(first);
+    await expect.poll(workspaces, { ...SLOW, message: "job-workspace/one-job" }).not.toContain(prepared);
     const status = await runCli(["status", "--json", "--endpoints", url()]);
     expect(JSON.stringify(jsonLines(status.stdout))).toContain('"jobConfinement":"bubblewrap"');
   });
