@@ -1,7 +1,7 @@
 /**
  * `npm run bench start`: the CPU time of a new node from its first instruction until it is ready; with `--cluster` the
  * time until a cluster that lost all its nodes can write again; with `--memory` that of `start({ memory: true })`. See
- * `README.md`.
+ * `README.md`, also for `--clone`.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,6 +17,7 @@ import { etcdSpec } from "../test/e2e/lib/etcd-spec.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { KvClient } from "../test/e2e/lib/kv-client.ts";
 import { until } from "../test/e2e/lib/until.ts";
+import { benchCloneStart } from "./lib/clone-start.ts";
 import { type Restart, restartAll } from "./lib/cluster-restart.ts";
 import { cpuMsOf } from "./lib/process-cost.ts";
 import { median } from "./lib/stats.ts";
@@ -30,6 +31,7 @@ export async function benchStart(args: readonly string[]): Promise<void> {
     options: {
       runs: { type: "string", default: "10" },
       cluster: { type: "boolean", default: false },
+      clone: { type: "boolean", default: false },
       memory: { type: "boolean", default: false },
     },
     allowPositionals: true,
@@ -38,6 +40,10 @@ export async function benchStart(args: readonly string[]): Promise<void> {
   if (!(runs >= 1)) throw new Error("Cannot use --runs: a number above 0");
   if (values.cluster) {
     await benchClusterRestart(runs);
+    return;
+  }
+  if (values.clone) {
+    await benchCloneStart(runs);
     return;
   }
   if (values.memory) {

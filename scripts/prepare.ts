@@ -1,5 +1,5 @@
 /**
- * The script `prepare`. After `npm ci` in a clone it builds the console, because the rest runs from its sources. For
+ * The script `prepare`. After `npm ci` in a clone it builds the console, and the command for `npm start`. For
  * another project that installs the clone, as from a Git URL, it builds the whole package: npm runs no `prepack` then.
  * That script checks no types, because Yarn 1 ignores the lock file, and other versions may have other declarations.
  */
@@ -12,6 +12,9 @@ const { npm_command: command = "", npm_config_local_prefix: project } = process.
 // `npx althing` links the clone into npm's cache, which runs this script before every command. For the other two
 // commands, `prepack` has built the package.
 if (!["exec", "pack", "publish"].includes(command)) {
-  if (project !== undefined && realpathSync(project) === realpathSync(root)) await import("./console.ts");
-  else execSync("npm run prepack", { cwd: root, stdio: "inherit" });
+  if (project !== undefined && realpathSync(project) === realpathSync(root)) {
+    // If the sources cannot be built, `npm start` reports why.
+    const started = import("./start/build.ts").then(({ makeBuild }) => makeBuild(root)).catch(() => undefined);
+    await Promise.all([import("./console.ts"), started]);
+  } else execSync("npm run prepack", { cwd: root, stdio: "inherit" });
 }

@@ -15,6 +15,7 @@ import { createRequire } from "node:module";
 import { basename, join, relative, sep } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
 import { loadTables } from "../../src/sql/values/collation/load-tables.ts";
+import { bundledPackages } from "./bundled-packages.ts";
 import { entryPoints, lowestNode } from "./manifest.ts";
 import { mergeChunks } from "./merge-chunks.ts";
 import { root } from "./repository.ts";
@@ -61,21 +62,6 @@ const startWeights: ReadonlyMap<string, number> = new Map([
 
 /** The name of an entry's file in the bundle. */
 export const bundledName = (source: string): string => `${basename(source, ".ts")}.js`;
-
-/**
- * Packages that are bundled, including their dependencies, because resolving and loading their files takes a tenth of a
- * node's startup time. They are `devDependencies`, so users do not install them.
- */
-const bundledPackages = [
-  "commander",
-  "valibot",
-  "prom-client",
-  "tdigest",
-  "bintrees",
-  "@opentelemetry/api",
-  "@noble/hashes",
-  "mrmime",
-];
 
 const VERSION_CHECK = "check-node-version.js";
 const COLLATION_TABLES = "collation-tables.json";
@@ -139,7 +125,7 @@ async function bundle(
     configFile: false,
     publicDir: false,
     logLevel: "warn",
-    ssr: { noExternal: bundledPackages },
+    ssr: { noExternal: [...bundledPackages] },
     plugins: [onlyAscii, peersOutside, tablesOutside, ...plugins],
     build: {
       ssr: true,

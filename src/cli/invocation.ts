@@ -21,8 +21,12 @@ type ConnectionOptions = { readonly [Name in keyof typeof connectionFlagNames]?:
 /** Those of the running command. A process runs one command. */
 let connectionFlags: readonly string[] = [];
 
-/** `main.ts` in a clone, `main.js` in the built package. */
+/** Replaced by `scripts/start/build.ts`. */
+declare const ALTHING_MAIN: string | undefined;
+
+/** `main.ts` in a clone, `main.js` in the built package, or the entry point of the build that `npm start` runs. */
 export function mainFile(): string {
+  if (typeof ALTHING_MAIN === "string") return ALTHING_MAIN;
   return fileURLToPath(new URL(isClone() ? "./main.ts" : "./main.js", import.meta.url));
 }
 
