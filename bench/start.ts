@@ -3,14 +3,13 @@
  * time until a cluster that lost all its nodes can write again; with `--memory` that of `start({ memory: true })`. See
  * `README.md`, also for `--clone`.
  */
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { root } from "../scripts/lib/repository.ts";
 import { althingSpec, v8FlagsOf } from "../test/e2e/lib/althing-spec.ts";
 import { Cluster } from "../test/e2e/lib/cluster.ts";
 import { etcdSpec } from "../test/e2e/lib/etcd-spec.ts";
@@ -19,6 +18,7 @@ import { KvClient } from "../test/e2e/lib/kv-client.ts";
 import { until } from "../test/e2e/lib/until.ts";
 import { benchCloneStart } from "./lib/clone-start.ts";
 import { type Restart, restartAll } from "./lib/cluster-restart.ts";
+import { benchMemoryStart } from "./lib/memory-start.ts";
 import { cpuMsOf } from "./lib/process-cost.ts";
 import { median } from "./lib/stats.ts";
 
@@ -64,34 +64,6 @@ export async function benchStart(args: readonly string[]): Promise<void> {
     process.stdout.write(
       `${program}: ${median(ready)} ms of CPU until ready (${ready.join(", ")}), ${median(written)} ms until the first write (${written.join(", ")})\n`,
     );
-  }
-}
-
-/** Prints the wall time of each step, as JSON. */
-const MEMORY_START = `
-  const times = [performance.now()];
-  const { start } = await import("althing");
-  times.push(performance.now());
-  const node = await start({ memory: true });
-  times.push(performance.now());
-  await node.kv.put("first", "1");
-  times.push(performance.now());
-  await node.close();
-  console.log(JSON.stringify(times.slice(1).map((time, i) => Math.round(time - times[i]))));
-`;
-
-/**
- * The built package, each time in a new process. The first run fills the cache of the file system and does not count.
- */
-function benchMemoryStart(runs: number): void {
-  const run = (): readonly number[] =>
-    JSON.parse(
-      execFileSync(process.execPath, ["--input-type=module", "--eval", MEMORY_START], { cwd: root, encoding: "utf8" }),
-    ) as readonly number[]; // of the program above
-  const measured = Array.from({ length: runs + 1 }, run).slice(1);
-  for (const [i, step] of ['import "althing"', "start({ memory: true })", "the first put"].entries()) {
-    const times = measured.map((one) => one[i] ?? 0);
-    process.stdout.write(`${step}: ${median(times)} ms (${times.join(", ")})\n`);
   }
 }
 

@@ -35,6 +35,7 @@ import { checkStartOptions } from "./config/node-options.ts";
 import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import type { EmbeddedNode } from "./embedded/embedded-node.ts";
+import { loadLocalNode } from "./embedded/load-local-node.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
 import { requireUnbundled, withDeploymentAdvice } from "./embedded/package-files.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
@@ -385,9 +386,7 @@ async function openNode(server: ThreadOptions["server"], options: StartOptions):
   const observer = options.observer && isolated(options.observer);
   const opening = thread
     ? openInThread(server, observer)
-    : import("./embedded/local-node.ts").then(({ openLocalNode }) =>
-        openLocalNode({ ...server, observer: observer ?? noopObserver }),
-      );
+    : loadLocalNode().then((openLocalNode) => openLocalNode({ ...server, observer: observer ?? noopObserver }));
   // The application's side loads while the node starts.
   const [services, { OpenNode }] = await Promise.all([opening, import("./embedded/embedded-node.ts")]);
   return new OpenNode(services, server.insecure);

@@ -18,16 +18,18 @@ import { loadTables } from "../../src/sql/values/collation/load-tables.ts";
 import { bundledPackages } from "./bundled-packages.ts";
 import { entryPoints, lowestNode } from "./manifest.ts";
 import { mergeChunks } from "./merge-chunks.ts";
+import { listNodeChunks } from "./node-chunks.ts";
 import { root } from "./repository.ts";
 
 export const bundleFolder = "dist/bundle";
 
 /**
- * The threads and child processes outside the library. `siblingModule` resolves them relative to the file that starts
+ * The threads, child processes and loader outside the library. `siblingModule` resolves them relative to the file that starts
  * them, so the bundle preserves their names.
  */
 export const programEntries: readonly string[] = [
   "src/embedded/node-thread-main.ts",
+  "src/embedded/chunk-loader.ts",
   "src/host/lmdb/lmdb-writer-thread.ts",
   "src/server/reader-thread.ts",
   "src/server/tablet-reader-thread.ts",
@@ -46,6 +48,7 @@ export const libraryEntries: readonly string[] = [
   "src/cli/main.ts",
   "src/jobs/job-executor.ts",
   "src/jobs/exported-job.ts",
+  "src/embedded/local-node.ts",
 ];
 
 /** The weights of the starts that users wait for most often. Any other has the weight 1. */
@@ -103,7 +106,7 @@ async function bundleLibrary(plugin: Plugin): Promise<void> {
     },
   };
   await bundle(entries, [plan], {});
-  await bundle(entries, [plugin], {
+  await bundle(entries, [plugin, listNodeChunks], {
     keepNames: true, // users would see `Proposer$1`, because an internal class has the same name
     banner: ({ facadeModuleId, isEntry }) =>
       isEntry && publicEntries.includes(pathOf(facadeModuleId ?? root)) ? `import "./${VERSION_CHECK}";` : "",

@@ -199,6 +199,27 @@ describe("the bundle", () => {
     expect(runProgram(program)).toBe("true,true,true\n");
   }, 120_000);
 
+  it("caches the code of a node in memory without the compile cache of the process (chunk-loader/one-copy)", () => {
+    const folder = mkdtempSync(join(tmpdir(), "althing-code-cache-"));
+    const program = `
+      import { readdirSync } from "node:fs";
+      import { getCompileCacheDir } from "node:module";
+      import { SqlError, start } from "althing";
+      process.env.TMPDIR = ${JSON.stringify(folder)};
+      const node = await start({ memory: true });
+      const error = await node.sql\`select * from nothing\`.catch((error) => error);
+      await node.close();
+      const cached = readdirSync(process.env.TMPDIR, { recursive: true }).filter((name) => name.includes("sql-server"));
+      console.log([error instanceof SqlError, cached.length, getCompileCacheDir()].join());
+    `;
+    const env = { PATH: process.env["PATH"] };
+    const run = (): string =>
+      spawnSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: root, env, encoding: "utf8" }).stdout;
+    const printed = [run(), run()];
+    rmSync(folder, { recursive: true });
+    expect(printed).toEqual(["true,1,\n", "true,1,\n"]);
+  }, 120_000);
+
   it("has the tables of the collations once, and sorts by them", () => {
     const program = `
       import { start } from "althing";

@@ -12,7 +12,7 @@ it("does not replace an executor's command by the retry of its previous one", as
   const written: string[] = [];
   const reports: unknown[] = [];
   const assign: WorkStore["assign"] = (_, { assigned }) => {
-    if (written.push(...assigned.map(([, { attempt }]) => attempt)) > 1) return Promise.resolve();
+    if (written.push(...assigned.map(([, { attempt }]) => attempt)) > 1) return Promise.resolve(true);
     // The write has committed, and the executor finishes its task before the retry.
     reports.push({ executor: "e", row: ["report"], message: { type: "done" } });
     return Promise.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot determine whether the write has committed"));
