@@ -4,16 +4,17 @@
  */
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
-import { pathToFileURL } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, type Plugin } from "rolldown";
 import { bundledPackages } from "../lib/bundled-packages.ts";
 import { BUILDS, INPUTS, type Inputs, mainOf, readInput, removeUnusedBuilds, useBuild } from "./builds.ts";
 
+const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
 /** They decide what the build contains, without being part of it. */
 const SETTINGS = ["package.json", "package-lock.json", "scripts/start/build.ts", "scripts/lib/bundled-packages.ts"];
 
 /** Returns the new build's directory, which this process uses. Removes the builds that none uses. */
-export async function makeBuild(root: string): Promise<string> {
+export async function makeBuild(root: string, input: string = MAIN): Promise<string> {
   mkdirSync(join(root, BUILDS), { recursive: true });
   const directory = mkdtempSync(join(root, BUILDS, "build-"));
   useBuild(directory);
@@ -33,7 +34,7 @@ export async function makeBuild(root: string): Promise<string> {
   const bundled = bundledPackages.filter((name) => name !== "@opentelemetry/api"); // as in the sources, there is one
   await build({
     cwd: root,
-    input: join(root, "scripts/start/main.ts"),
+    input,
     platform: "node",
     external: new RegExp(`^(?![./\\\\\\0]|[A-Z]:|(${bundled.join("|")})(/|$))`),
     tsconfig: false,

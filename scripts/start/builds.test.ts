@@ -6,6 +6,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { makeBuild } from "./build.ts";
 import { currentBuild, mainOf } from "./builds.ts";
 
+const build = (root: string): Promise<string> => makeBuild(root, join(root, "scripts/start/main.ts"));
+
 function scratch(): string {
   const directory = mkdtempSync(join(tmpdir(), "althing-start-"));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
@@ -31,7 +33,7 @@ function clone(): string {
 
 test("a module of the build has the URL of its source", async () => {
   const root = clone();
-  const { late } = (await import(mainOf(await makeBuild(root)))) as { readonly late: () => Promise<object> };
+  const { late } = (await import(mainOf(await build(root)))) as { readonly late: () => Promise<object> };
   expect({ ...(await late()) }).toEqual({ value: 1, url: pathToFileURL(join(root, "src/late.ts")).href });
 });
 
@@ -44,8 +46,8 @@ test.each([
   await new Promise((resolve) => setTimeout(resolve, 20)); // beyond a tick of the kernel's clock
   using _now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + ageMs);
   expect(currentBuild(root)).toBeUndefined();
-  const build = await makeBuild(root);
-  expect(currentBuild(root)).toBe(build);
+  const made = await build(root);
+  expect(currentBuild(root)).toBe(made);
   const { atimeMs, mtimeMs } = statSync(file);
   writeFileSync(file, "export const value: number = 2, url = import.meta.url;");
   utimesSync(file, atimeMs / 1_000, mtimeMs / 1_000);
@@ -54,22 +56,22 @@ test.each([
 
 test("start-build/never-stale in a copy of the clone, after an installation, and without a source", async () => {
   const [root, copy] = [clone(), scratch()];
-  await makeBuild(root);
+  await build(root);
   cpSync(root, copy, { recursive: true });
   expect(currentBuild(copy)).toBeUndefined();
   writeFileSync(join(root, "package-lock.json"), '{ "packages": {} }');
   expect(currentBuild(root)).toBeUndefined();
-  await makeBuild(root);
+  await build(root);
   rmSync(join(root, "src/late.ts"));
   expect(currentBuild(root)).toBeUndefined();
-  await expect(makeBuild(root)).rejects.toThrow("late.ts");
+  await expect(build(root)).rejects.toThrow("late.ts");
   expect(currentBuild(root)).toBeUndefined();
 });
 
 test("start-build/kept-while-used a new build removes only those that no process uses", async () => {
   const root = clone();
-  const [used, unused] = [await makeBuild(root), await makeBuild(root)];
+  const [used, unused] = [await build(root), await build(root)];
   rmSync(join(unused, `used-by-${process.pid}`));
-  await makeBuild(root);
+  await build(root);
   expect([used, unused].map(existsSync)).toEqual([true, false]);
 });

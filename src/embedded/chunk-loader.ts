@@ -1,7 +1,7 @@
 /**
  * Loads the bundle's node into the application's thread with a cache of compiled code, which halves its start. Node.js
- * caches modules only for a whole thread and for good, which a library must not decide. But a script takes a cache of
- * its own, so the chunks that only the node uses are run as scripts.
+ * caches modules only permanently and for a whole thread, which a library must not decide. But a script takes a cache
+ * of its own, so the chunks that only the node uses are run as scripts.
  *
  * chunk-loader/one-copy. Chunks that the application's side of a node uses too are imported as usual (bundle/one-copy).
  * chunk-loader/same-source. Cached code is used only for the source that it was compiled from, and only if it is

@@ -1,4 +1,4 @@
-/** Turns a chunk of the bundle into a script, for `chunk-loader.ts`. It knows only the forms that the bundler writes. */
+/** Turns a chunk of the bundle into a script, for `chunk-loader.ts`. It knows only the bundler's forms. */
 
 export interface ChunkScript {
   /** The specifiers of its static imports, in order. */
@@ -34,7 +34,10 @@ export function scriptOf(chunk: string): ChunkScript {
     .replaceAll('import("', '$import("')
     .replaceAll("import.meta.url", "$importUrl");
   const fields = names.replaceAll(RENAMED, "$2: $1");
-  return { imports, code: `(function ($imports, $import, $importUrl) { "use strict"; ${head}${body}return {${fields}}; })` };
+  return {
+    imports,
+    code: `(function ($imports, $import, $importUrl) { "use strict"; ${head}${body}return {${fields}}; })`,
+  };
 }
 
 /** For `one, { two as three }` it is `{ default: one, two: three }`. */

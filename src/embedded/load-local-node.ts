@@ -1,4 +1,4 @@
-/** Loads `local-node.ts`: through `chunk-loader.ts` in the installed package, and with `import` wherever that cannot. */
+/** Loads `local-node.ts`: through `chunk-loader.ts` in the installed package, and otherwise with `import`. */
 import nodeModule from "node:module";
 import { fileURLToPath } from "node:url";
 import { runInThisContext } from "node:vm";

@@ -214,7 +214,8 @@ describe("the bundle", () => {
     `;
     const env = { PATH: process.env["PATH"] };
     const run = (): string =>
-      spawnSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: root, env, encoding: "utf8" }).stdout;
+      spawnSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: root, env, encoding: "utf8" })
+        .stdout;
     const printed = [run(), run()];
     rmSync(folder, { recursive: true });
     expect(printed).toEqual(["true,1,\n", "true,1,\n"]);

@@ -37,7 +37,7 @@ for (const subnet of [
   "ff00::/8",
 ]) {
   const [address = "", bits] = subnet.split("/");
-  blocked.addSubnet(address, Number(bits), isIPv6(address) ? "ipv6" : "ipv4");
+  blocked.addSubnet(address, Number(bits), address.includes(":") ? "ipv6" : "ipv4"); // `isIPv6` would slow the start
 }
 
 /** Also `::ffff:127.0.0.1`, which is 127.0.0.1. */

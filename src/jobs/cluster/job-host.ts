@@ -1,5 +1,5 @@
 /**
- * Watches for open jobs in a node's own process, and starts a worker (`worker-process.ts`) when there are any. The worker
+ * Waits for open jobs in a node's own process, and starts a worker (`worker-process.ts`) when there are any. The worker
  * and user code run in other processes, so they cannot delay consensus or access the node's memory.
  */
 import { type ChildProcess, fork } from "node:child_process";

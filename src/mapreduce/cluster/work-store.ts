@@ -389,7 +389,7 @@ export class WorkStore implements SessionStore {
     });
   }
 
-  /** Commands for executors that have left meanwhile are dropped. Resolves with whether all of them were still there. */
+  /** Commands for executors that have left meanwhile are dropped. Resolves with false if one has left. */
   async assign(master: Mastership, { stopped, assigned }: ExecutorCommands): Promise<boolean> {
     return await this.asMaster(master, async (tx) => {
       const rows = await tx.getMany(assigned.map(([executor]) => rowOf("executor", master.job, executor)));
