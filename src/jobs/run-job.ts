@@ -16,6 +16,7 @@ import { notify } from "../base/notify.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { endpointList } from "../client/endpoint-url.ts";
 import type { ExpiringS3Access, S3Source } from "../client/s3-client.ts";
+import { privateCompileCache } from "../host/compile-cache.ts";
 import { diskSpace } from "../host/disk-space.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
@@ -61,6 +62,7 @@ import {
 } from "./job-locations.ts";
 import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
 import { withSlashes } from "./local-storage.ts";
+import { type PackedJob, PackedJobEntry } from "./packed-job-cache.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
@@ -198,6 +200,8 @@ class JobRun {
   readonly #planning: PlannerOptions;
   readonly #clock = new NodeClock({ keepsAlive: true });
   #spark: SparkEngine | undefined;
+  /** The entry that the job was read from, so that no executor has loaded it yet. */
+  #cached: PackedJobEntry | undefined;
 
   constructor(pool: ExecutorPool, storages: Storages, directory: string, options: RunJobOptions) {
     this.#pool = pool;
@@ -232,6 +236,8 @@ class JobRun {
       const submitted = this.#options.engine === "spark" ? undefined : await this.#submit(job);
       if (submitted !== undefined) return submitted;
     }
+    if (this.#cached !== undefined && !this.#cached.matches(await this.#start(program)))
+      throw new AlthingError("JOB_FAILED", "Cannot run the job: its file has changed since it began; run it again");
     const id = earlier ?? randomBytes(6).toString("hex");
     const { target, staging } =
       bucketStaging(job, this.#options, `${STAGING}${id}`) ?? this.#locationsOf(job.output, id);
@@ -256,13 +262,36 @@ class JobRun {
     }
   }
 
-  async #load(program: string | StreamingCommands): Promise<LoadedJob> {
+  /** Loads the job in the first executor. */
+  async #start(program: string | StreamingCommands): Promise<PackedJob> {
     this.#pool.resize(1);
     const loaded = await callExecutor({ executors: this.#pool, clock: this.#clock }, undefined, this.#planning);
     if (loaded.type === "lost") throw new AlthingError("JOB_FAILED", `Cannot load the job: ${loaded.reason}`);
     const packed = typeof program === "string" ? this.#pool.packed : packCommands(program);
     assert(packed !== undefined, "the first executor packs the modules of a job");
-    const stages = await withSideFiles(this.#storages, this.#pool.stages);
+    return { stages: this.#pool.stages, packed };
+  }
+
+  /** A job that may run on the nodes needs no executor here, if its file was loaded before. */
+  async #describe(program: string | StreamingCommands): Promise<PackedJob> {
+    const { endpoints = [], where, engine } = this.#options;
+    const mayBeSubmitted = endpoints.length > 0 && where !== "here" && engine !== "spark";
+    // In a clone, any source may change what an executor reports.
+    const cache = mayBeSubmitted && !import.meta.url.endsWith(".ts") ? privateCompileCache() : undefined;
+    const entry = typeof program === "string" && cache !== undefined ? PackedJobEntry.of(program, cache) : undefined;
+    const cached = entry?.read();
+    if (cached !== undefined) {
+      this.#cached = entry;
+      return cached;
+    }
+    const job = await this.#start(program);
+    entry?.write(job);
+    return job;
+  }
+
+  async #load(program: string | StreamingCommands): Promise<LoadedJob> {
+    const { stages: described, packed } = await this.#describe(program);
+    const stages = await withSideFiles(this.#storages, described);
     if (this.#options.partitions !== undefined && !stages.some(({ hasReduce }) => hasReduce)) {
       const reason = "`partitions` needs a `reduce`; without one, the job writes a file for each map task";
       throw new AlthingError("REQUEST_INVALID", `Cannot run the job: ${reason}`);

@@ -221,6 +221,28 @@ describe("the bundle", () => {
     expect(printed).toEqual(["true,1,\n", "true,1,\n"]);
   }, 120_000);
 
+  it("runs the current source of a job that it has packed before (packed-cache/same-source)", () => {
+    const folder = mkdtempSync(join(tmpdir(), "althing-packed-"));
+    const program = `
+      import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+      import { start } from "althing";
+      import { run } from "althing/mapreduce";
+      process.chdir((process.env.TMPDIR = ${JSON.stringify(folder)}));
+      await using node = await start({ memory: true });
+      writeFileSync("in", "line");
+      for (const [i, word] of ["old", "old", "new"].entries()) {
+        writeFileSync("job.mjs", \`import { job, lines } from "althing/mapreduce";
+          export default job({ input: lines(), map: (line, emit) => emit(line, "\${word}") });\`);
+        await run("job.mjs", { input: "in", output: "out" + i, endpoints: [node.address] });
+        process.stdout.write(readFileSync("out" + i + "/part-00000"));
+      }
+      console.log(readdirSync(".", { recursive: true }).filter((name) => /job-\\w{64}$/.test(name)).length);
+    `;
+    const printed = runProgram(program);
+    rmSync(folder, { recursive: true });
+    expect(printed).toBe("line\told\nline\told\nline\tnew\n2\n");
+  }, 120_000);
+
   it("has the tables of the collations once, and sorts by them", () => {
     const program = `
       import { start } from "althing";
