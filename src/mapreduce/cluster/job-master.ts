@@ -114,6 +114,8 @@ export class JobMaster implements Executors {
   #last: JobSummary | undefined;
   /** Reports that were received but not cleared yet. */
   readonly #received = new Set<string>();
+  /** The highest number of this worker's reports in any poll. A poll may clear one before `onReported` gets it. */
+  #lastOwnReport = -1;
 
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
     const storages = { at: (type: StorageLocation["type"]) => ports.storages.at(type, claimed.header.id) };
@@ -443,9 +445,17 @@ export class JobMaster implements Executors {
 
   // Reports
 
-  /** Polls now, because an executor of this node has joined or reported. */
-  wake(): void {
-    this.#pause.wake();
+  /**
+   * An executor of this node has joined or reported. A finished task is handled without the reads of a poll, which
+   * later clears its row. Anything else needs a poll now, as does the last task: no poll clears rows after its stage.
+   */
+  onReported(report?: ReportRow): void {
+    const listener = this.#stop.signal.aborted ? undefined : this.#listener;
+    const isNew = report?.message.type === "done" && report.row[1] > this.#lastOwnReport;
+    const isLast = this.#needed <= 1;
+    if (!isNew || isLast || listener === undefined || !this.#known.has(report.executor)) return this.#pause.wake();
+    this.#received.add(report.row.join());
+    listener.onReport(report.executor, report.message);
   }
 
   async #collectAll(): Promise<void> {
@@ -491,6 +501,7 @@ export class JobMaster implements Executors {
     }
     for (const { executor, message, row } of fresh) {
       this.#received.add(row.join());
+      if (row[0] === this.mastership.worker) this.#lastOwnReport = Math.max(this.#lastOwnReport, row[1]);
       const isLoadFailure = message.type === "failed" && message.attempt === undefined && message.isFinal;
       // job/publish-winners. Without open tasks the output is being published, and that node is not needed.
       if (isLoadFailure && this.#needed > 0) {

@@ -14,7 +14,7 @@ import type { ExecutorListener, Executors, TaskCommand, TaskReport } from "../ma
 import type { JobHeader } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
-import { type ExecutorMessage, finalFailure, isReplaced, type WorkStore } from "./work-store.ts";
+import { type ExecutorMessage, finalFailure, isReplaced, type ReportRow, type WorkStore } from "./work-store.ts";
 
 /** Processes that run the functions of one job. */
 export interface JobProcesses extends Executors {
@@ -29,8 +29,8 @@ export interface TasksPorts {
   readonly timings: JobTimings;
   readonly storage: JobStorage;
   readonly runs: NodeRuns;
-  /** Called when an offer or a report has been written. */
-  readonly onReported: () => void;
+  /** Called when an offer or a report has been written, and with the report if its executor takes another task. */
+  readonly onReported: (accepted?: ReportRow) => void;
   /** job-worker/start-failure. Called when a slot is released for this reason. True: the job must fail. */
   readonly onStartFailed: (reason: string) => boolean;
   /** Called when other workers have taken over this worker's work. */
@@ -200,7 +200,10 @@ export class JobTasks implements ExecutorListener {
         mayBeDelivered ||= !(error instanceof AlthingError && error.retry === "safe");
       },
     );
-    this.#ports.onReported();
+    const executor = `${this.#worker}/${name}`;
+    this.#ports.onReported(
+      isAccepted && !leaves ? { executor, message: sent, row: [this.#worker, number] } : undefined,
+    );
     // job-tasks/rejected-output. After a call with an unknown outcome, the master may have received the report and then
     //     stopped the executor. This would then be a winner's output.
     if (sent.type !== "done" || (!isAccepted && !mayBeDelivered)) this.#remove({ folder });

@@ -40,7 +40,7 @@ import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
 import { PollPause } from "./poll-pause.ts";
 import { breaksJob } from "./row-schemas.ts";
-import { finalFailure, isReplaced, type PollResult, type WorkStore } from "./work-store.ts";
+import { finalFailure, isReplaced, type PollResult, type ReportRow, type WorkStore } from "./work-store.ts";
 
 export interface WorkerPorts {
   readonly workStore: WorkStore;
@@ -461,7 +461,7 @@ export class JobWorker {
         processes.close();
         return;
       }
-      const onReported = (): void => this.#masters.get(job.id)?.wake();
+      const onReported = (accepted?: ReportRow): void => this.#masters.get(job.id)?.onReported(accepted);
       const ports = { workStore, clock, timings, storage, runs, onReported, onEnded: () => this.#ended() };
       const onStartFailed = (reason: string): boolean => this.#startFailed(job.id, reason);
       tasks = new JobTasks({ ...ports, onStartFailed }, worker, job, processes);

@@ -347,9 +347,8 @@ export class WorkStore implements SessionStore {
   async collect(master: Mastership): Promise<Collected> {
     const { job } = master;
     return await this.#db.snapshot(async (snapshot) => {
-      const [state, cancel, workers, registered, assignments, reportRows, progress] = await Promise.all([
-        snapshot.get(key("state", job)),
-        snapshot.get(key("cancel", job)),
+      const [[state, cancel], workers, registered, assignments, reportRows, progress] = await Promise.all([
+        snapshot.getMany([key("state", job), key("cancel", job)]),
         this.#workers.scan(snapshot),
         rowsOfJob(snapshot, "executor", job),
         rowsOfJob(snapshot, "assignment", job),
