@@ -1,5 +1,5 @@
 /**
- * Loads the bundle's node into the application's thread with a cache of compiled code, which halves its start. Node.js
+ * Loads the bundle's node into the application's thread with a cache of compiled code, to shorten its start. Node.js
  * caches modules only permanently and for a whole thread, which a library must not decide. But a script takes a cache
  * of its own, so the chunks that only the node uses are run as scripts.
  *
