@@ -1,6 +1,6 @@
 /** ANALYZE and automatic ANALYZE, through sessions. The clock is simulated. */
 // @slow
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { eightTablets, MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
@@ -291,4 +291,25 @@ test("ANALYZE omits a small value whose text doubles at each level of nesting", 
     "select attname from pg_stats where tablename = 'nested' and most_common_vals is not null",
   );
   expect(shown).toBe("b");
+});
+
+test("changes count once while they are being reported", async () => {
+  const { session, pass } = await cluster();
+  await session.run(`${TABLE}; ${fill(1, 500)}`);
+  await pass(4_000);
+  const { update } = StatisticsStore.prototype;
+  const stored = Promise.withResolvers<void>();
+  using spy = vi.spyOn(StatisticsStore.prototype, "update").mockImplementationOnce(async function (
+    this: StatisticsStore,
+    ...args
+  ) {
+    return await update.apply(this, args).finally(() => stored.promise);
+  });
+  await session.run("DELETE FROM t WHERE id > 470");
+  await pass(4_000);
+  expect(spy).toHaveBeenCalledOnce();
+  const read = session.run("SELECT n_live_tup FROM pg_stat_user_tables");
+  await pass(100);
+  stored.resolve();
+  expect((await read).join()).toMatch(/^470\b/);
 });

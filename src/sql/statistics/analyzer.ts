@@ -61,6 +61,8 @@ interface DatabaseUse {
   /** auto-analyze/failed-last: storages whose last check or analysis has failed, the oldest failure first. */
   readonly failed: Set<number>;
   readonly loaded: Promise<void>;
+  /** Set while counts are being stored that `unreported` still has. */
+  reporting?: Promise<void> | undefined;
 }
 
 export type AnalyzerOptions = SqlServerOptions & {
@@ -133,9 +135,10 @@ export class Analyzer {
   /** The activity of each table by storage id, with this node's unreported changes. `isFresh`: reads it first. */
   async activity(database: Oid, isFresh: boolean): Promise<ReadonlyMap<number, TableActivity>> {
     if (isFresh) await this.#store.refresh(database);
+    const use = this.#databases.get(database);
+    while (isFresh && use?.reporting !== undefined) await use.reporting; // they would count twice
     const all = new Map(this.#store.activity(database));
-    for (const [storage, own] of this.#databases.get(database)?.unreported ?? [])
-      all.set(storage, this.#added(all.get(storage), own));
+    for (const [storage, own] of use?.unreported ?? []) all.set(storage, this.#added(all.get(storage), own));
     return all;
   }
 
@@ -302,9 +305,16 @@ export class Analyzer {
     const changedMax = thresholdOf(table, known) * REPORTED_SHARE;
     if (own !== undefined && own.changed > changedMax && isAutoAnalyzed(table)) {
       const { changed, grown } = own;
-      await this.#store.update(database, storage, (before) => this.#added(before, { changed, grown }));
-      own.changed = Math.max(0, own.changed - changed);
-      own.grown -= grown;
+      const reported = Promise.withResolvers<void>();
+      use.reporting = reported.promise;
+      try {
+        await this.#store.update(database, storage, (before) => this.#added(before, { changed, grown }));
+        own.changed = Math.max(0, own.changed - changed);
+        own.grown -= grown;
+      } finally {
+        use.reporting = undefined;
+        reported.resolve();
+      }
     }
     if (own === undefined) return;
     own.changedMax = isAutoAnalyzed(table) ? changedMax : Number.POSITIVE_INFINITY;
