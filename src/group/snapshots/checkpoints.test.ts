@@ -52,3 +52,18 @@ test.each([
   expect(rig.wal.trims.at(-1) === count - 1).toBe(isTrimmed);
   await rig.group.close();
 });
+
+test("a log that was retained at the last checkpoint leaves memory afterwards, without another write", async () => {
+  let isRetained = true;
+  const rig = await new Rig().open({ limits: { logRetentionBytes: 0 }, retainsLog: () => isRetained });
+  const step = vi.spyOn(rig.core, "step");
+  const trims = (): number[] => step.mock.calls.flatMap(([input]) => (input.type === "trim" ? input.start.index : []));
+  await rig.commit(command(1, 10), command(2, 20), command(3, 30));
+  await rig.group.checkpoint();
+  await rig.clock.advance(1_000);
+  expect(trims()).toEqual([]);
+  isRetained = false;
+  await rig.clock.advance(1_000);
+  expect(trims()).toEqual([3]);
+  await rig.group.close();
+});

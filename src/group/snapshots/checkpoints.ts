@@ -87,6 +87,8 @@ export class Checkpoints {
   #recordedEnd: LogIndex | undefined;
   /** The WAL may have dropped the entries up to here, although the core still has them. */
   #droppedUpTo = 0;
+  /** `retainsLog` held at the last checkpoint. The group may never write another one. */
+  #isTrimPostponed = false;
 
   constructor(driver: CoreDriver, recovered: CheckpointsStart, port: CheckpointsPort) {
     this.#driver = driver;
@@ -148,6 +150,7 @@ export class Checkpoints {
   /** Called by housekeeping. A full disk does not stop the node: the log still has all that is not checkpointed. */
   writeIfDue(nowMs: number): void {
     if (nowMs < this.#notBeforeMs) return;
+    if (this.#isTrimPostponed && this.#driver.settings.retainsLog?.() !== true) this.#trim(this.#last);
     this.#recordEnd();
     const isDirty = this.#cleanUpTo !== undefined && this.#port.state.applied >= this.#cleanUpTo;
     let work: Promise<void>;
@@ -248,6 +251,7 @@ export class Checkpoints {
   /** Trims the log up to the checkpoint, but retains some entries for lagging followers. */
   #trim(checkpoint: LogIndex): void {
     const { core, settings } = this.#driver;
+    this.#isTrimPostponed = settings.retainsLog?.() === true;
     if (this.isRetaining) return;
     let retainedBytes = 0;
     let keepFrom = this.#recent.length;
@@ -268,7 +272,7 @@ export class Checkpoints {
     if (last === undefined) return;
     const start = core.startAt(this.#port.trimmable(logIndex(Math.min(last.index, checkpoint))));
     if (start === undefined) return;
-    if (settings.retainsLog?.() === true) this.#droppedUpTo = Math.max(this.#droppedUpTo, start.index);
+    if (this.#isTrimPostponed) this.#droppedUpTo = Math.max(this.#droppedUpTo, start.index);
     else {
       this.#recent = this.#recent.slice(keepFrom);
       this.#driver.step({ type: "trim", start });
