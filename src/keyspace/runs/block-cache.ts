@@ -15,8 +15,8 @@ const RECENT_BYTES = 256 * 1024;
 /** The memory of a cached block, in addition to its bytes. */
 const BLOCK_OVERHEAD_BYTES = 300;
 
-/** The loaded indexes that may have served only scans. One takes a few kilobytes per megabyte of rows. */
-export const SCANNED_INDEXES_MAX = 256;
+/** The loaded indexes that may have served only scans. With many more, a scan would fill the old generation. */
+export const SCANNED_INDEXES_MAX = 32;
 
 /** A block, or a page of a filter. The pages of a segment have the numbers after those of its blocks. */
 type Cached = Block | Uint8Array;

@@ -117,7 +117,8 @@ export class Segment {
     const index = this.#loaded;
     if (this.#cached !== undefined || index === undefined || index.bytes.length <= KEPT_INDEX_BYTES) return;
     const { rows, blockBytes, obsoleteRows, lowestStamp, highestStamp, spans } = index;
-    this.#summary = { rows, blockBytes, obsoleteRows, lowestStamp, highestStamp, spans };
+    // The copy of the list has no spare capacity.
+    this.#summary ??= { rows, blockBytes, obsoleteRows, lowestStamp, highestStamp, spans: spans.slice() };
     this.#loaded = undefined;
   }
 
