@@ -61,6 +61,18 @@ describe.each([
     expect(await get("copy")).toBe("one");
   });
 
+  it("guessed-read/validated-at-commit: checks a key that it took for missing, and did not write", async () => {
+    const { site, speculative, sentBy, warmUp, get } = rig(splits);
+    await site.until(site.db.put("taken", "yes"));
+    await warmUp();
+    const copy = (key: string) => () =>
+      site.until(speculative.transaction(async (tx) => tx.put("count", (await tx.getMany(["count", key]))[1] ?? "no")));
+    expect(await sentBy(copy("free"))).not.toContain("read");
+    expect(await get("count")).toBe("no");
+    await copy("taken")();
+    expect(await get("count")).toBe("yes");
+  });
+
   it("guessed-read/validated-at-commit, guessed-read/first-read-only: reads a key that the function needs, or looks for later", async () => {
     const { site, speculative, put, warmUp } = rig(splits);
     await warmUp();

@@ -7,7 +7,7 @@
  * Source  read validation at commit: Kung & Robinson 1981, section 3.
  *
  * guessed-read/validated-at-commit. A speculative attempt counts only if its commit has validated every prediction: a
- *     cached row has not changed since the last commit, and a key assumed to be new does not exist. Otherwise the
+ *     cached row has not changed since the last commit, and no other key that it has read exists. Otherwise the
  *     function is retried with real reads. It is also retried if it wrote nothing, or threw.
  * guessed-read/first-read-only. Only the first read may assume that a key is new. Later reads follow from earlier
  *     results, so their rows probably exist.
@@ -119,8 +119,8 @@ class Trace {
   after: CachedRows | undefined;
   /** Keys that were read and are cached in `before`. */
   readonly cached: Uint8Array[] = [];
-  /** Keys that were read and are not cached. */
-  readonly unknown: Set<string> = new Set();
+  /** Keys that were read and are not cached, by name. */
+  readonly unknown: Map<string, Uint8Array> = new Map();
   readonly written: Rows = new Map();
   readonly #read: Rows = new Map();
   #hasRead = false;
@@ -133,9 +133,7 @@ class Trace {
 
   /** True if a commit could validate every prediction, and no read has contradicted one. */
   get isAsPredicted(): boolean {
-    if (this.hasDiverged || this.written.size === 0) return false;
-    for (const name of this.unknown) if (!this.written.has(name)) return false;
-    return true;
+    return !this.hasDiverged && this.written.size > 0;
   }
 
   /** The attempt cannot match the predictions, whatever follows. */
@@ -161,7 +159,7 @@ class Trace {
       const value = found === undefined ? predicted : found[i];
       const isCached = predicted !== undefined || this.before?.rows.has(name) === true;
       if (isCached) this.cached.push(key);
-      else this.unknown.add(name);
+      else this.unknown.set(name, key);
       if (!(isCached || isFirst) || !isSame(predicted, value)) this.#isMispredicted = true;
       this.#read.set(name, value);
       return predicted;
@@ -234,7 +232,10 @@ class SpeculativeRun implements PlainTransaction {
     const { trace } = this;
     const names = trace.write(writes);
     if (!trace.isAsPredicted) return MISPREDICTED;
-    this.#plain = this.#service.begin({ level: "serializable", readBefore: { at: this.#at, keys: trace.cached } });
+    const absent: Uint8Array[] = [];
+    for (const [name, key] of trace.unknown) if (!trace.written.has(name)) absent.push(key);
+    const readBefore = { at: this.#at, absent, keys: trace.cached };
+    this.#plain = this.#service.begin({ level: "serializable", readBefore });
     const checked = writes.map(({ key, value }, i) => ({ key, value, isNew: trace.unknown.has(names[i] ?? "") }));
     return trace.ended(await this.#plain.commit(checked));
   }

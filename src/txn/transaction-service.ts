@@ -212,13 +212,18 @@ export interface PlainTransactionOptions {
   /** How long the commit waits for unresponsive tablets before it may be `unknown`. A remote gateway ignores it. */
   readonly commitMs?: number;
   /** For a serializable transaction whose only call is its commit: it counts as having read these keys. */
-  readonly readBefore?: ReadBefore;
+  readonly readBefore?: GuessedReads;
 }
 
 /** The reads of an earlier transaction. They need not be repeated: the commit fails if the keys have changed. */
 export interface ReadBefore {
   readonly at: Timestamp;
   readonly keys: readonly Uint8Array[];
+}
+
+export interface GuessedReads extends ReadBefore {
+  /** Only with `checksNewKeys`: keys that were neither read nor written. The commit fails if one exists. */
+  readonly absent?: readonly Uint8Array[];
 }
 
 export interface PlainTransaction {

@@ -42,6 +42,14 @@ export const nodeMutants: readonly Mutant[] = [
     why: "an upload replaces an object that another node has just created, whatever its condition says",
   },
   {
+    name: "guessed-missing-key-not-checked",
+    engine: "unit",
+    invariant: "guessed-read/validated-at-commit",
+    test: "src/database/speculative-reads.test.ts",
+    edits: [{ file: guessed, find: "absent.push(key);", replace: "void key;" }],
+    why: "a mount creates a file with the name of a directory that another node has just created",
+  },
+  {
     name: "remembered-row-not-checked",
     engine: "node",
     invariant: "guessed-read/validated-at-commit",

@@ -25,11 +25,11 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import type {
+  GuessedReads,
   IsolationLevel,
   Lease,
   LeaseUse,
   Preparation,
-  ReadBefore,
   WriteStatement,
 } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
@@ -40,7 +40,7 @@ import { WriteBuffer } from "./write-buffer.ts";
 
 export interface StatementOptions extends RetryBackoff {
   readonly level: IsolationLevel;
-  readonly readBefore?: ReadBefore;
+  readonly readBefore?: GuessedReads;
   /** Timeout for a row lock. 0: NOWAIT. */
   readonly lockMs: number;
   /** Statement timeout. */
@@ -226,9 +226,13 @@ export class TransactionState {
   }
 
   /** Records an earlier read as if the transaction had begun with it. */
-  readBefore({ at, keys }: ReadBefore): void {
+  readBefore({ at, keys, absent = [] }: GuessedReads): void {
     this.snapshot = at;
     for (const key of keys) this.noteRead(singleKeyRange(key));
+    for (const key of absent) {
+      this.noteRead(singleKeyRange(key)); // only reads and writes are checked against provisional runs
+      this.#noteAbsent(key, 0, false);
+    }
   }
 
   write(writes: readonly WriteStatement[]): void {

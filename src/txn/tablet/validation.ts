@@ -169,7 +169,7 @@ export function lacksRecord(
   return record === undefined || (record.type === "staging" && record.attempt < attempt);
 }
 
-/** run/is-lock, run/sealed-blocks-reads. A key that must be absent is also written. */
+/** run/is-lock, run/sealed-blocks-reads. A key that must be absent is also written or read. */
 function checkRuns(
   state: TabletState,
   transaction: TransactionId,
