@@ -27,6 +27,7 @@ import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import { byteValues, jsonFields, jsonOf } from "../../database/value-codec.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Random } from "../../ports/random.ts";
 
 interface SessionRow {
@@ -43,6 +44,8 @@ const counts = jsonOf<number>();
 const COUNTS = 2 ** 23;
 const RANDOM = 2 ** 30;
 
+export const writerSessionKey = (session: number): Tuple => [...SESSIONS, session];
+
 /**
  * Fails with SESSION_EXPIRED if one of the sessions has ended: their blobs may already be deleted. Call it in the
  * transaction that first references the blobs.
@@ -53,7 +56,7 @@ export async function requireSession(
 ): Promise<void> {
   const required = [...new Set(sessions)];
   if (required.length === 0) return;
-  const found = await tx.withValues(rows).getMany(required.map((session) => [...SESSIONS, session]));
+  const found = await tx.withValues(rows).getMany(required.map(writerSessionKey));
   const ended = required.find((_, index) => found[index] === undefined);
   if (ended !== undefined) throw sessionEnded(ended);
 }

@@ -169,7 +169,9 @@ class DatabaseInodeStore implements InodeStore {
     const parts = this.#parts;
     return {
       create: (request, options) =>
-        inTransaction(parts, request, { entries: [request] }, options, (work) => create(work, request)),
+        inTransaction(parts, request, { entries: [request], ...this.#contents.prediction }, options, (work) =>
+          create(work, request),
+        ),
       link: (request, options) =>
         inTransaction(parts, request, { refs: [request.file], entries: [request] }, options, (work) =>
           link(work, request),

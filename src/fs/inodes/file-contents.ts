@@ -18,6 +18,7 @@
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type Blobs, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { writerSessionKey } from "../contents/sessions.ts";
 import { type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts";
 import { keyForRow } from "../encryption/encrypted-writes.ts";
 import { markedFor } from "../encryption/object-encryption.ts";
@@ -46,7 +47,7 @@ import {
   type Sequenced,
 } from "./inode-service.ts";
 import type { InodeOptions } from "./inode-store.ts";
-import { checkWritable, type InodeWork, inSnapshot, inTransaction } from "./inode-work.ts";
+import { checkWritable, type InodeWork, inSnapshot, inTransaction, type Named, type Prediction } from "./inode-work.ts";
 import type { StoredBlobs } from "./layout-pages.ts";
 import { disjoint, type Edit, endOf, type Slices } from "./slices.ts";
 
@@ -96,12 +97,18 @@ export class FileContents {
   readonly #slices: Slices;
   readonly #compactor: Compactor;
   readonly #inlineBytes: number;
+  #prediction: Prediction = { isPredictable: true };
 
   constructor(parts: StoreParts, slices: Slices, compactor: Compactor) {
     this.#parts = parts;
     this.#slices = slices;
     this.#compactor = compactor;
     this.#inlineBytes = Math.min(INLINE_BYTES_MAX, parts.blobBytes);
+  }
+
+  /** For the creation of a file. It reads the session of the last blobs, which the first write may need. */
+  get prediction(): Prediction {
+    return this.#prediction;
   }
 
   async change(request: Request, change: ContentChange, options: InodeOptions): Promise<Written> {
@@ -118,7 +125,7 @@ export class FileContents {
       }
       for (;;) {
         let removed: readonly Extent[] | undefined;
-        const named = { refs: [request.file], contents: contentsOf(prepared) };
+        const named = { refs: [request.file], contents: contentsOf(prepared), ...this.#afterCreation(request, change) };
         const outcome = await inTransaction(this.#parts, request, named, options, (work) =>
           this.#attempt(work, request, change, prepared, (extents) => void (removed = extents)),
         ).catch((error: unknown) => {
@@ -147,6 +154,15 @@ export class FileContents {
     }
   }
 
+  /**
+   * A write at offset 0 usually follows the file's creation, and precedes that of a neighbor. It reads the directory
+   * too, because a transaction can guess only the rows that the previous one has read (fs-write/guessed-reads).
+   */
+  #afterCreation({ file: { path } }: Request, { ranges }: ContentChange): Prediction & Pick<Named, "path"> {
+    if (ranges?.[0]?.offset !== 0 || path.startsWith("/")) return {};
+    return { ...this.#prediction, path: path.slice(0, Math.max(0, path.lastIndexOf("/"))) };
+  }
+
   /** The key that the transaction will ask for, so that no plaintext reaches a disk before it. As `keyForPath`. */
   async #expectedKey({ bucket, file }: Request): Promise<EncryptionKey | undefined> {
     const { buckets, encryption } = this.#parts;
@@ -165,7 +181,12 @@ export class FileContents {
   async #store(bytes: Uint8Array, { key }: Prepared): Promise<Blobs> {
     const writer = this.#parts.contents.write({ inline: false, encryption: key });
     await writer.write(bytes);
-    return (await writer.finish()) as Blobs; // not inline
+    const blobs = (await writer.finish()) as Blobs; // not inline
+    this.#prediction = {
+      isPredictable: true,
+      keys: blobs.extents.slice(-1).map(({ session }) => writerSessionKey(session)),
+    };
+    return blobs;
   }
 
   async #attempt(

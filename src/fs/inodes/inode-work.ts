@@ -11,7 +11,7 @@ import type { Content } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { isStagingName } from "../objects/bucket-names.ts";
 import { bucketIn } from "../objects/bucket-table.ts";
-import type { Needs, QueuedChange } from "../objects/change-queue.ts";
+import type { Change, Needs, QueuedChange } from "../objects/change-queue.ts";
 import { rootDirectoryKey } from "../objects/object-keys.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
 import { runChecks } from "../objects/pinned-bucket.ts";
@@ -153,11 +153,18 @@ export async function inSnapshot<R>(
   return await parts.reads.submit({ ...needsOf(bucket, named), run: read }).catch(unwrap);
 }
 
-/** `contents`: new blobs, which `run` must reference or release. They are released if the request is a replay. */
+/** `keys`: further rows to read, so that the next transaction can guess them (fs-write/guessed-reads). */
+export type Prediction = Pick<Change<unknown>, "isPredictable" | "keys">;
+
+interface Changed extends Named, Prediction {
+  /** New blobs, which `run` must reference or release. They are released if the request is a replay. */
+  readonly contents?: readonly Content[];
+}
+
 export async function inTransaction<R>(
   parts: StoreParts,
   request: Sequenced | InBucket,
-  { contents = [], ...named }: Named & { readonly contents?: readonly Content[] },
+  { contents = [], isPredictable = false, keys: further = [], ...named }: Changed,
   options: InodeOptions,
   run: (work: InodeWork) => Promise<R>,
 ): Promise<R> {
@@ -176,8 +183,7 @@ export async function inTransaction<R>(
     for (const content of unused) change.release(content);
     return result;
   };
-  const all = isGuarded ? [...keys, ...guard.keys(request)] : keys;
-  return await parts.changes
-    .submit({ objects, keys: all, bucket, contents, needsPruning: true, run: (change) => guarded(change).catch(wrap) })
-    .catch(unwrap);
+  const all = [...keys, ...further, ...(isGuarded ? guard.keys(request) : [])];
+  const queued = { objects, keys: all, bucket, contents, isPredictable, needsPruning: true };
+  return await parts.changes.submit({ ...queued, run: (change) => guarded(change).catch(wrap) }).catch(unwrap);
 }

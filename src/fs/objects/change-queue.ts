@@ -13,8 +13,8 @@
  * fs-write/gather. After a transaction with several changes, the next one waits until as many new ones have arrived
  *     (`batch-delay.ts`): for a quarter of the last transaction's duration, and at most `GATHER_MS_MAX`. Half as many
  *     transactions then do the same work. A single client never waits.
- * fs-write/guessed-reads. A transaction with only puts guesses its reads, as long as they add new objects to the same
- *     folders as the previous one (`database/speculative-reads.ts`).
+ * fs-write/guessed-reads. A transaction with only `isPredictable` changes guesses its reads, as long as they concern
+ *     new objects, or those of the previous one, in the same folders (`database/speculative-reads.ts`).
  * fs-write/stall. The queue waits at most `LATE_MS` for a transaction, which may need a tablet without a quorum. If it
  *     is still prefetching, it is abandoned, and its changes return to the queue. Otherwise it may commit, so it keeps
  *     its changes and continues in the background. Until the stall ends, a change joins a batch only after a probe: a
@@ -91,8 +91,8 @@ export interface Change<R> extends Needs, Origin {
   readonly bucket?: string;
   /** For events. Default `put`. */
   readonly cause?: EventCause;
-  /** fs-write/guessed-reads: it writes an object that usually does not exist yet. */
-  readonly isPut?: boolean;
+  /** fs-write/guessed-reads: its object usually does not exist yet, or has just been written. */
+  readonly isPredictable?: boolean;
   /** It must not see the folders that earlier changes of its batch have emptied. */
   readonly needsPruning?: boolean;
   run(work: QueuedChange): Promise<R>;
@@ -164,7 +164,7 @@ type Outcome =
 export class ChangeQueue {
   readonly #options: ChangeQueueOptions;
   readonly #batchMax: number;
-  readonly #puts: SpeculativeReads<Uint8Array>;
+  readonly #speculative: SpeculativeReads<Uint8Array>;
   readonly #batchDelay: BatchDelay;
   #waiting: Waiting[] = [];
   #isRunning = false;
@@ -175,7 +175,7 @@ export class ChangeQueue {
 
   constructor(options: ChangeQueueOptions) {
     this.#options = options;
-    this.#puts = options.database.speculative();
+    this.#speculative = options.database.speculative();
     this.#batchDelay = new BatchDelay(options.clock, () => options.clock.afterIteration(() => void this.#run()));
     this.#batchMax = options.batchMax ?? BATCH_MAX;
   }
@@ -308,12 +308,12 @@ export class ChangeQueue {
 
   async #commit(batch: readonly Waiting[], progress: Progress = { phase: "running" }): Promise<void> {
     const changes = batch.map(({ change }) => change);
-    const arePuts = changes.every(({ isPut }) => isPut === true); // fs-write/guessed-reads
-    if (!arePuts) this.#puts.forget();
+    const guesses = changes.every(({ isPredictable }) => isPredictable === true); // fs-write/guessed-reads
+    if (!guesses) this.#speculative.forget();
     const { contents, pending, removeGarbage } = this.#options;
     let work: QueuedChange | undefined;
     try {
-      const runner = arePuts ? this.#puts : this.#options.database;
+      const runner = guesses ? this.#speculative : this.#options.database;
       const outcomes = await runner.transaction(async (tx) => {
         work = new QueuedChange(new TransactionRows(tx, tx));
         enter(progress, "prefetching");

@@ -28,7 +28,7 @@ export function putChange(
   return {
     objects: [object],
     contents: [content],
-    isPut: true,
+    isPredictable: true,
     origin: object.origin,
     run: async (work) => {
       const target = await targetIn(work.rows, object);

@@ -4,7 +4,8 @@ import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { collected } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { type FileLock, type InodeRef, type InodeService, SESSION_SLOTS } from "../inodes/inode-service.ts";
+import { pathIn } from "../inodes/inode-requests.ts";
+import { type FileLock, type Found, type InodeRef, type InodeService, SESSION_SLOTS } from "../inodes/inode-service.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
 import { InodeWorld } from "../testing/inode-world.ts";
 import { ClientSession, ClientSessions } from "./client-session.ts";
@@ -50,6 +51,59 @@ beforeEach(async () => {
   await world.bucket();
   await until(world.put("log", "a"));
   [root, file] = [await refOf(""), await refOf("log")];
+});
+
+describe("fs-write/guessed-reads", () => {
+  const create = (session: ClientSession, name: string, parent = root): Promise<Found> =>
+    until(session.change("create", { parent, name, type: "file" }));
+  /** As `tar` does. Returns the requests to tablets. */
+  const unpack = async (
+    session: ClientSession,
+    name: string,
+    parent = root,
+    text = "ok",
+  ): Promise<readonly string[]> => {
+    const { link } = world.cluster;
+    link.readsNow = false; // so that reads are sent
+    link.sent.length = 0;
+    const { path, attributes } = await create(session, name, parent);
+    const ranges = [{ offset: 0, byteCount: text.length }];
+    await until(session.write({ file: { path, inode: attributes.inode }, ranges }, utf8(text)));
+    return link.sent.map(({ type }) => type);
+  };
+  const warmSession = async (parent = root): Promise<ClientSession> => {
+    const session = await open();
+    for (let i = 0; i < 3; i++) await unpack(session, `warm ${i}`, parent);
+    return session;
+  };
+
+  it.each(["", "in/side"])("a new small file in '%s' takes two commits, and no read", async (path) => {
+    await until(world.put("in/side/old", "a"));
+    const parent = await refOf(path);
+    expect(await unpack(await warmSession(parent), "new", parent)).toEqual(["one-phase-commit", "one-phase-commit"]);
+    expect(await world.text(pathIn(path, "new"))).toBe("ok");
+  });
+
+  it("so do files with blobs, among small ones", async () => {
+    const session = await warmSession();
+    await unpack(session, "first", root, "too long for a row");
+    for (const text of ["a", "b", "also too long", "c"])
+      expect(await unpack(session, text, root, text), text).toEqual(["one-phase-commit", "one-phase-commit"]);
+    expect(await world.text("also too long")).toBe("also too long");
+  });
+
+  it.each(["taken", "taken/below"])("a creation fails if %s exists", async (key) => {
+    await until(world.put(key, "a"));
+    await expect(create(await warmSession(), "taken")).rejects.toMatchObject({ details: { errno: "EEXIST" } });
+    expect(await world.text(key)).toBe("a");
+  });
+
+  it("replay/fenced: a creation fails once the session has ended", async () => {
+    const session = await warmSession();
+    await until(inodes.sessions.end(session.id));
+    await expect(create(session, "late")).rejects.toMatchObject(ENDED);
+    await expect(refOf("late")).rejects.toMatchObject({ details: { errno: "ENOENT" } });
+  });
 });
 
 describe("replay slots", () => {

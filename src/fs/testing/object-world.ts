@@ -7,6 +7,7 @@ import { seededRandom } from "../../ports/random.ts";
 import { FakeObserver } from "../../sim/testing/fake-ports.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { writerSessionKey } from "../contents/sessions.ts";
 import { type ObjectStoreOptions, type OpenObjectStore, openObjectStore } from "../objects/database-object-store.ts";
 import type { NewObject, ObjectName, ObjectStore, StoredObject } from "../objects/object-store.ts";
 import { MemoryContents } from "./memory-contents.ts";
@@ -46,7 +47,8 @@ export class ObjectWorld {
         const nowMs = this.cluster.link.clock.wallMs();
         return Promise.resolve({ earliestMs: nowMs, latestMs: nowMs });
       },
-      requireSessions: () => Promise.resolve(),
+      // It reads the rows as a node does, but needs none.
+      requireSessions: (tx, sessions) => tx.getMany(sessions.map(writerSessionKey)).then(() => undefined),
       ...options,
     });
   }
