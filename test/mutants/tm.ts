@@ -8,6 +8,14 @@ function mutant(name: string, invariant: string, why: string, ...edits: readonly
 }
 
 export const tmMutants: readonly Mutant[] = [
+  {
+    ...mutant("statement-after-a-failed-begin", "resource/begin-first", "a statement commits outside its branch", {
+      file: "src/client/resources/late-begin.ts",
+      find: 'connection.prependListener("errorMessage", failed);',
+      replace: "",
+    }),
+    test: "src/server/late-begin.test.ts",
+  },
   mutant(
     "decides-after-the-first-vote",
     "tm/all-prepared",

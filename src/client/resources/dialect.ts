@@ -8,6 +8,7 @@ import type { Decision } from "../../tm/log/records.ts";
 import type { PreparedBranch, XidRange } from "../../tm/resource.ts";
 import type { Xid } from "../../tm/xid.ts";
 import type { BranchGuard } from "./branch-guard.ts";
+import type { OnSent } from "./late-begin.ts";
 
 /** The options of `postgresResource`, `mysqlResource` and `althingResource`. */
 export interface SqlResourceOptions {
@@ -70,6 +71,8 @@ export interface Connection<Client = unknown> {
   cleanup: readonly string[];
   /** Runs the statements up to the first error, in one round trip if possible. Returns the last result. */
   run(...statements: readonly string[]): Promise<Result>;
+  /** Runs the statements before the next one, and in its round trip. False: it cannot, and has done nothing. */
+  runWithNext?(statements: readonly string[], onSent: OnSent): boolean;
   /** The client for the application. */
   guarded(guard: BranchGuard): Client;
   release(): void;
@@ -103,7 +106,8 @@ export interface Dialect {
   identify(connection: Connection): Promise<string>;
   /** Whether an error of connecting or of `identify` needs an operator. */
   isMisconfigured(error: unknown): boolean;
-  begin(connection: Connection, xid: Xid, timeouts: Timeouts): Promise<void>;
+  /** It calls `onSent` if it has left its statements to `Connection.runWithNext`. */
+  begin(connection: Connection, xid: Xid, timeouts: Timeouts, onSent: OnSent): Promise<void>;
   isReadOnly(connection: Connection): Promise<boolean>;
   /** Inserts the witness, and prepares (`done`) or commits (`one-phase`). Without a witness it only commits. */
   end(connection: Connection, xid: Xid, witness: "done" | "one-phase" | undefined): Promise<void>;

@@ -26,6 +26,7 @@ import {
   type Timeouts,
   unusable,
 } from "./dialect.ts";
+import type { OnSent } from "./late-begin.ts";
 
 /** A wrong user or password, a missing database, schema or permission, or a table with other columns. */
 const MISCONFIGURED: readonly unknown[] = ["28000", "28P01", "3D000", "3F000", "42501", "42703"];
@@ -108,13 +109,14 @@ export class PostgresDialect implements Dialect {
     return MISCONFIGURED.includes(fieldOf(error, "code"));
   }
 
-  async begin(connection: Connection, _xid: Xid, { lockMs, idleMs }: Timeouts): Promise<void> {
+  async begin(connection: Connection, _xid: Xid, { lockMs, idleMs }: Timeouts, onSent: OnSent): Promise<void> {
     const { isolation } = this.#settings;
-    await connection.run(
+    const statements = [
       isolation === undefined ? "BEGIN" : `BEGIN ISOLATION LEVEL ${isolation}`,
       `SET LOCAL lock_timeout = ${lockMs}`,
       `SET LOCAL idle_in_transaction_session_timeout = ${idleMs}`,
-    );
+    ];
+    if (connection.runWithNext?.(statements, onSent) !== true) await connection.run(...statements);
   }
 
   async isReadOnly(connection: Connection): Promise<boolean> {

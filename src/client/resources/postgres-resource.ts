@@ -16,6 +16,7 @@ import {
   type SqlResourceOptions,
   settingsOf,
 } from "./dialect.ts";
+import { LateBegin, type OnSent } from "./late-begin.ts";
 import { PostgresDialect } from "./postgres-dialect.ts";
 import { SqlResource } from "./sql-resource.ts";
 
@@ -135,6 +136,7 @@ class PgConnection<Client> implements Connection<Client> {
   cleanup: readonly string[] = [];
   readonly #client: PgClient;
   #loss: Error | undefined;
+  #begin: LateBegin | undefined;
   /** A client that is checked out has no listener, so an error between two statements would end the process. */
   readonly #onError = (error: Error): void => {
     this.#loss ??= error;
@@ -152,7 +154,22 @@ class PgConnection<Client> implements Connection<Client> {
   async run(...statements: readonly string[]): Promise<Result> {
     if (this.#loss !== undefined) throw this.#loss;
     const query = { text: statements.join("; "), rowMode: "array", types: asText };
-    return listOf((await this.#client.query(query)) as PgResults).at(-1) ?? { command: "", rows: [] };
+    return listOf(await this.#send([query])).at(-1) ?? { command: "", rows: [] };
+  }
+
+  runWithNext(statements: readonly string[], onSent: OnSent): boolean {
+    this.#begin = this.#loss === undefined ? LateBegin.of(this.#client, statements, onSent) : undefined;
+    return this.#begin !== undefined;
+  }
+
+  #takeBegin(): LateBegin | undefined {
+    const begin = this.#begin;
+    this.#begin = undefined;
+    return begin;
+  }
+
+  #send(args: readonly unknown[]): Promise<PgResults> {
+    return (this.#takeBegin()?.query(args) ?? this.#client.query(...args)) as Promise<PgResults>;
   }
 
   guarded(guard: BranchGuard): Client {
@@ -175,6 +192,7 @@ class PgConnection<Client> implements Connection<Client> {
       if (rejection !== undefined) throw rejection;
       guard.running++; // its end cannot be observed, so a rollback closes the connection
       guard.streams++;
+      this.#takeBegin()?.send();
       return this.#client.query(...args);
     }
     const withoutCallback = args.filter((arg) => arg !== callback);
@@ -192,7 +210,7 @@ class PgConnection<Client> implements Connection<Client> {
   async #observed(guard: BranchGuard, script: unknown, args: readonly unknown[]): Promise<PgResults> {
     guard.running++;
     try {
-      const results = (await this.#client.query(...args)) as PgResults;
+      const results = await this.#send(args);
       for (const { command, rowCount } of listOf(results)) guard.observe(command, rowCount ?? 0);
       if (!guard.isClosed && hasEndedTransaction(this.#client, script, results)) guard.escaped();
       return results;

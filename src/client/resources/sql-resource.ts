@@ -33,6 +33,8 @@ import { type Connection, type Dialect, type Settings, unusable, type Witness } 
 const GRACE_MS = 1_000;
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const TERMINATE_MS = 10_000;
+/** The server confirms a BEGIN only with the statement that it travels with. It is assumed to have run by then. */
+const BEGIN_MS = 500;
 
 const states: Readonly<Record<string, BranchState>> = {
   done: "committed",
@@ -97,7 +99,12 @@ export class SqlResource<Client> implements Resource<Client> {
     const branch: Branch<Client> = { guard: new BranchGuard(), connection, expiry, state: "active" };
     this.#branches.set(xid, branch);
     const sentMs = performance.now();
-    await this.#call(branch, signal, this.#dialect.begin(connection, xid, { lockMs, idleMs }));
+    const onSent = (done: Promise<void>): void => {
+      const lateMs = performance.now();
+      branch.began = [lateMs, lateMs + BEGIN_MS];
+      void done.then(() => (branch.began = [lateMs, Math.min(lateMs + BEGIN_MS, performance.now())]));
+    };
+    await this.#call(branch, signal, this.#dialect.begin(connection, xid, { lockMs, idleMs }, onSent));
     branch.began = [sentMs, performance.now()];
     return connection.guarded(branch.guard);
   }
