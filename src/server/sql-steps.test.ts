@@ -5,7 +5,8 @@ import { integer, jsonb, pgTable, text, timestamp } from "drizzle-orm/pg-core";
 import { Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
 import postgres from "postgres";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { PgSession } from "../client/sql/pg-session.ts";
 import { connect, type Sql } from "../client.ts";
 import { internalDatabase } from "../database/database.ts";
 import { DatabaseJournal } from "../saga/journals/database-journal.ts";
@@ -94,6 +95,28 @@ describe("ctx.sql", () => {
     const run = await engine.start(lost, undefined, { id: "lost" });
     await expect(run.result()).rejects.toThrow("it has 400001 characters");
     expect(await logOf("lost")).toEqual([1, 12]);
+  });
+
+  test("saga-sql/record-first: a step whose response was lost does not fail on its own unique key", async () => {
+    let calls = 0;
+    const lossy = Object.assign(client.sql.with({}), {
+      transaction: async <T>(...args: Parameters<typeof client.sql.transaction<T>>): Promise<T> => {
+        const result = await client.sql.transaction(...args);
+        if (++calls === 1) throw new Error("the connection was lost");
+        return result;
+      },
+    });
+    const unique = saga("unique", (ctx) => ctx.sql("step", (sql) => sql`insert into items values (70) returning id`));
+    await using engine = await openEngine({ db: client.db, sql: lossy }, { sagas: [unique] });
+    expect([...(await (await engine.start(unique, undefined)).result())]).toEqual([{ id: 70 }]);
+  });
+
+  test("a step with one statement takes two round trips", async () => {
+    const requests = vi.spyOn(PgSession.prototype, "query");
+    onTestFinished(() => requests.mockRestore());
+    const short = saga("short", (ctx) => ctx.sql("step", (sql) => log(sql, ctx.run, 1)));
+    await resultOf(short, "short");
+    expect(requests.mock.calls.map(([text]) => text.split(" ")[0])).toEqual(["insert", "COMMIT"]);
   });
 
   test("sql-sagas/step-once: the transaction of a worker that was ended does not commit", async () => {

@@ -196,7 +196,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     for (const runs of permitted) await runs.requireWork();
     if (!isId(run) || !isId(worker)) throw invalid("begin the step", "its run or its worker is not a valid id");
     const row = key("once", run, path);
-    const [first] = await rowReader(namespace, (keys) => call.reserve(keys)).getMany([row]);
+    const [first] = await rowReader(namespace, (keys) => call.lock(keys)).getMany([row]);
     const reader = rowReader(namespace, (keys) => call.read(keys));
     if (first !== undefined) return await getText(reader, row); // sql-sagas/step-once
     const name = stepName(step);

@@ -58,6 +58,16 @@ export const sqlSagaMutants: readonly Mutant[] = [
     "a SQL step takes effect again after the response to its commit was lost",
   ),
   mutant(
+    ["sql-step-retried-without-its-record", "saga-sql/record-first", steps],
+    ["src/saga/run/cluster-sql-step.ts", "host.isFirstAttempt(path);", "true;"],
+    "a SQL step that has committed fails on its own rows after the response was lost",
+  ),
+  mutant(
+    ["failed-begin-is-forgotten", "sql-pool/begin-first", "src/server/late-begin.test.ts"],
+    ["src/client/sql/sql-sessions.ts", "if (connection.inTransaction) before.length = 0;", "before.length = 0;"],
+    "after a BEGIN that has failed or was not sent, the statements of a step commit on their own",
+  ),
+  mutant(
     ["sql-step-of-an-ended-worker", "sql-sagas/step-once", steps],
     [bridge, 'if (fence !== "live") throw', "if (fence === undefined) throw"],
     "a worker that has lost its run still commits a SQL step",

@@ -155,14 +155,15 @@ export class PgSession {
 
   /**
    * Runs one statement with `parameters`, or any number of statements without. Fails with `SqlError`: 08006 if the
-   * connection is lost. `needsSafeIntegers`: as in `SqlRequest`.
+   * connection is lost. `needsSafeIntegers`, and with `parameters` also `before`: as in `SqlRequest`.
    */
   async query(
     text: string,
     parameters?: readonly (string | null)[],
     needsSafeIntegers = false,
+    before: SqlRequest["before"] = [],
   ): Promise<readonly PgResponse[]> {
-    return await this.#submit({ text, parameters, needsSafeIntegers });
+    return (await this.#submit({ text, parameters, needsSafeIntegers, before })).slice(before.length);
   }
 
   /** Runs one COPY, whose data passes through `data`. Returns its tag. Fails as `query` and `data.write` do. */
@@ -219,7 +220,7 @@ export class PgSession {
   }
 
   #submittable(
-    { text, parameters, needsSafeIntegers }: SqlRequest,
+    { text, parameters, needsSafeIntegers, before = [] }: SqlRequest,
     copy: PgCopy | undefined,
     resolve: (results: readonly PgResponse[]) => void,
     reject: (error: SqlError) => void,
@@ -232,6 +233,12 @@ export class PgSession {
       submit: (connection: Connection): void => {
         if (parameters === undefined) return connection.query(text);
         connection.stream.cork();
+        // sql-pool/begin-first: they share one Sync, up to which the server skips everything after an error.
+        for (const statement of before) {
+          connection.parse({ name: "", text: statement.text, types: [] }, true);
+          connection.bind({ values: [...statement.parameters] }, true);
+          connection.execute({}, true);
+        }
         connection.parse({ name: "", text, types: [] }, true);
         connection.bind({ values: [...parameters] }, true);
         connection.describe({ type: "P" }, true);

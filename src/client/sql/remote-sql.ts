@@ -122,6 +122,7 @@ const BASE_TYPE = "SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1 AND
 const FIRST_USER_OID = 16_384;
 
 class RemoteConnection implements SqlConnection {
+  readonly pipelines = true;
   readonly #session: PgSession;
   readonly #endpoints: Endpoints;
   /** By type OID: the element type, or undefined if the type is not an array. */
@@ -151,14 +152,15 @@ class RemoteConnection implements SqlConnection {
     return this.#session.isLost || this.#wasCancelled || this.#hasListened || this.#endpoints.avoids(this.#session.url);
   }
 
-  async run({ text, parameters, needsSafeIntegers, copy }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  async run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+    const { text, parameters, needsSafeIntegers, copy, before } = request;
     throwIfCancelled(signal);
     if (copy === undefined && copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs sql.copyTo()");
     this.#isRunning = true;
     this.#hasNoQuorum &&= this.inTransaction;
     try {
       if (copy !== undefined) return { ...EMPTY_RESPONSE, tag: await this.#session.copy(text, copy) };
-      const [result] = await this.#session.query(text, parameters, needsSafeIntegers);
+      const [result] = await this.#session.query(text, parameters, needsSafeIntegers, before);
       return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
     } catch (error) {
       this.#hasNoQuorum ||= error instanceof SqlError && error.code === NO_QUORUM;

@@ -1,12 +1,19 @@
 /** The contract below `Sql`. Parameters and results are strings, so a call can cross a thread or a socket. */
 import type { ColumnType } from "./sql-values.ts";
 
+export interface SqlStatement {
+  readonly text: string;
+  readonly parameters: readonly (string | null)[];
+}
+
 export interface SqlRequest {
   /** A session from `open`. Without one, the request is a transaction of its own. */
   readonly session?: number | undefined;
   readonly text: string;
   /** Undefined: `text` is a script of any number of statements, and its results are discarded. */
   readonly parameters: readonly (string | null)[] | undefined;
+  /** In a session: these run first, and their results are discarded. If one fails, `text` does not run. */
+  readonly before?: readonly SqlStatement[] | undefined;
   /** The caller converts `bigint` to a number. A statement that returns a larger value must change nothing. */
   readonly needsSafeIntegers?: boolean | undefined;
   /** The session belongs to a change feed or a listener, which never finishes. It ends when the client closes. */

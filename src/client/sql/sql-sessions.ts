@@ -8,6 +8,8 @@
  *     outside of it, such as a helper's query.
  * sql-pool/no-shared-state. A caller never sees what an earlier one has left in a session: its settings and role,
  *     advisory locks, temporary tables, prepared statements, cursors or `currval`.
+ * sql-pool/begin-first. A statement runs only after the `before` of all requests of its session. So if a BEGIN has
+ *     failed or was not sent, the next statement does not commit on its own.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { abortable } from "../../ports/deadline.ts";
@@ -22,6 +24,7 @@ import {
   type SqlRequest,
   type SqlResponse,
   type SqlService,
+  type SqlStatement,
 } from "./sql-service.ts";
 import { TransactionSlots } from "./transaction-slots.ts";
 
@@ -32,6 +35,8 @@ export interface SqlConnection {
   readonly isBroken: boolean;
   /** Outside a transaction: the session has state that DISCARD ALL removes. */
   readonly hasState: boolean;
+  /** It sends the `before` of a request that has parameters in the same round trip. Other requests have none. */
+  readonly pipelines?: boolean;
   /** One request at a time. It does not start the statement once `signal` is aborted. */
   run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse>;
   /** The running statement fails with 57014. Does nothing if there is none. */
@@ -53,6 +58,8 @@ interface Reserved {
   last: Promise<unknown>;
   /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
+  /** sql-pool/begin-first: the statements that have yet to run. */
+  readonly before: SqlStatement[];
   isBackground?: boolean;
   inbox?: NotificationInbox;
   /** The running COPY. `closing` ends its wait for the application, as the caller's `signal` does. */
@@ -89,7 +96,7 @@ export class SqlSessions implements SqlService {
     if (admitted !== undefined) await admitted;
     try {
       const connection = await this.#acquire(signal, isUrgent);
-      this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false });
+      this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false, before: [] });
       if (this.#isAbandoned) void this.close(number);
       return number;
     } catch (error) {
@@ -133,13 +140,16 @@ export class SqlSessions implements SqlService {
 
   #runReserved(session: number, reserved: Reserved, request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     return inOrder(reserved, async () => {
-      const { connection } = reserved;
+      const { connection, before } = reserved;
       const hasEnded = reserved.hasBegun && !connection.inTransaction && request.spansTransactions !== true;
       if (hasEnded && this.#isClosed) throw closed(); // the node has rolled it back
       if (!this.#reserved.has(session) || hasEnded) throw transactionEnded();
-      const response = await runOn(connection, request, signal);
-      reserved.hasBegun ||= connection.inTransaction;
-      return response;
+      if (request.before !== undefined) before.push(...request.before);
+      try {
+        return await (before.length === 0 ? runOn(connection, request, signal) : runAfter(reserved, request, signal));
+      } finally {
+        reserved.hasBegun ||= connection.inTransaction;
+      }
     });
   }
 
@@ -261,6 +271,23 @@ function inOrder<T>(reserved: Reserved, work: () => Promise<T>): Promise<T> {
   const result = reserved.last.then(work);
   reserved.last = result.catch(() => undefined); // the caller receives the error
   return result;
+}
+
+/** sql-pool/begin-first */
+async function runAfter(reserved: Reserved, request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  const { connection, before } = reserved;
+  if (connection.pipelines === true && request.parameters !== undefined) {
+    try {
+      return await runOn(connection, { ...request, before }, signal);
+    } finally {
+      if (connection.inTransaction) before.length = 0;
+    }
+  }
+  for (let next = before[0]; next !== undefined; next = before[0]) {
+    await runOn(connection, next, signal);
+    before.shift();
+  }
+  return await runOn(connection, { ...request, before: undefined }, signal);
 }
 
 function runOn(connection: SqlConnection, request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {

@@ -22,6 +22,7 @@ import type {
   SqlRows,
   SqlTransactionOptions,
 } from "../../database/sql-api.ts";
+import { LATE_BEGIN, type PipelinedSql, type PipelineOptions, SEND_WITH_NEXT } from "../../database/sql-pipeline.ts";
 import { transactionControlIn } from "../../database/transaction-control.ts";
 import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
 import { TRANSACTION } from "../../fs/files/sql-writes.ts";
@@ -35,7 +36,7 @@ import { copyFrom, copyTo } from "./copy.ts";
 import { TransactionAsPgPool } from "./pg-adapter.ts";
 import { checkNotSessionOnly } from "./session-statements.ts";
 import { SqlBlock, type TransactionState } from "./sql-block.ts";
-import type { CopyData, SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
+import type { CopyData, SqlRequest, SqlResponse, SqlService, SqlStatement } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
 
 export interface SqlPorts extends RetryPorts {
@@ -213,7 +214,7 @@ const transactionOptionNames = ["isolation", "readOnly", "asOf", "maxAttempts", 
 async function transaction<T>(
   context: Context,
   work: (sql: Sql) => Promise<T>,
-  options: SqlTransactionOptions = {},
+  options: PipelineOptions = {},
 ): Promise<T> {
   const { signal, timeoutMs, int8 } = merged(ACTION, context.defaults, options, transactionOptionNames);
   const { isolation, readOnly = false, asOf, maxAttempts = transactionRetryPolicy.maxAttempts } = options;
@@ -224,7 +225,7 @@ async function transaction<T>(
     throw invalid(ACTION, "asOf must be a valid Date");
   const past = asOf === undefined ? "" : ` AS OF SYSTEM TIME '${asOf.toISOString()}'`;
   const begin = `BEGIN${level}${readOnly ? " READ ONLY" : ""}${past}`;
-  const mayWrite = !readOnly && asOf === undefined;
+  const start = { begin, mayWrite: !readOnly && asOf === undefined, isLate: options[LATE_BEGIN] === true };
   const retries = new Retries(context.ports, { ...transactionRetryPolicy, maxAttempts });
   const deadline = new CallerDeadline(context.ports.clock, {
     ...(signal === undefined ? {} : { signal }),
@@ -233,7 +234,7 @@ async function transaction<T>(
   try {
     for (;;) {
       try {
-        return await attempt({ ...context, defaults: { int8 } }, { begin, mayWrite }, deadline, work);
+        return await attempt({ ...context, defaults: { int8 } }, start, deadline, work);
       } catch (error) {
         if (!isConflict(error) || !(await deadline.race(retries.wait()))) throw error;
       }
@@ -266,7 +267,7 @@ const enclosingAttempts = new AsyncLocalStorage<readonly Attempt[]>();
 
 async function attempt<T>(
   context: Context,
-  { begin, mayWrite }: { readonly begin: string; readonly mayWrite: boolean },
+  { begin, mayWrite, isLate }: { readonly begin: string; readonly mayWrite: boolean; readonly isLate: boolean },
   deadline: CallerDeadline,
   work: (sql: Sql) => Promise<T>,
 ): Promise<T> {
@@ -279,13 +280,20 @@ async function attempt<T>(
   try {
     const session = await deadline.race(opening);
     own.session = session;
-    const run = (text: string): Promise<SqlResponse> => deadline.race(service.run({ session, text, parameters: [] }));
-    await run(begin);
+    const before: SqlStatement[] = [];
+    const send: SqlService["run"] = (request, signal) =>
+      service.run(before.length === 0 ? request : { ...request, before: before.splice(0) }, signal);
+    const run = (text: string): Promise<SqlResponse> => deadline.race(send({ session, text, parameters: [] }));
+    if (isLate) before.push({ text: begin, parameters: [] });
+    else await run(begin);
     const block = new SqlBlock(session, { running: 0, failure: undefined });
     const sql = sqlIn(context, block, (request, signal) => {
       const command = transactionControlIn(request.text);
-      return command === undefined ? service.run(request, signal) : Promise.reject(block.fail(endedEarly(command)));
+      return command === undefined ? send(request, signal) : Promise.reject(block.fail(endedEarly(command)));
     });
+    const sendWithNext: PipelinedSql[typeof SEND_WITH_NEXT] = (text, parameters) =>
+      void before.push({ text, parameters: parameters.map(parameterText) });
+    Object.assign(sql, { [SEND_WITH_NEXT]: sendWithNext });
     const result = await deadline.race(Promise.resolve(enclosingAttempts.run([...outer, own], work, sql)));
     await deadline.race(block.finish());
     if (deadline.error !== undefined) throw deadline.error;

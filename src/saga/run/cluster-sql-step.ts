@@ -8,9 +8,15 @@
  *     …                                the work
  *     SELECT althing.end_step(…)       the result
  *     COMMIT                           writes the record, and fails if the worker was ended
+ *
+ * The last two share a round trip. In a step's first attempt, so do the first two and the work's first statement.
+ *
+ * saga-sql/record-first. If an earlier attempt may have committed, the work starts only after its record was read. It
+ *     could otherwise fail on that attempt's rows, and the step would count as failed.
  */
 import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
-import type { Sql } from "../../database/sql-api.ts";
+import type { Sql, SqlParameter } from "../../database/sql-api.ts";
+import { LATE_BEGIN, type PipelinedSql, type PipelineOptions, SEND_WITH_NEXT } from "../../database/sql-pipeline.ts";
 import type { Attempt, ClusterSqlOptions } from "../context.ts";
 import { SagaAbort, UsageError } from "../failure.ts";
 import { parseStored } from "../stored-data.ts";
@@ -26,6 +32,8 @@ export interface SqlTarget {
 
 export interface SqlStepHost extends Pick<TxHost, "run" | "stored"> {
   readonly sqlTarget: SqlTarget;
+  /** Whether no process has made another attempt of the step at this path. */
+  isFirstAttempt(path: string): boolean;
 }
 
 interface Settings<T, I> {
@@ -60,21 +68,31 @@ export function clusterSqlStep<T, I>(
       );
     }
     const step = [namespace, worker, host.run, path];
+    const beginning = [...step, Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX), origin];
+    const isFirst = host.isFirstAttempt(path); // saga-sql/record-first
     const attempt = async (sql: Sql): Promise<unknown> => {
-      const idleMs = Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
-      const [{ record = null } = {}] = await sql.query<{ record?: string | null }>(BEGIN, [...step, idleMs, origin]);
-      if (record !== null) return record === "" ? undefined : (parseStored(record, () => true) ?? null);
+      if (isFirst) await sendWithNext(sql, BEGIN, beginning);
+      else {
+        const [{ record = null } = {}] = await sql.query<{ record?: string | null }>(BEGIN, beginning);
+        if (record !== null) return record === "" ? undefined : (parseStored(record, () => true) ?? null);
+      }
       const result = await inner(sql);
-      await sql.query(END, [...step, result === undefined ? "" : JSON.stringify(result)]);
+      await sendWithNext(sql, END, [...step, result === undefined ? "" : JSON.stringify(result)]);
       return result;
     };
+    const options: PipelineOptions = { signal, ...(isolation !== undefined && { isolation }), [LATE_BEGIN]: true };
     try {
-      return await cluster.transaction(attempt, isolation === undefined ? { signal } : { signal, isolation });
+      return await cluster.transaction(attempt, options);
     } catch (error) {
       throw finalError(error) ?? error;
     }
   };
   return recordedStep<T, I, Sql>(host, once, work, compensate && ((sql, undo) => compensate(sql, undo)));
+}
+
+/** An application may have wrapped the `sql`. */
+function sendWithNext(sql: PipelinedSql, text: string, parameters: readonly SqlParameter[]): unknown {
+  return sql[SEND_WITH_NEXT] === undefined ? sql.query(text, parameters) : sql[SEND_WITH_NEXT](text, parameters);
 }
 
 /** Undefined: the error is not a final one of SQL. Drizzle wraps the errors of its driver. */

@@ -468,6 +468,10 @@ export class LiveRun implements ProgramHost {
     return { ...this.#host.services.cluster, worker: this.#host.id, origin: originOf(this.run, this.#start.depth) };
   }
 
+  isFirstAttempt(path: string): boolean {
+    return this.#machine.record.operations.get(path)?.mayHaveBegun === false;
+  }
+
   stored(value: unknown): JsonValue {
     return this.#json("its result", value);
   }

@@ -38,6 +38,8 @@ export interface SagaCall extends SagaClient {
   read(keys: readonly Uint8Array[]): Promise<StoredValues>;
   /** Waits for transactions that write these keys, and reads them. They stay locked if none has a value. */
   reserve(keys: readonly Uint8Array[]): Promise<StoredValues>;
+  /** Locks the keys for update, existing or not, and reads their newest values. */
+  lock(keys: readonly Uint8Array[]): Promise<StoredValues>;
   /** A write that `defer` has added, unless it was rolled back. */
   deferred(name: string): DeferredWrite | undefined;
   defer(write: DeferredWrite): void;
