@@ -56,7 +56,7 @@ export class Fatal extends Error {
 /** An idle timeout, and the error that the client gets when it expires. */
 export interface IdleTimeout {
   readonly ms: number;
-  readonly error: SqlError;
+  readonly error: () => SqlError;
 }
 
 /** `call`: all that has arrived. It is not in the stream. */
@@ -334,7 +334,7 @@ export class ClientStream implements Responder {
     }, ms);
     await arrived;
     clearTimeout(timer);
-    if (isTimedOut) throw new Fatal(error);
+    if (isTimedOut) throw new Fatal(error());
   }
 
   /** pg-stream/output-backpressure. A returned promise resolves when the socket drains or the client disconnects. */

@@ -291,7 +291,7 @@ export class PgConnection {
     if (ms === 0) return undefined;
     const isOutsideTransaction = this.#session?.transaction === "none";
     const [sqlState, what] = isOutsideTransaction ? ["57P05", "idle-session"] : ["25P03", "idle-in-transaction"];
-    return { ms, error: new SqlError(sqlState, `terminating connection due to ${what} timeout`) };
+    return { ms, error: () => new SqlError(sqlState, `terminating connection due to ${what} timeout`) };
   }
 
   #notified(notification: SqlNotification): void {
