@@ -196,6 +196,8 @@ export const sizesOf = ({ sizes = batchSizes }: EnginePorts): BatchSizes => size
 
 export const SHUTDOWN_TIMEOUT_MS = 10_000;
 export const EVICT_AFTER_MS = 10_000;
+/** A run that is due within this time belongs in memory even in a crowded worker. */
+export const IMMINENT_MS = 2_000;
 export const RETENTION_MS: number = 7 * 86_400_000;
 /** The delay after a failed journal call. */
 export const FAILURE_PAUSE_MS = 200;

@@ -325,6 +325,14 @@ describe("runs return before their timers", () => {
     expect(Math.min(...lateMs)).toBeGreaterThanOrEqual(0);
   });
 
+  it("saga-early/spare-room: imminent timers take all but a hundredth of the slots, and are on time", async () => {
+    const { rig, sleeper, replays, lateMs, slowClaims, fill } = sleepers("memory");
+    await fill(await rig.engine([sleeper], { maxRuns: 100 }, slowClaims), 99);
+    await rig.when(() => lateMs.length === 99, 40_000);
+    expect([replays.length, replays.filter((aheadMs) => aheadMs > 2_000).length]).toEqual([99, 90]);
+    expect([Math.min(...lateMs) >= 0, Math.max(...lateMs) < 100]).toEqual([true, true]);
+  });
+
   it("saga-early/once: a worker that lacks the saga does not keep waking the runs of one that lacks room", async () => {
     const { rig, sleeper, replays, lateMs, fill } = sleepers();
     await rig.engine([child]);

@@ -27,15 +27,15 @@ import { storedTime } from "../admission/due-list.ts";
 import { pagesOf } from "../journals/journal-rows.ts";
 import type { LiveRun } from "../run/live-run.ts";
 import type { AnySaga } from "../saga.ts";
-import { EVICT_AFTER_MS } from "./engine-options.ts";
+import { EVICT_AFTER_MS, IMMINENT_MS } from "./engine-options.ts";
 
 const SWEEP_MS = 1_000;
 /** When half of `maxRuns` is in use, a run is evicted after this time without an event. */
 const CROWDED_AFTER_MS = 50;
 /** Runs whose wait ends soon may fill this share of `maxRuns`. */
 const SHORT_WAITS_SHARE = 0.9;
-/** Beyond it, they leave if they will wait at least this long. A replay costs more than a shorter wait. */
-const CROWDED_WAIT_MS = 1_000;
+/** Beyond it, they leave unless they are due within `IMMINENT_MS`. Such runs are woken up to this share. */
+const IMMINENT_SHARE = 0.99;
 /** A run with more unreceived messages stays in memory, because its eviction would list them all. */
 const MESSAGES_MAX = 1_000;
 const WOKEN_MAX = 100_000;
@@ -104,6 +104,11 @@ export class Evictor {
     return Math.floor(SHORT_WAITS_SHARE * this.#host.maxRuns) - this.#host.runs.size;
   }
 
+  /** The same for runs that are due within `IMMINENT_MS`. */
+  get lastSlots(): number {
+    return Math.floor(IMMINENT_SHARE * this.#host.maxRuns) - this.#host.runs.size;
+  }
+
   get #isCrowded(): boolean {
     return 2 * this.#host.runs.size >= this.#host.maxRuns;
   }
@@ -125,7 +130,7 @@ export class Evictor {
       // saga-evict/short-waits
       const staying = quiet.filter((run) => !run.isDropped && run.activity.untilMs > nowMs);
       staying.sort((a, b) => b.activity.untilMs - a.activity.untilMs);
-      await this.#evictAll(staying.slice(0, Math.max(excess, page)), Math.min(evictAfterMs, CROWDED_WAIT_MS));
+      await this.#evictAll(staying.slice(0, Math.max(excess, page)), Math.min(evictAfterMs, IMMINENT_MS));
     }
     if (this.#isClosed) return;
     this.#state = "idle";

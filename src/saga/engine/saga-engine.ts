@@ -102,6 +102,7 @@ export class SagaEngine implements api.SagaEngine {
       },
       onWork: () => this.wake(),
       spareSlots: () => this.#worker?.spareSlots() ?? 0,
+      lastSlots: () => this.#worker?.lastSlots() ?? 0,
       onEarlyWork: () => this.#worker?.wakeForEarlyRuns(),
     });
     this.schedules = new Schedules(ports, (nextMs) => this.#queues.expect(nextMs));

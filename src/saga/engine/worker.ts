@@ -250,19 +250,24 @@ export class Worker implements RunHost {
 
   /** saga-early/spare-room */
   spareSlots(): number {
-    const slots = this.#spareSlots;
+    const slots = this.#earlySlots(this.#evictor.spareSlots);
     this.#isRoomAwaited = slots === 0;
     return slots;
   }
 
-  get #spareSlots(): number {
+  lastSlots(): number {
+    return this.#earlySlots(this.#evictor.lastSlots);
+  }
+
+  #earlySlots(slots: number): number {
     if (this.#isDraining || this.#free.length > 0 || this.#polledBatches < this.#earlyBatches) return 0;
-    return Math.max(0, this.#evictor.spareSlots - this.#claiming.size);
+    return Math.max(0, slots - this.#claiming.size);
   }
 
   /** Waits for a hundredth of the slots, so that each round wakes many runs. */
   #offerRoom(): void {
-    if (!this.#isRoomAwaited || this.#spareSlots < Math.ceil(this.#settings.maxRuns / 100)) return;
+    const wanted = Math.ceil(this.#settings.maxRuns / 100);
+    if (!this.#isRoomAwaited || this.#earlySlots(this.#evictor.spareSlots) < wanted) return;
     this.#isRoomAwaited = false;
     this.#host.queues.hasRoom();
   }
