@@ -22,8 +22,8 @@ afterAll(async () => {
   await node.close();
 });
 
-const takeLog = async (): Promise<readonly unknown[]> =>
-  (await node.sql`delete from log returning n`).map(({ n }) => n);
+const takeLog = async (): Promise<readonly number[]> =>
+  (await node.sql<{ n: number }>`delete from log returning n`).map(({ n }) => n).toSorted((a, b) => a - b);
 
 describe("a client of pg", () => {
   async function lateBegin(...statements: readonly string[]) {
@@ -118,6 +118,6 @@ describe.each(["client", "node"])("sql.transaction of a %s", (kind) => {
       });
     await expect(run("x")).rejects.toMatchObject({ code: "22P02" });
     expect(await run(3)).toEqual([{ n: 2 }]);
-    expect((await takeLog()).toSorted()).toEqual([1, 2, 3]);
+    expect(await takeLog()).toEqual([1, 2, 3]);
   });
 });

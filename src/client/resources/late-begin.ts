@@ -100,5 +100,6 @@ function canShareSync([first, second]: readonly unknown[]): boolean {
   const config = (typeof first === "string" ? { text: first } : Object(first)) as Readonly<Record<string, unknown>>;
   const { text, name, rows } = config;
   const values = second ?? config["values"];
-  return typeof text === "string" && text !== "" && !name && !rows && Array.isArray(values) && values.length > 0;
+  const isPlain = name === undefined && rows === undefined;
+  return isPlain && typeof text === "string" && text !== "" && Array.isArray(values) && values.length > 0;
 }
