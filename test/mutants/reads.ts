@@ -290,9 +290,10 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/node/tablets/tablet-proofs.ts",
-        find: "this.#confirmedUpTo = upTo;",
-        replace: "this.#confirmedUpTo = this.#lastMoment;",
+        find: "{ moment, done } of waiting)",
+        replace: "{ moment, done } of waiting.splice(0))",
       },
+      { file: "src/node/tablets/tablet-proofs.ts", find: "    this.#waiting = []; ", replace: "" },
     ],
     why: "a deposed leader serves a read that arrived during its last proof",
   },

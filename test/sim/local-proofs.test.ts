@@ -84,11 +84,13 @@ test("one round trip confirms the oracle and all tablets, and no moment after it
     expect(await roundTrips(client, OLD, confirmAll)).toBe(1);
     const late = await at(client, OLD, async (node) => {
       const { proofs } = first(node);
-      const early = proofs.moment();
-      const confirmed = confirm(first(node), early);
+      const confirmedAtMs = async (moment: number): Promise<number> => {
+        expect(await confirm(first(node), moment)).toBe(true);
+        return node.clock.monotonicMs();
+      };
+      const early = confirmedAtMs(proofs.moment());
       const moment = await new Promise<number>((resolve) => node.clock.timer(1, () => resolve(proofs.moment())));
-      await confirmed;
-      expect([proofs.isConfirmed(early), proofs.isConfirmed(moment)]).toEqual([true, false]); // tablet-proofs/began-after
+      expect(await confirmedAtMs(moment)).toBeGreaterThan(await early); // tablet-proofs/began-after
       return moment;
     });
     await lead(client, undefined, 2);

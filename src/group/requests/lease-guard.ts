@@ -34,8 +34,8 @@ export class LeaseGuard {
   /** Milliseconds on the monotonic clock. Infinity: no lease holds. */
   nowMs(): number {
     const leaseMs = this.#leaseMs;
+    if (leaseMs === 0) return Number.POSITIVE_INFINITY;
     const nowMs = this.#clock.monotonicMs();
-    if (leaseMs === 0) return nowMs;
     const offsetMs = this.#clock.wallMs() - nowMs;
     const hasGained = offsetMs > this.#offsetMs + leaseMs * TOLERANCE;
     if (hasGained) this.#distrustedUntilMs = nowMs + leaseMs; // lease-guard/wall-clock

@@ -100,7 +100,7 @@ function rig() {
     self: { name: "", clientUrls: [] },
     priority: 0,
     limits: defaultLimits,
-    timings: defaultTimings,
+    timings: { ...defaultTimings, leaseMs: 100 },
     snapshotBytesPerSecond: 1_000,
     lag: noLag,
     fatal: (error: unknown) => expect.unreachable(String(error)),

@@ -87,7 +87,6 @@ export class TabletProofs implements LocalProofs {
   #lastMoment = 0;
   /** tablet-proofs/same-terms: moments up to here can no longer be confirmed. */
   #lostUpTo = 0;
-  #confirmedUpTo = 0;
   #waiting: Waiter[] = [];
 
   /** `used` is called for each moment and each commit, as a measure of the load. */
@@ -120,12 +119,10 @@ export class TabletProofs implements LocalProofs {
     return ++this.#lastMoment;
   }
 
-  isConfirmed(moment: number): boolean {
-    if (moment <= this.#lostUpTo) return false;
-    if (moment <= this.#confirmedUpTo) return true;
-    this.#follow();
-    if (moment <= this.#lostUpTo || this.#term === 0) return false;
-    return this.#group.mayReadNow() && (this.#oracleTerm === 0 || this.#options.meta.mayReadNow());
+  isConfirmedNow(): boolean {
+    const { meta } = this.#options;
+    this.#used(false);
+    return this.#group.mayReadNow() && (meta.mayReadNow() || !meta.isReadyLeader);
   }
 
   whenConfirmed(moment: number, done: (isConfirmed: boolean) => void): void {
@@ -135,10 +132,9 @@ export class TabletProofs implements LocalProofs {
   readonly #begin = (): TabletClaim => {
     this.#follow();
     const waiting = this.#waiting;
-    const [upTo, lostUpTo] = [this.#lastMoment, this.#lostUpTo]; // tablet-proofs/began-after
-    this.#waiting = [];
+    const lostUpTo = this.#lostUpTo;
+    this.#waiting = []; // tablet-proofs/began-after
     const ended = (isProved: boolean): void => {
-      if (isProved && upTo > this.#confirmedUpTo) this.#confirmedUpTo = upTo;
       for (const { moment, done } of waiting) done(isProved && moment > lostUpTo);
     };
     const term = this.#term;

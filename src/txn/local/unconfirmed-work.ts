@@ -59,10 +59,7 @@ export class UnconfirmedWork {
 
   /** True if no leader needs a message for its proof. */
   proveNow(): boolean {
-    for (const tablet of this.#tablets) {
-      const { proofs } = tablet;
-      if (!tablet.isCurrent || !proofs.isConfirmed(proofs.moment())) return false;
-    }
+    for (const tablet of this.#tablets) if (!tablet.isCurrent || !tablet.proofs.isConfirmedNow()) return false;
     this.#proved();
     return true;
   }

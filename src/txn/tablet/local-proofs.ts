@@ -18,8 +18,8 @@ export interface LocalProofs {
   commitTimestamp(): Timestamp | undefined;
   /** Names the present. Call it after the reads, without yielding since `readTimestamp`. */
   moment(): number;
-  /** True if this node still led the tablet after `moment`, and also the oracle if it led that then. */
-  isConfirmed(moment: number): boolean;
+  /** True if no message is needed to confirm the present: this node leads the tablet, and the oracle if it led that. */
+  isConfirmedNow(): boolean;
   /**
    * Confirms `moment`, together with all others that wait. `done` is called once, never
    * synchronously. False: a leadership has ended, or no quorum has responded in time.

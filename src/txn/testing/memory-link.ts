@@ -337,7 +337,7 @@ class MemoryTablet {
         readTimestamp: () => link.takeNow(1),
         commitTimestamp: () => (link.commitsLocally ? link.takeNow(1) : undefined),
         moment: () => 0,
-        isConfirmed: () => link.provesAtOnce,
+        isConfirmedNow: () => link.provesAtOnce,
         whenConfirmed: (_, done) => queueMicrotask(() => done(link.provesLockedReads)),
       },
       isCurrent,
