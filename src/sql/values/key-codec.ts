@@ -169,7 +169,9 @@ export function putStoredKey(
 const readSafe = (row: Uint8Array, at: number): number =>
   readInteger(row, at + 4, at + 8) * 0x1_0000_0000 + (readInteger(row, at, at + 4) >>> 0);
 
-/** Like `writeInteger`. */
+const integer = new Uint8Array(9);
+
+/** Returns the position after the key. */
 function putInteger(value: number, out: Uint8Array, at: number): number {
   const size = Math.abs(value);
   const low = size >>> 0;
@@ -255,19 +257,7 @@ function writeSortKey(out: ByteWriter, key: Uint8Array): void {
 }
 
 function writeInteger(out: ByteWriter, value: number): void {
-  const size = Math.abs(value);
-  let count = 0;
-  for (let rest = size; rest > 0; rest = Math.floor(rest / 0x100)) count++;
-  out.u8(value < 0 ? INTEGER - count : INTEGER + count);
-  if (count <= 4) {
-    for (let i = count - 1; i >= 0; i--)
-      out.u8(value < 0 ? 0xff - ((size >>> (8 * i)) & 0xff) : (size >>> (8 * i)) & 0xff);
-    return;
-  }
-  for (let i = count - 1; i >= 0; i--) {
-    const byte = Math.floor(size / 0x100 ** i) % 0x100; // the bit operators work with 32 bits only
-    out.u8(value < 0 ? 0xff - byte : byte);
-  }
+  out.part(integer, 0, putInteger(value, integer, 0));
 }
 
 function writeBigint(out: ByteWriter, value: bigint): void {
