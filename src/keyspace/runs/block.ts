@@ -121,10 +121,12 @@ export class Block {
 
   /** The last row with the key of `row`, or with a `step` of -1 the first. A hot key has hundreds. */
   edgeOfKey(row: number, step: 1 | -1): number {
+    const start = this.offset(this.count + row);
+    const length = this.offset(this.count + row + 1) - start;
     let edge = row;
     for (let stride = 1, isGrowing = true; stride > 0; stride = isGrowing ? stride << 1 : stride >> 1) {
       const next = edge + step * stride;
-      if (next >= 0 && next < this.count && this.#haveSameKey(row, next)) edge = next;
+      if (next >= 0 && next < this.count && this.#hasSuffix(next, start, length)) edge = next;
       else isGrowing = false;
     }
     return edge;
@@ -142,14 +144,12 @@ export class Block {
     return low;
   }
 
-  #haveSameKey(a: number, b: number): boolean {
+  /** Whether the key suffix of `row` equals the `length` bytes at `start`. Neighbors usually differ in the last one. */
+  #hasSuffix(row: number, start: number, length: number): boolean {
     const { bytes, count } = this;
-    const aStart = this.offset(count + a);
-    const bStart = this.offset(count + b);
-    const length = this.offset(count + a + 1) - aStart;
-    if (this.offset(count + b + 1) - bStart !== length) return false;
-    for (let i = length - 1; i >= 0; i--) if (bytes[aStart + i] !== bytes[bStart + i]) return false;
-    return true;
+    const from = this.offset(count + row + 1) - length;
+    for (let i = length - 1; i >= 0; i--) if (bytes[start + i] !== bytes[from + i]) return false;
+    return this.offset(count + row) === from;
   }
 
   /** 0: `key` begins with the prefix. */

@@ -159,7 +159,8 @@ export class RowMerge extends KeyRows implements KeyCursor {
   addVersionsAt(at: number, rows: KeyRows): void {
     for (let i = 0; i < this.tied; i++) {
       const cursor = this.active[i] as LayerCursor; // below `tied`
-      if (newestOf(cursor.part) >= (rows.newest?.stamp ?? 0)) rows.addVersionAt(at, cursor.part, cursor);
+      if (rows.count === 0 || newestOf(cursor.part) >= (rows.newest?.stamp ?? 0))
+        rows.addVersionAt(at, cursor.part, cursor);
     }
   }
 

@@ -1,5 +1,6 @@
 /** String operations by code points, as SQL counts and sorts. JavaScript counts UTF-16 units, of which 😀 has two. */
 
+const SPACE = 0x20;
 const SURROGATE = 0xd800;
 
 /** By code points, which is also the order of the UTF-8 bytes: PostgreSQL's "C" collation. */
@@ -8,8 +9,19 @@ export function compareText(a: string, b: string): number {
 }
 
 /** Like `compareText`, but ignores the trailing spaces that pad char(n). */
-export const comparePadded = (a: string, b: string): number =>
-  a === b ? 0 : comparePrefixes(a, trimmedLength(a, " "), b, trimmedLength(b, " "));
+export function comparePadded(a: string, b: string): number {
+  if (a === b) return 0;
+  const length = Math.min(a.length, b.length);
+  for (let i = 0; i < length; i++) {
+    const left = a.charCodeAt(i);
+    const right = b.charCodeAt(i);
+    if (left === right) continue;
+    // Padding matters only if one of the two may be a part of it.
+    if (left !== SPACE && right !== SPACE && (left < SURROGATE || right < SURROGATE)) return left - right;
+    break;
+  }
+  return comparePrefixes(a, trimmedLength(a, " "), b, trimmedLength(b, " "));
+}
 
 function comparePrefixes(a: string, aLength: number, b: string, bLength: number): number {
   const length = Math.min(aLength, bLength);

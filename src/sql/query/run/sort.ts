@@ -53,6 +53,8 @@ export function compareKey(
 
 /** Compares rows of sort values, one for each key. */
 export function compareKeys(keys: readonly Omit<CompiledSortKey, "compute">[]): CompareRows {
+  const [only] = keys;
+  if (only !== undefined && keys.length === 1) return (a, b) => compareKey(only, a[0] as SqlValue, b[0] as SqlValue);
   return (a, b) => {
     for (let i = 0; i < keys.length; i++) {
       const order = compareKey(keys[i] as CompiledSortKey, a[i] as SqlValue, b[i] as SqlValue);
