@@ -41,7 +41,8 @@ export const rowRule = ({ strength, isAbsent, isUnchanged }: RowRuleOptions): Ro
 
 const UPDATE = rankOf("update");
 const NO_KEY_UPDATE = rankOf("no-key-update");
-const STRENGTH_BYTES = Uint8Array.of(strengthByte({ strength: "update" }), strengthByte({ strength: "no-key-update" }));
+const UPDATE_BYTE = strengthByte({ strength: "update" });
+const NO_KEY_UPDATE_BYTE = strengthByte({ strength: "no-key-update" });
 
 /**
  * Keys must ascend strictly, and keys and values must be within the limits of the service. A key or value is
@@ -88,9 +89,8 @@ export class IngestWriter {
     const rank = rankOfRule(rule);
     assert(rank === UPDATE || rank === NO_KEY_UPDATE, "a put has the strength of a write");
     this.#addsData ||= !freesSpace({ key: key.subarray(keyStart, keyEnd), value });
-    const prefix = rank === UPDATE ? 0 : 1;
     segment.addKey(key, keyStart, keyEnd);
-    segment.addValue(STRENGTH_BYTES, prefix, prefix + 1);
+    segment.addByte(rank === UPDATE ? UPDATE_BYTE : NO_KEY_UPDATE_BYTE);
     segment.addValue(value, valueStart, valueEnd);
     segment.endRow(RowKind.put, 0, rule);
   }

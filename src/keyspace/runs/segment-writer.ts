@@ -189,6 +189,11 @@ export class SegmentWriter {
     this.#length = at + end - start;
   }
 
+  addByte(byte: number): void {
+    this.#reserve(1);
+    this.#out[this.#length++] = byte;
+  }
+
   endRow(kind: RowKind, stamp = 0, tag = 0): void {
     const isRepeated = this.#shared < 0;
     assert(!isRepeated || stamp < this.#lastStamp, "the stamps of a key descend");

@@ -117,6 +117,8 @@ export class RowBuilder {
   readonly #idWidth: number;
   /** The width of the ends in the previous row, which usually fits the next row too. */
   #endWidth = 1;
+  /** The last row had no NULL, so `bytes` has the ids of every such row. */
+  #wasFull = false;
   #count = 0;
 
   /** The values of a row must end at or before `capacity`, and have fewer than 65,536 bytes. */
@@ -148,12 +150,14 @@ export class RowBuilder {
     this.#endWidth = width;
     bytes[0] = VERSION;
     bytes[1] = (idWidth === 2 ? WIDE_IDS : 0) | ((width - 1) << END_WIDTH_SHIFT);
-    putShort(bytes, putShort(bytes, 2, count, 2), ids.length - count, 2);
+    const keepsIds = this.#wasFull && count === ids.length;
+    this.#wasFull = count === ids.length;
+    if (!keepsIds) putShort(bytes, putShort(bytes, 2, count, 2), ids.length - count, 2);
     for (let i = 0; i < ids.length; i++) {
       const valueEnd = ends[i] as number; // both have one element per column
       if (valueEnd < 0) nullAt = putShort(bytes, nullAt, ids[i] as number, idWidth);
       else {
-        idAt = putShort(bytes, idAt, ids[i] as number, idWidth);
+        if (!keepsIds) idAt = putShort(bytes, idAt, ids[i] as number, idWidth);
         endAt = putShort(bytes, endAt, valueEnd - start, width);
       }
     }
