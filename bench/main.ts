@@ -21,6 +21,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSteadiness } = await import("./steadiness.ts");
     await benchSteadiness(args);
   },
+  idle: async (args) => {
+    const { benchIdle } = await import("./idle.ts");
+    await benchIdle(args);
+  },
   connections: async (args) => {
     const { benchConnections } = await import("./connections.ts");
     await benchConnections(args);

@@ -54,6 +54,26 @@ export function cpuMsOf(pid: number): number {
   return (Number(user) + Number(system)) * TICK_MS;
 }
 
+export interface Activity {
+  readonly cpuMs: number;
+  /** How often a thread has gone to sleep. */
+  readonly wakeUps: number;
+}
+
+/** Of the running threads of a process and of all below it. Unlike `cpuMsOf`, it is not rounded to clock ticks. */
+export function activityOf(pid: number): Activity {
+  const parts = childrenOf(pid).map(activityOf);
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    const read = (name: string): string => readFileSync(`/proc/${pid}/task/${thread}/${name}`, "utf8");
+    const wakeUps = Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(read("status"))?.[1]);
+    parts.push({ cpuMs: Number.parseInt(read("schedstat"), 10) / 1e6, wakeUps });
+  }
+  return sumOf(parts);
+}
+
+export const sumOf = (parts: readonly Activity[]): Activity =>
+  parts.reduce((a, b) => ({ cpuMs: a.cpuMs + b.cpuMs, wakeUps: a.wakeUps + b.wakeUps }));
+
 /** CPU time of a process and of all below it, those that run and those that have ended. */
 export function treeCpuMs(pid: number): number {
   return childrenOf(pid).reduce((sum, child) => sum + treeCpuMs(child), cpuMs(pid));
