@@ -60,7 +60,11 @@ for (const [name, faults] of Object.entries(schedules)) {
             }
           },
         });
-        await runSimulation(scenario);
+        // The scenario waits only for the members with a state, and the last fault may have taken an acceptor's log.
+        const isReady = (running: readonly GroupNode[]): boolean =>
+          scenario.isReady?.(running) === true &&
+          running.every(({ group }) => group.status().configuration.members.length > 0);
+        await runSimulation({ ...scenario, isReady });
         return { acknowledged: scenario.acknowledged.length, moved };
       },
       (runs) => {

@@ -4,6 +4,7 @@ import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
+import { slotOfBlob } from "../../src/fs/contents/blob-nodes.ts";
 import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
 import { SLOTS_NAME, slotTable } from "../../src/node/placement/placement.ts";
@@ -246,14 +247,18 @@ test.for([
   ["drain", "drain"],
 ] as const)("erasure/placeable: of a concurrent %s and %s, one is rejected if a bucket needs a node", (actions) =>
   runLargeCluster({ nodes: 6, seed: 1 }, async (client) => {
-    await at(client, 1, async ({ keyspace, node }) => {
-      const { objects } = node.files ?? expect.unreachable();
+    // Two nodes that have no copy of anything, so that only the bucket's policy needs them
+    const leaving = await at(client, 1, async ({ keyspace, node }) => {
+      const { objects, placement } = node.files ?? expect.unreachable();
       await objects.createBucket("coded", { owner: "" });
-      await keyspace.admin.move(FIRST_TABLET, [1, 2, 3].map(nodeId));
       await erasureOf(objects, "coded", { dataShards: 3, parityShards: 2 });
-      const writer = objects.contents.write(); // with this seed, no copy is on nodes 4 and 6
+      const writer = objects.contents.write();
       await writer.write(new Uint8Array(6_000));
-      await writer.finish();
+      const content = await writer.finish();
+      const { session, first } = (content.type === "blobs" ? content.extents[0] : undefined) ?? expect.unreachable();
+      const owners = placement.owners(slotOfBlob({ session, counter: first }));
+      await keyspace.admin.move(FIRST_TABLET, owners);
+      return [6, 5, 4, 3, 2].map(nodeId).filter((id) => !owners.includes(id));
     });
     await client.sleep(5_000);
     const checked = new Deferred<void>();
@@ -261,8 +266,9 @@ test.for([
     const outcomes = actions.map((action, i) =>
       messageOf(
         at(client, 1, async ({ keyspace, node }) => {
-          if (action === "drain") await keyspace.admin.drain(nodeId(4 + 2 * i), true);
-          else await node.coordination.cluster.remove({ id: BigInt(4 + 2 * i), quorums: "", force: false });
+          const id = leaving[i] ?? expect.unreachable();
+          if (action === "drain") await keyspace.admin.drain(id, true);
+          else await node.coordination.cluster.remove({ id: BigInt(id), quorums: "", force: false });
         }),
       ),
     );
