@@ -80,13 +80,14 @@ export class MemberAlarms {
     this.#store = store;
     this.#stopListening = store.handle.onChange(() => {
       // Immediately, because until then the other nodes send new data
-      if (store.local.isComplete) for (const kind of this.#spaceKinds) this.#check(kind);
+      this.#checkAll(this.#spaceKinds);
     });
     this.#task = new BackgroundTask(ports, {
       name: "alarms",
       intervalMs: INTERVAL_MS,
+      isAligned: true,
       step: () => {
-        if (store.local.isComplete) for (const kind of this.#kinds) this.#check(kind);
+        this.#checkAll(this.#kinds);
         return "idle";
       },
     });
@@ -114,13 +115,19 @@ export class MemberAlarms {
     });
   }
 
-  #check(kind: AlarmKind): void {
+  #checkAll(kinds: readonly AlarmKind[]): void {
+    if (!this.#store.local.isComplete) return;
+    const status = this.#store.handle.status();
+    for (const kind of kinds) this.#check(kind, status);
+  }
+
+  #check(kind: AlarmKind, status: GroupStatus): void {
     if (this.#proposing.has(kind)) return;
     const { handle, local } = this.#store;
     const own = BigInt(handle.nodeId);
     const raised = local.alarms.filter((one) => one.alarm === kind.alarm).map((one) => one.memberId);
     if (raised.length > 0) kind.whileRaised?.(raised);
-    const hasReason = kind.hasReason(local, handle.status());
+    const hasReason = kind.hasReason(local, status);
     if (hasReason && !raised.includes(own)) this.#propose(kind, own, AlarmAction.ACTIVATE);
     else if (!hasReason && raised.includes(own)) this.#propose(kind, own, AlarmAction.DEACTIVATE);
     else if (handle.isReadyLeader) {

@@ -183,9 +183,10 @@ test("a node reports nothing while a lost log would keep its incarnation (waterm
   const clock = new ManualClock();
   const current = { incarnation: incarnation(2), joined: false };
   const watermarks = await Watermarks.open(fakePorts({ clock }), { identity: { current }, wal: { watermark: 7 } });
-  let reports = 0;
+  let [reports, bootId] = [0, 1];
   watermarks.reportTo({
     connected: [nodeId(2)],
+    bootIdOf: () => bootId,
     sendWatermark: () => {
       reports++;
     },
@@ -195,6 +196,11 @@ test("a node reports nothing while a lost log would keep its incarnation (waterm
   current.joined = true;
   await clock.advance(1_000);
   expect(reports).toBe(1);
+  await clock.advance(2_000);
+  expect(reports, "an unchanged watermark").toBe(1);
+  bootId++;
+  await clock.advance(1_000);
+  expect(reports, "the peer has restarted").toBe(2);
   await watermarks.close();
 });
 

@@ -76,19 +76,26 @@ export class Watermarks implements WatermarkKeeper {
     return this.#failed.promise;
   }
 
-  reportTo(peers: Pick<Peers, "connected" | "sendWatermark">): void {
+  reportTo(peers: Pick<Peers, "connected" | "bootIdOf" | "sendWatermark">): void {
+    // What each process was sent. It is repeated now and then, because a broken connection may have lost it.
+    const reported = new Map<NodeId, string>();
     const step = async (): Promise<StepResult> => {
       const watermark = this.#encodeOwn();
       const recipients = this.#own.identity.current.joined ? peers.connected : []; // watermarks/never-falls
-      for (const id of this.#turns.take(recipients, PEERS_PER_REPORT)) peers.sendWatermark(id, watermark);
+      for (const id of this.#turns.take(recipients, PEERS_PER_REPORT)) {
+        const report = `${peers.bootIdOf(id)} ${this.#own.wal.watermark}`;
+        if (reported.get(id) !== report) peers.sendWatermark(id, watermark);
+        reported.set(id, report);
+      }
       if (++this.#reports % REPORTS_PER_STORE !== 0) return "idle";
+      reported.clear();
       await this.#store().catch((error: unknown) => {
         if (isTransientDiskError(error) || !hasCode(error, "DISK_FAILED")) throw error;
         this.#failed.resolve(error); // watermarks/failed-disk
       });
       return "idle";
     };
-    this.#task = new BackgroundTask(this.#ports, { name: "watermarks", intervalMs: REPORT_MS, step });
+    this.#task = new BackgroundTask(this.#ports, { name: "watermarks", intervalMs: REPORT_MS, isAligned: true, step });
   }
 
   of(peer: NodeId): Uint8Array | undefined {

@@ -18,6 +18,7 @@
  */
 import { AssertionError, assert } from "../base/assert.ts";
 import { backoffMs } from "../base/backoff.ts";
+import { alignedDelayMs } from "../base/beat.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import type { Clock, Timer } from "./clock.ts";
 import type { Observer } from "./observer.ts";
@@ -40,6 +41,8 @@ export interface TaskOptions {
   readonly step: (signal: AbortSignal) => StepResult | Promise<StepResult>;
   /** The delay before the first step and after an idle one. Undefined: only `wake()` starts a step. */
   readonly intervalMs?: number | (() => number | undefined);
+  /** For a task that runs often on an idle node: its interval may end up to 100 ms early or late (`base/beat.ts`). */
+  readonly isAligned?: boolean;
   /** The delay after a busy step. Default 0: the next event-loop iteration. */
   readonly busyDelayMs?: number | (() => number);
   /** The number of items that wait for this task. Called for each status request, so it must be cheap. */
@@ -220,11 +223,11 @@ export class BackgroundTask {
   }
 
   #delayAfter(result: "idle" | "busy" | "backoff"): number {
-    const { busyDelayMs = 0 } = this.#options;
-    if (result === "idle") return this.#intervalMs();
+    const { busyDelayMs = 0, isAligned = false } = this.#options;
     if (result === "busy") return typeof busyDelayMs === "function" ? busyDelayMs() : busyDelayMs;
-    const intervalMs = this.#intervalMs();
-    this.#notBeforeMs = this.#ports.clock.monotonicMs() + Math.min(BACKOFF.initialDelayMs, intervalMs);
+    const [nowMs, intervalMs] = [this.#ports.clock.monotonicMs(), this.#intervalMs()];
+    if (result === "idle") return isAligned ? alignedDelayMs(nowMs, intervalMs) : intervalMs;
+    this.#notBeforeMs = nowMs + Math.min(BACKOFF.initialDelayMs, intervalMs);
     return Math.min(backoffMs(BACKOFF, Math.max(1, this.#consecutiveFailures)), intervalMs);
   }
 }

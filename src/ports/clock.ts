@@ -1,4 +1,6 @@
 /** Time for the node. `host/` reads the machine's clocks; `sim/` computes time from the seed. */
+import { alignedDelayMs } from "../base/beat.ts";
+
 export interface Timer {
   cancel(): void;
 }
@@ -40,6 +42,17 @@ export function named<T>(clock: Clock, cause: string, work: () => T): T {
 export function afterMicrotasks(clock: Clock, callback: () => void): void {
   if (clock.afterMicrotasks === undefined) clock.afterIteration(callback);
   else clock.afterMicrotasks(callback);
+}
+
+/** Calls back about every `intervalMs` until it is cancelled, at times when an idle node wakes anyway. */
+export function every(clock: Pick<Clock, "timer" | "monotonicMs">, intervalMs: number, callback: () => void): Timer {
+  const arm = (): Timer =>
+    clock.timer(alignedDelayMs(clock.monotonicMs(), intervalMs), () => {
+      timer = arm();
+      callback();
+    });
+  let timer = arm();
+  return { cancel: () => timer.cancel() };
 }
 
 /** Resolves after `delayMs`, or early when the signal aborts: the caller then checks the signal. */

@@ -18,6 +18,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { JobHeader } from "../../mapreduce/cluster/job-rows.ts";
 import { OpenJobs } from "../../mapreduce/cluster/open-jobs.ts";
+import { alignedDelayMs } from "../../base/beat.ts";
 import { PollPause } from "../../mapreduce/cluster/poll-pause.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -136,7 +137,7 @@ export class JobHost {
       } catch {
         pauseMs = RESTART_MS; // there is no quorum, so no job can be submitted either
       }
-      await this.#pause.wait(this.#clock, pauseMs, signal);
+      await this.#pause.wait(this.#clock, alignedDelayMs(this.#clock.monotonicMs(), pauseMs), signal);
     }
   }
 

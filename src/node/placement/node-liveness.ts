@@ -81,6 +81,7 @@ export class NodeLiveness {
       name: "node-liveness",
       step: (signal) => this.#tick(signal),
       intervalMs: () => (this.#isNeeded ? TICK_MS : undefined),
+      isAligned: true,
     });
   }
 

@@ -21,12 +21,12 @@
 
 import type { Socket } from "node:net";
 import { ByteBudget } from "../../base/byte-budget.ts";
-import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { defaultTimings } from "../../config/limits.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { BackgroundLane } from "../../ports/background-lane.ts";
+import { every, type Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { ClientBudget } from "../client-budget.ts";
 import type { AccountFinder } from "../client-identity.ts";
@@ -110,7 +110,7 @@ export class GrpcServer {
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Connection>();
   readonly #bySocket = new WeakMap<Socket, Http2Connection<PreparedCall>>();
-  readonly #timers: readonly NodeJS.Timeout[];
+  readonly #timers: readonly Timer[];
   readonly #stalled = new StalledStreams<Http2Stream>();
   readonly #hasLeader: () => boolean;
   /** Checks in a row that found no leader. */
@@ -122,13 +122,14 @@ export class GrpcServer {
     this.#options = options;
     this.#router = new Router(options.services);
     this.#unsentHeaders = new ByteBudget(options.unsentHeaderBytesMax ?? UNSENT_HEADER_BYTES_MAX);
+    const clock = new NodeClock();
     this.#server = {
       messageBytesMax: options.messageBytesMax,
       observer: options.observer,
       mapStatus: options.mapStatus ?? unchangedStatus,
       traffic: options.traffic,
       calls: options.calls,
-      decompression: new BackgroundLane(new NodeClock()),
+      decompression: new BackgroundLane(clock),
       arriving: new Set(),
       budget: options.budget,
       openStreams: new Set(),
@@ -138,12 +139,12 @@ export class GrpcServer {
     const { requestArrivalMs = 30_000, keepaliveMs = 60_000, leaderlessMs = 3_000 } = options;
     const { unreadMs = defaultTimings.unreadMs } = options;
     this.#timers = [
-      setInterval(() => this.#expireArriving(), requestArrivalMs / TICKS_PER_ARRIVAL),
-      setInterval(() => this.#pingAll(), keepaliveMs),
-      setInterval(() => this.#refillAll(), REFILL_MS),
-      setInterval(() => this.#checkLeader(), leaderlessMs / LEADERLESS_CHECKS),
-      setInterval(() => this.#resetStalled(), Math.min(unreadMs / STALLED_CHECKS, TIMER_MS_MAX)),
-    ].map((timer) => timer.unref());
+      every(clock, requestArrivalMs / TICKS_PER_ARRIVAL, () => this.#expireArriving()),
+      every(clock, keepaliveMs, () => this.#pingAll()),
+      every(clock, REFILL_MS, () => this.#refillAll()),
+      every(clock, leaderlessMs / LEADERLESS_CHECKS, () => this.#checkLeader()),
+      every(clock, unreadMs / STALLED_CHECKS, () => this.#resetStalled()),
+    ];
   }
 
   get connections(): number {
@@ -192,7 +193,7 @@ export class GrpcServer {
   async close(graceMs: number): Promise<void> {
     if (this.#closing) return;
     this.#closing = true;
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const timer of this.#timers) timer.cancel();
     const stopped = grpcStatus(grpcCode.unavailable, "etcdserver: server stopped");
     for (const stream of [...this.#server.openStreams]) stream.end(stopped);
     for (const connection of [...this.#connections]) connection.http2.drain();
