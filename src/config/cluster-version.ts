@@ -29,6 +29,8 @@ export const featureVersions = {
   "vectors-and-ranges": 3,
   /** Event triggers and their functions, user-defined operators, and table inheritance. */
   "sql-objects": 3,
+  /** Heartbeats that say when the next one is due, and pongs that no ping has requested. */
+  resting: 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;

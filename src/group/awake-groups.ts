@@ -48,6 +48,10 @@ export class AwakeGroups {
     return this.#awake.size >= this.#countMax || this.#waiting.size > 0;
   }
 
+  get isEmpty(): boolean {
+    return this.#awake.size === 0 && this.#waiting.size === 0;
+  }
+
   /** awake/bounded-tick-rate: the extra delay of ticks and rounds. */
   get slackMs(): number {
     return Math.max(0, Math.floor(this.#awake.size / this.#countMax) - 2) * this.#heartbeatMs;

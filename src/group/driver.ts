@@ -221,6 +221,14 @@ export class CoreDriver {
     this.#nextTick = { timer, atMs };
   }
 
+  /** Replaces a timer that was left in place. On an idle node, the early tick would cost a wake-up of its own. */
+  postponeTick(): void {
+    if (this.#nextTick === undefined || this.#nextTick.atMs >= this.core.deadlineMs) return;
+    this.#nextTick.timer.cancel();
+    this.#nextTick = undefined;
+    this.scheduleTick();
+  }
+
   #tick(): void {
     const slackMs = this.#tickSlackMs;
     // The deadline has moved

@@ -116,7 +116,7 @@ export class EntryBuilder {
       assert(outcome !== undefined, "a proposal has an outcome");
       if (outcome.type === "rejected")
         this.#reject(batch, outcome.reason === "overloaded" ? "overloaded" : "not-leader");
-      else if (this.#driver.settings.isThrifty === true) {
+      else if (this.#driver.settings.lazyMs !== undefined) {
         this.#openIndex = outcome.index;
         this.#proposedMs = this.#driver.steppedMs;
       }

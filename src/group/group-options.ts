@@ -7,6 +7,7 @@ import type { LogRecord } from "../consensus/contract/record.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { AwakeGroups } from "./awake-groups.ts";
 import type { Lag } from "./lag-monitor.ts";
+import type { Pace } from "./pace.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { StateMachine } from "./state-machine.ts";
 
@@ -28,6 +29,8 @@ export interface GroupSettings {
   readonly wal: SlotLog;
   readonly peers: Peers;
   readonly lag: Lag;
+  /** If set, the group rests while idle (`pace.ts`). */
+  readonly pace?: Pace | undefined;
   /** Name and client addresses of this node. If the member list differs, this node notifies the leader. */
   readonly self: {
     readonly name: string;
@@ -46,10 +49,10 @@ export interface GroupSettings {
   /** If set, the group becomes quiescent while idle (`quiescence.ts`). For nodes with many groups. */
   readonly awake?: AwakeGroups;
   /**
-   * Saves messages and syncs at the expense of followers, which may lag by some milliseconds unless their clients wait
-   * (`consensus/raft/lazy-followers.ts`, entry-builder/paced). Not for state whose followers serve watches.
+   * Saves messages and syncs at the expense of followers, which may lag by this long unless their clients wait
+   * (`consensus/raft/lazy-followers.ts`, entry-builder/paced). A group with this setting is *thrifty*.
    */
-  readonly isThrifty?: boolean;
+  readonly lazyMs?: number | undefined;
   /** No caller is waiting for the group: it is opened at node startup (awake/requests-never-queue). */
   readonly mayPostponeWake?: boolean;
   /**

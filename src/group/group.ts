@@ -83,7 +83,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       event: (event) => this.#event(event),
       stepped: () => this.#stepped(),
       runBatch: (nowMs) => this.#runBatch(nowMs),
-      mustWake: () => this.#quiescence.wake("something to do"),
+      mustWake: () => this.#quiescence.wakeForWork(),
       lacksMajority: () => this.#majority.isLacking,
     });
     this.#applier = new Applier({
@@ -250,6 +250,12 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   /** abstention/until-caught-up */
   get abstains(): boolean {
     return this.#abstention.isActive;
+  }
+
+  /** True if the leader rests, and no local caller is waiting. */
+  get isResting(): boolean {
+    const { core, ports } = this.#driver;
+    return ports.clock.monotonicMs() < (core.restsUntilMs ?? 0) && !this.#housekeeping.hasWaitingCalls;
   }
 
   get isPaused(): boolean {

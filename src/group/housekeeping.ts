@@ -4,7 +4,7 @@
  * Owns    the timer between two rounds.
  *
  * A quiescent group runs rounds only while its last changes are not checkpointed, its log is retained, or a caller is
- * waiting for the group.
+ * waiting for the group. On a resting node, the rounds follow its pace (`pace.ts`).
  */
 
 import type { Timer } from "../ports/clock.ts";
@@ -66,13 +66,15 @@ export class Housekeeping {
   schedule(): void {
     if (this.#next?.isShort === true || this.#driver.closed) return;
     const { quiescence, checkpoints } = this.#port;
-    const isShort = this.#isBusy;
+    const restMs = this.#driver.settings.pace?.delayMs(this.#driver.ports.clock.monotonicMs());
+    const isShort = this.#isBusy && restMs === undefined;
     if (this.#next !== undefined && !isShort) return;
     this.#next?.timer.cancel();
     const lateMs = quiescence.isSaturated ? SATURATED_ROUND_MS : QUIESCENT_ROUND_MS;
-    const timer = this.#driver.timer(isShort ? ROUND_MS + this.#driver.slackMs : lateMs, () => {
+    const timer = this.#driver.timer(isShort ? ROUND_MS + this.#driver.slackMs : (restMs ?? lateMs), () => {
       this.#next = undefined;
       if (this.#isBusy || !checkpoints.isUpToDate || checkpoints.isRetaining) this.schedule();
+      if (restMs !== undefined) this.#driver.postponeTick();
       this.#round();
     });
     this.#next = { timer, isShort };

@@ -14,6 +14,7 @@
  */
 import type { Timer } from "../ports/clock.ts";
 import type { Ports } from "../ports/ports.ts";
+import type { Pace } from "./pace.ts";
 
 const PROBE_MS = 100;
 /** A timer that is less late than this shows ordinary work. */
@@ -34,6 +35,7 @@ export interface Lag {
 export class LagMonitor implements Lag {
   readonly #ports: Pick<Ports, "clock" | "observer">;
   readonly #electionMs: number;
+  readonly #pace: Pace | undefined;
   /** Oldest first. At most one for each probe within the window. */
   #pauses: { readonly endMs: number; readonly ms: number }[] = [];
   #dueMs = 0;
@@ -41,7 +43,8 @@ export class LagMonitor implements Lag {
   #extensionMs = 0;
   #isStarved = false;
 
-  constructor(ports: Pick<Ports, "clock" | "observer">, electionMs: number) {
+  constructor(ports: Pick<Ports, "clock" | "observer">, electionMs: number, pace?: Pace) {
+    this.#pace = pace;
     this.#ports = ports;
     this.#electionMs = electionMs;
     this.#timer = this.#arm();
@@ -66,8 +69,12 @@ export class LagMonitor implements Lag {
 
   #arm(): Timer {
     const { clock } = this.#ports;
-    this.#dueMs = clock.monotonicMs() + PROBE_MS;
-    return clock.timer(PROBE_MS, () => {
+    const nowMs = clock.monotonicMs();
+    const restMs = this.#pace?.delayMs(nowMs) ?? PROBE_MS;
+    // After a pause, the next ones are measured as exactly as on a busy node.
+    const delayMs = this.#pauses.length === 0 || restMs <= PROBE_MS ? restMs : Math.min(PROBE_MS, restMs - PROBE_MS);
+    this.#dueMs = nowMs + delayMs;
+    return clock.timer(delayMs, () => {
       this.#probe(clock.monotonicMs());
       this.#timer = this.#arm();
     });

@@ -20,6 +20,8 @@
  * quiescence/postponed-is-paused. On a node with many awake groups, waking is postponed (awake/requests-never-queue).
  *     The core of a postponed replica gets no input, as in a paused process. When it wakes, it is first notified of the
  *     connections that broke meanwhile (peers/newest-process-only).
+ * quiescence/stray-request. A leader that one request has woken after a long time, such as the read of a background
+ *     task, becomes quiescent again after two heartbeats instead of two election timeouts.
  *
  * Example: n1 leads n2 and n3. Entry 40 is the last one, and all three have applied it.
  *   1. n1 has had no request for two election timeouts. It stops its ticks and calls n2 and n3: "quiesce at entry 40".
@@ -64,9 +66,12 @@ type State =
   | { readonly type: "awake" }
   /** The leader is waiting for its followers' responses. */
   | { readonly type: "quiescing"; readonly waiting: Set<NodeId> }
-  | { readonly type: "quiescent"; readonly leader: NodeId }
+  | { readonly type: "quiescent"; readonly leader: NodeId; readonly sinceMs: number }
   /** quiescence/postponed-is-paused. */
   | { readonly type: "postponed"; readonly lost: Set<NodeId> };
+
+/** quiescence/stray-request: what counts as a long time. */
+const STRAY_ELECTIONS = 4;
 
 const AWAKE: State = { type: "awake" };
 const NO_NODES: readonly NodeId[] = [];
@@ -77,6 +82,8 @@ export class Quiescence implements WaitingGroup {
   #state: State = AWAKE;
   /** Followers that this node, as the leader, asked to become quiescent (quiescence/leader-last). */
   #requestedFollowers: readonly NodeId[] = NO_NODES;
+  /** Activity until then belongs to the request that has woken the group (quiescence/stray-request). */
+  #strayUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(driver: CoreDriver, port: QuiescencePort) {
     this.#driver = driver;
@@ -121,7 +128,8 @@ export class Quiescence implements WaitingGroup {
     const { core, ports, settings } = this.#driver;
     const { electionMs, heartbeatMs } = settings.timings;
     if (!this.isAwake || settings.awake === undefined || !this.#driver.isLeader) return;
-    const idleMs = 2 * (this.isSaturated ? heartbeatMs : electionMs);
+    const isStray = this.#driver.lastActivityMs < this.#strayUntilMs; // quiescence/stray-request
+    const idleMs = 2 * (this.isSaturated || isStray ? heartbeatMs : electionMs);
     if (nowMs - this.#driver.lastActivityMs < idleMs || !this.#port.isReadyLeader() || !this.#port.isIdle()) return;
     const status = core.status();
     const others = this.#followersToRequest(status);
@@ -230,7 +238,7 @@ export class Quiescence implements WaitingGroup {
   #becomeQuiescent(leader: NodeId): void {
     const { ports, settings } = this.#driver;
     if (this.#state.type === "quiescent") return;
-    this.#state = { type: "quiescent", leader };
+    this.#state = { type: "quiescent", leader, sinceMs: ports.clock.monotonicMs() };
     settings.awake?.remove(this);
     ports.observer.observe({ type: "group-quiesced", group: settings.group, leader });
   }
@@ -285,6 +293,16 @@ export class Quiescence implements WaitingGroup {
   /** `admit` may decide differently now. */
   holdersChanged(): void {
     if (this.#state.type === "postponed" && !this.#driver.closed) this.#driver.settings.awake?.enqueue(this);
+  }
+
+  /** The core has an input other than a message or a tick, or must send or persist something. */
+  wakeForWork(): void {
+    const state = this.#state;
+    const { electionMs, heartbeatMs } = this.#driver.settings.timings;
+    const nowMs = this.#driver.ports.clock.monotonicMs();
+    if (state.type === "quiescent" && nowMs - state.sinceMs > STRAY_ELECTIONS * electionMs)
+      this.#strayUntilMs = nowMs + heartbeatMs;
+    this.wake("something to do");
   }
 
   wakeIfPostponed(why: string): void {

@@ -156,7 +156,7 @@ function createCore(
   damagedUpTo: LogIndex | undefined,
   retained?: LogStart,
 ): ConsensusCore {
-  const { damage, group, lag, limits, records, timings, wal } = options;
+  const { damage, group, lag, limits, pace, records, timings, wal } = options;
   const lostVoteTerm = findLostVote(damage);
   const recovered: Recovered = {
     start,
@@ -173,6 +173,7 @@ function createCore(
       id: options.nodeId,
       incarnation: options.incarnation,
       heartbeatMs: timings.heartbeatMs,
+      restMs: () => pace?.restMs ?? 0,
       electionMs: timings.electionMs,
       extensionMs: () => lag.extensionMs,
       leaseMs: timings.leaseMs,
@@ -183,7 +184,7 @@ function createCore(
       inflightMessagesMax: limits.inflightMessagesMax,
       inflightBytesMax: limits.inflightBytesMax,
       messageBytesMax: 1024 * 1024,
-      lazyMs: options.isThrifty === true ? Math.min(10, timings.heartbeatMs / 2) : 0,
+      lazyMs: Math.min(options.lazyMs ?? 0, timings.heartbeatMs / 2),
       recordsChosen: options.retainsLog !== undefined, // checkpoint/retained-across-restarts
       random: () => ports.random.unit(),
       crc32: (bytes) => ports.kernels.crc32(bytes),

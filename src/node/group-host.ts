@@ -244,7 +244,7 @@ export class GroupHost {
       bootstrap,
       inherits: true,
       awake: this.#port.awake,
-      isThrifty: true,
+      lazyMs: 10,
       mayPostponeWake,
       retainsLog: options.retainsLog,
       ...(holders === undefined ? {} : { holders }),

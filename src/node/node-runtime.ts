@@ -10,7 +10,7 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts";
 import { type GroupId, isReplacement, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
-import { supportedVersions } from "../config/cluster-version.ts";
+import { type FeatureGates, supportedVersions } from "../config/cluster-version.ts";
 import { COMMAND_BYTES_MAX, type Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
 import { type Configuration, decodeConfiguration, hasOnlyState, mayLead } from "../consensus/contract/configuration.ts";
@@ -27,6 +27,7 @@ import type { MemberSpace, RecoveryOptions } from "../group/group-options.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import { ignoreOperatingError } from "../group/ignore-operating-error.ts";
 import { type Lag, LagMonitor } from "../group/lag-monitor.ts";
+import { Pace } from "../group/pace.ts";
 import { Peers } from "../group/peers/peers.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
@@ -99,6 +100,8 @@ export class NodeRuntime {
   readonly #identity: StoredIdentity;
   readonly #origin: OriginRecord;
   readonly #lag: Lag;
+  readonly #pace: Pace;
+  readonly #awake: AwakeGroups;
   #marking: Promise<void> | undefined;
   #closing = false;
 
@@ -111,6 +114,7 @@ export class NodeRuntime {
       floor: VersionFloor;
       peers: Peers;
       lag: Lag;
+      pace: Pace;
       wal: RuntimeLog;
       recovery: WalRecovery;
       registry: GroupRegistry;
@@ -127,6 +131,11 @@ export class NodeRuntime {
     this.#hasIntactLog = parts.hasIntactLog;
     this.peers = parts.peers;
     this.#lag = parts.lag;
+    this.#pace = parts.pace;
+    this.#awake = new AwakeGroups(ports.clock, {
+      countMax: config.limits.awakeGroupsMax,
+      heartbeatMs: config.timings.heartbeatMs,
+    });
     this.wal = parts.wal;
     this.#damage = parts.recovery.damage;
     this.#records = new Map(parts.recovery.groups);
@@ -142,10 +151,7 @@ export class NodeRuntime {
       wal: parts.wal,
       peers: parts.peers,
       registry: parts.registry,
-      awake: new AwakeGroups(ports.clock, {
-        countMax: config.limits.awakeGroupsMax,
-        heartbeatMs: config.timings.heartbeatMs,
-      }),
+      awake: this.#awake,
       foundLogs: [...this.#records.keys()],
       settings: (group, directory) => {
         assert(config.acceptor !== true, "an acceptor has no state machine", { group });
@@ -226,7 +232,8 @@ export class NodeRuntime {
     const bootstrap = hasIntactLog ? bootstrapText(config) : undefined;
     const groups: OpenGroup[] = [];
     const stored = scope.own(new StoredIdentity(ports.disk, identity));
-    const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
+    const pace = new Pace(config.timings);
+    const lag = scope.own(new LagMonitor(ports, config.timings.electionMs, pace));
     const floor = new VersionFloor(stored, supported);
     const watermarks = scope.own(await Watermarks.open(ports, { identity: stored, wal }));
     const peers = new Peers(ports, {
@@ -248,11 +255,11 @@ export class NodeRuntime {
       removed: identity.removed,
       usesRelays: config.usesRelays ?? true,
       bootstrap: () => (groups.some(hasBootstrapped) ? undefined : bootstrap),
-      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs, lag },
+      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs, lag, pace },
     });
     scope.own(peers);
     await peers.listen(config.peerListen);
-    const parts = { identity: stored, origin, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
+    const parts = { identity: stored, origin, floor, peers, lag, pace, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     for (const { failed } of [watermarks, stored]) void failed.then((error) => runtime.fail(error));
     watermarks.reportTo(peers);
@@ -269,6 +276,11 @@ export class NodeRuntime {
 
   get identity(): Identity {
     return this.#identity.current;
+  }
+
+  /** Lets the node rest while it is idle (`group/pace.ts`), once the cluster version allows it. */
+  allowRest(gates: FeatureGates): void {
+    this.#pace.isAllowed = () => gates.isActive("resting");
   }
 
   /** Makes `peers.removed` durable. Fails with DISK_FULL, DISK_FAILED. */
@@ -300,20 +312,24 @@ export class NodeRuntime {
       readonly core?: CoreFactory;
       /** learners/voter-limit. Default: no limit. */
       readonly votersMax?: number;
+      /** As in `GroupSettings`. */
+      readonly lazyMs?: number;
       /** transfer/install-repeatable. If this fails with DISK_FULL, the caller retries with a new machine. */
       readonly restoresInPlace?: boolean;
     },
   ): Promise<Group<Result, Query, QueryResult>> {
     assert(this.config.acceptor !== true, "an acceptor has no state machine", { group });
-    const { directory, machine, votersMax, restoresInPlace } = options;
+    const { directory, machine, votersMax, lazyMs, restoresInPlace } = options;
     const settings = this.#settings(group, directory, options.core ?? cores[this.config.consensus]);
     // A checkpoint is older than what the lost log had acknowledged, so the node gets the state from the other members.
     const { disk } = this.taskPorts;
     if (!this.#hasIntactLog) await retainCheckpoint(disk, directory);
     const retained = isReplacement(this.identity.incarnation) ? await retainedCheckpoint(disk, directory) : undefined;
     const bootstrap = settings.bootstrap && withVoterLimit(settings.bootstrap, votersMax);
-    const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax, restoresInPlace });
+    const own = { machine, bootstrap, votersMax, lazyMs, restoresInPlace };
+    const opened = await Group.open(this.ports, { ...settings, ...own });
     this.#opened(group, opened);
+    if (group === META_GROUP) this.#pace.isIdle = () => this.#awake.isEmpty && opened.isResting;
     if (retained !== undefined) {
       const step = async (): Promise<StepResult> => {
         if (opened.leader === undefined || opened.applied === 0) return "idle"; // retained-state/until-confirmed
@@ -350,6 +366,7 @@ export class NodeRuntime {
       damage: this.#damageOf(group),
       peers: this.peers,
       lag: this.#lag,
+      pace: group === META_GROUP ? this.#pace : undefined,
       bootstrap: this.#bootstrap(),
       self: {
         name: config.name,

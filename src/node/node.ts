@@ -301,6 +301,7 @@ export class AlthingNode {
     const build = { version: tuning.packageVersion ?? "unknown", commit: COMMIT, clusterVersions: floor.supported };
     const version = scope.own(new ClusterVersion({ ports, build, floor, directory, calls, peers, meta: group }));
     gates = version;
+    runtime.allowRest(version);
     if (config.acceptor !== true) {
       const isAnnounced = (): boolean => version.isActive("safe-defaults");
       coordination.alarms.announceFullStore(isAnnounced);

@@ -289,8 +289,8 @@ export const raftLog: readonly Mutant[] = [
     edits: [
       {
         file: leading,
-        find: "if (!this.#isConnected(state)) {",
-        replace: "if (!this.#isConnected(state) && dueMs < 0) {",
+        find: "const isConnected = this.#isConnected(state, nowMs);",
+        replace: "const isConnected = this.#isConnected(state, nowMs) || dueMs >= 0;",
       },
     ],
     why: "a leader that receives no messages keeps its followers from electing another",

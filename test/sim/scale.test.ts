@@ -11,9 +11,10 @@ const timeout = isLong ? 3_600_000 : 600_000;
 
 test("idle traffic per node and frames per transaction do not grow with the cluster", { timeout }, async () => {
   const small = await measureTraffic({ nodes: 5 });
+  const restless = await measureTraffic({ nodes: 5, clusterVersionMax: 2 }); // like a large one, it does not rest
   const large = await measureTraffic({ nodes: isLong ? 100 : 15 });
-  expect(large.idle.median).toBeLessThanOrEqual(small.idle.median); // checks/bounded
-  expect(large.idle.most).toBeLessThanOrEqual(2 * small.idle.most); // learners/heartbeats-in-turn
+  expect(large.idle.median).toBeLessThanOrEqual(restless.idle.median); // checks/bounded
+  expect(large.idle.most).toBeLessThanOrEqual(2 * restless.idle.most); // learners/heartbeats-in-turn
   const before = new Map(Object.entries(small.perTransaction));
   for (const [name, frames] of Object.entries(large.perTransaction))
     expect(frames, name).toBeLessThanOrEqual(1.5 * (before.get(name) ?? 0)); // learners/not-in-reads

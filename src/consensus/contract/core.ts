@@ -180,6 +180,8 @@ export interface ConsensusCore {
   step(input: Input, nowMs: number): Effects;
   /** Monotonic time of the next tick the core wants; Infinity: none. */
   readonly deadlineMs: number;
+  /** Until then the leader is known to rest (`raft/rest.ts`). Absent: it never does. */
+  readonly restsUntilMs?: number;
   readonly role: Role;
   readonly term: Term;
   readonly leader: NodeId | undefined;
@@ -242,6 +244,8 @@ export interface CoreOptions {
   /** This node's data directory; 0 or absent: unknown. If the configuration names another, the node has no vote. */
   readonly incarnation?: number;
   readonly heartbeatMs: number;
+  /** Raft: the interval between the heartbeats of a resting leader (`raft/rest.ts`). Default 0: it does not rest. */
+  readonly restMs?: () => number;
   /** The minimum election timeout. Each timeout is drawn from [1, 2) times this value. */
   readonly electionMs: number;
   /** Time that is currently added to election timeouts, because the host is short of CPU. Default 0. */

@@ -44,9 +44,16 @@ export interface ElectionTiming {
   readonly random: () => number;
 }
 
-/** A new election timeout, drawn from [1, 2) times the minimum. With a higher priority the range is narrower. */
-export function electionTimeoutMs(timing: ElectionTiming): number {
-  return timing.electionMs * (1 + timing.random() / (1 + timing.priority)) + (timing.extensionMs?.() ?? 0);
+/**
+ * A new election timeout, drawn from [1, 2) times the minimum. With a higher priority the range is narrower. So it is
+ * if the next heartbeat is due later than usual, in `nextInMs` (rest/same-patience). The upper end then falls by half
+ * of what the lower end rises, so that the earlier of two timeouts ends, on average, as soon after a failure as ever.
+ */
+export function electionTimeoutMs(timing: ElectionTiming, nextInMs = 0): number {
+  const { electionMs, heartbeatMs, priority } = timing;
+  const addedMs = Math.min(Math.max(0, nextInMs - heartbeatMs), electionMs / 2);
+  const share = timing.random() / (1 + priority);
+  return electionMs * (1 + share) + addedMs * (1 - 1.5 * share) + (timing.extensionMs?.() ?? 0);
 }
 
 /**

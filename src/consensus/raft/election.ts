@@ -243,6 +243,7 @@ export class Election {
       reads: new ReadQueue(),
       readyIndex: logIndex(replica.log.lastIndex + 1),
       heartbeatDueMs: replica.nowMs + options.heartbeatMs,
+      rest: { workedMs: replica.nowMs, round: 0, untilMs: Number.NEGATIVE_INFINITY, addedMs: 0 },
       commitDueMs: Number.POSITIVE_INFINITY,
       requestAllMs: Number.POSITIVE_INFINITY,
       releasedIndex: replica.log.lastIndex,

@@ -124,7 +124,9 @@ export class FollowerReplication {
     if (message.term > replica.term || state.type !== "follower" || state.leader !== from) {
       replica.becomeFollower(message.term, from, "message from the leader");
     }
-    if (replica.state.type === "follower") replica.state.deadlineMs = replica.nowMs + replica.drawTimeoutMs();
+    const nextInMs = message.type === "heartbeat" ? message.nextInMs : undefined;
+    if (replica.state.type === "follower") replica.state.deadlineMs = replica.nowMs + replica.drawTimeoutMs(nextInMs);
+    replica.expectHeartbeat(nextInMs === undefined ? undefined : replica.nowMs + nextInMs);
     replica.leaderMonitor.recordContact(replica.nowMs);
     return true;
   }

@@ -9,7 +9,7 @@
  *     acknowledges an entry before an eager one takes its place.
  * lazy/bounded-lag. A batch is released with the first entry after `lazyMs`, or with the commit notice if none follows.
  * lazy/waiting-clients. Nothing is withheld that a follower's clients wait for, nor a configuration, nor anything
- *     during a transfer.
+ *     during a transfer, nor the entry that ends a rest (`rest.ts`).
  */
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 import type { Progress } from "./progress.ts";

@@ -27,6 +27,7 @@ import type { Membership } from "./membership.ts";
 import type { AppendResponse, HeartbeatResponse } from "./messages.ts";
 import type { Replica } from "./replica.ts";
 import type { Replicator } from "./replicator.ts";
+import { endRest, quorumGraceMs, scheduleHeartbeat } from "./rest.ts";
 import type { Leader } from "./roles.ts";
 
 /** How long the leader may wait before it notifies a follower of a commit, if no client is waiting there. */
@@ -101,7 +102,8 @@ export class LeaderReplication {
       const minMs = contactAfterPauseMs(options, nowMs);
       for (const p of state.progress.values()) p.lastContactMs = Math.max(p.lastContactMs, minMs);
     }
-    if (!this.#isConnected(state)) {
+    const isConnected = this.#isConnected(state, nowMs);
+    if (!isConnected && !this.#isConnected(state, nowMs - quorumGraceMs(replica, state))) {
       replica.becomeFollower(replica.term, undefined, "check-quorum: no quorum responded within an election timeout");
       return;
     }
@@ -115,7 +117,8 @@ export class LeaderReplication {
       if (nowMs >= state.requestAllMs) this.#reads.beginRound(state);
       return;
     }
-    state.heartbeatDueMs = nowMs + options.heartbeatMs;
+    scheduleHeartbeat(replica, state);
+    if (!isConnected) return; // rest/silent-before-stepping-down
     this.#reads.heartbeat(state);
     for (const [peer, p] of state.progress) {
       const sinceMs = p.pendingSinceMs;
@@ -129,6 +132,7 @@ export class LeaderReplication {
   /** The connection to a follower broke. It may come back with fewer entries than it had. */
   peerLost(state: Leader, peer: NodeId): void {
     state.progress.get(peer)?.forget();
+    endRest(this.#replica, state);
   }
 
   /** Messages with entries are in flight to these followers. For the others, the response timeout starts now. */
@@ -224,9 +228,9 @@ export class LeaderReplication {
     state.commitDueMs = Math.min(state.commitDueMs, nowMs + Math.max(COMMIT_NOTICE_MS, options.lazyMs ?? 0));
   }
 
-  /** Check-quorum: true if a quorum responded within the last election timeout. */
-  #isConnected(state: Leader): boolean {
-    const { id: self, nowMs, options, voters } = this.#replica;
+  /** Check-quorum: true if a quorum responded within the election timeout before `nowMs`. */
+  #isConnected(state: Leader, nowMs: number): boolean {
+    const { id: self, options, voters } = this.#replica;
     return isQuorumConnected(options, {
       self,
       nowMs,

@@ -59,7 +59,13 @@ const messages: fc.Arbitrary<RaftMessage> = fc.oneof(
     hintIndex: indexes,
     hintTerm: terms,
   }),
-  fc.record({ type: fc.constant("heartbeat" as const), term: terms, round: safe, commit: indexes }),
+  fc.record({
+    type: fc.constant("heartbeat" as const),
+    term: terms,
+    round: safe,
+    commit: indexes,
+    nextInMs: fc.option(safe, { nil: undefined }),
+  }),
   fc.record({ type: fc.constant("heartbeat-response" as const), term: terms, round: safe, last: indexes }),
   fc.record({
     type: fc.constant("vote" as const),

@@ -40,6 +40,8 @@ export interface Heartbeat {
   readonly round: number;
   /** Never above the index that the receiver is known to have. */
   readonly commit: LogIndex;
+  /** Only from a resting leader: the time until its next heartbeat (rest/same-patience). */
+  readonly nextInMs?: number | undefined;
 }
 
 export interface HeartbeatResponse {
@@ -80,6 +82,9 @@ export interface TimeoutNow {
 export type RaftMessage =
   AppendRequest | AppendResponse | Heartbeat | HeartbeatResponse | VoteRequest | VoteResponse | TimeoutNow;
 
+/** On the wire, a heartbeat with `nextInMs` has its own tag. */
+type RestingHeartbeat = Omit<Heartbeat, "type" | "nextInMs"> & { readonly type: "resting"; readonly nextInMs: number };
+
 const ENTRY_OVERHEAD = 24;
 
 /** Written by hand, because every entry passes through it. Indexes are consecutive, so they are not sent. */
@@ -100,16 +105,23 @@ const append = new c.Codec<AppendRequest>(
 );
 
 const { term, logIndex: index } = c;
-const variants: c.Variants<RaftMessage> = {
+const variants: c.Variants<RaftMessage | RestingHeartbeat> = {
   append,
   "append-response": { term, round: c.varint, match: index, rejectedIndex: index, hintIndex: index, hintTerm: term },
-  heartbeat: { term, round: c.varint, commit: index },
+  heartbeat: { term, round: c.varint, commit: index, ...c.unsent("nextInMs") },
   "heartbeat-response": { term, round: c.varint, last: index },
   vote: { term, ...c.flags("pre", "transfer"), lastIndex: index, lastTerm: term, boundTo: c.u53 },
   "vote-response": { term, ...c.flags("pre", "granted"), requestTerm: term },
   "timeout-now": { term },
+  resting: { term, round: c.varint, commit: index, nextInMs: c.varint },
 };
-const raftMessage = c.union<RaftMessage>(variants, 1);
+const raftMessage = c.union<RaftMessage | RestingHeartbeat>(variants, 1).map<RaftMessage>(
+  (message) =>
+    message.type === "heartbeat" && message.nextInMs !== undefined
+      ? { ...message, type: "resting", nextInMs: message.nextInMs }
+      : message,
+  (message) => (message.type === "resting" ? { ...message, type: "heartbeat" } : message),
+);
 
 export function encodeRaftMessage(message: RaftMessage): Uint8Array {
   let size = 48;

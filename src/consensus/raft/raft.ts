@@ -124,6 +124,10 @@ export class Raft implements ConsensusCore {
     );
   }
 
+  get restsUntilMs(): number {
+    return this.#replica.restsUntilMs;
+  }
+
   isLeap(theirs: Term): boolean {
     return isLeap(theirs, this.term);
   }

@@ -48,6 +48,8 @@ export class Replica implements Eligibility {
   /** While the last leader may be alive, this node grants no vote and no pre-vote (thesis 4.2.3). */
   readonly leaderMonitor: LeaderMonitor;
   nowMs: number;
+  /** As in `ConsensusCore`. */
+  restsUntilMs: number = Number.NEGATIVE_INFINITY;
   isStalled = false;
   abstains = false;
   /** A peer has a different data directory on record for this id (raft/damaged-no-vote). */
@@ -160,8 +162,13 @@ export class Replica implements Eligibility {
     return [...new Set([...incoming, ...outgoing])].filter((id) => id !== this.id);
   }
 
-  drawTimeoutMs(): number {
-    return electionTimeoutMs(this.options);
+  drawTimeoutMs(nextInMs?: number): number {
+    return electionTimeoutMs(this.options, nextInMs);
+  }
+
+  /** Notes when a resting leader's next heartbeat is due. Undefined: the leader does not rest. */
+  expectHeartbeat(dueMs: number | undefined): void {
+    this.restsUntilMs = (dueMs ?? Number.NEGATIVE_INFINITY) + this.options.heartbeatMs;
   }
 
   // ---------------------------------------------------------------- term, vote, role
@@ -172,6 +179,7 @@ export class Replica implements Eligibility {
       for (const context of this.#state.reads.drain()) this.effects.grant({ context, index: undefined });
     }
     this.#state = state;
+    this.expectHeartbeat(undefined);
     this.effects.emit({ type: "role", role: this.role, term: this.#term, leader: this.leader, why });
   }
 

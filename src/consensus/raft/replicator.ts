@@ -14,6 +14,7 @@ import { type LogRecord, RecordKind } from "../contract/record.ts";
 import { isWithheld, release, withholdOrRelease } from "./lazy-followers.ts";
 import { Progress } from "./progress.ts";
 import type { Replica } from "./replica.ts";
+import { endRest } from "./rest.ts";
 import type { Leader } from "./roles.ts";
 
 const NO_ENTRIES: readonly LogRecord[] = [];
@@ -32,6 +33,7 @@ export class Replicator {
     const entry = replica.log.make({ kind, term: replica.term, body, bodyCrc });
     replica.effects.persist(entry);
     state.uncommittedBytes += body.length;
+    const hasRested = endRest(replica, state);
     if (kind === RecordKind.configuration) {
       replica.emitConfiguration();
       this.updatePeers(state);
@@ -40,7 +42,8 @@ export class Replicator {
       state.releasedIndex = entry.index;
       return entry;
     }
-    withholdOrRelease(replica, state, entry);
+    if (hasRested) release(state, entry.index);
+    else withholdOrRelease(replica, state, entry);
     for (const [peer, p] of state.progress) this.replicateTo(state, peer, p);
     return entry;
   }
@@ -133,10 +136,11 @@ export class Replicator {
 
   /** Sends a heartbeat of the newest round to one follower, with the commit index. */
   sendHeartbeat(state: Leader, peer: NodeId, p: Progress): void {
-    const { effects, term, commit } = this.#replica;
+    const { effects, term, commit, nowMs } = this.#replica;
     const known = logIndex(Math.min(commit, p.match));
     p.sentCommit = Math.max(p.sentCommit, known);
-    effects.sendNow(peer, { type: "heartbeat", term, round: state.reads.round, commit: known });
+    const nextInMs = nowMs < state.rest.untilMs ? Math.ceil(state.rest.untilMs - nowMs) : undefined;
+    effects.sendNow(peer, { type: "heartbeat", term, round: state.reads.round, commit: known, nextInMs });
   }
 
   /** Sends the commit index to the followers that do not have it yet and for which `due` returns true. */

@@ -28,6 +28,17 @@ export interface Candidate {
   readonly deadlineMs: number;
 }
 
+/** The state of `rest.ts`. */
+interface LeaderRest {
+  /** The time of the latest entry, or broken connection. */
+  workedMs: number;
+  /** The round of the latest periodic heartbeat. */
+  round: number;
+  /** The time until which the latest rest lasts or has lasted, and by how much its interval exceeds the usual one. */
+  untilMs: number;
+  addedMs: number;
+}
+
 export interface Leader {
   readonly type: "leader";
   readonly progress: Map<NodeId, Progress>;
@@ -35,6 +46,7 @@ export interface Leader {
   /** The index of the empty entry with which the leader began its term. */
   readonly readyIndex: LogIndex;
   heartbeatDueMs: number;
+  readonly rest: LeaderRest;
   /** When to send the newest commit index to followers without waiting clients, unless an append carries it first. */
   commitDueMs: number;
   /** When to send the round to all followers, because the selected ones have not confirmed a read. */

@@ -13,13 +13,21 @@
  *     the receiver, a partial frame counts as a sign of life, because a large frame may take longer than the timeout.
  * keepalive/pause-is-not-silence. A process that was itself paused closes no connection as timed out. The missing
  *     responses may be waiting in its socket buffers.
+ * keepalive/one-frame-at-rest. A resting node (`pace.ts`) sends each peer that it hears one frame per round: the meta
+ *     group's, or else a pong. These frames also vouch for the receiver's idle connections to that peer, so it needs no
+ *     pings. A ping vouches for nothing, because a node that no longer hears the peer sends only pings. A connection
+ *     must respond by itself once it was pinged, and is pinged if it carries requests, or after `VOUCHED_TIMEOUTS`.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Lag } from "../lag-monitor.ts";
+import type { Pace } from "../pace.ts";
 import { PeerChecks, type PeerTraffic } from "./peer-checks.ts";
 
 const BYTES_PER_MS = 1_000;
+/** keepalive/one-frame-at-rest: the limits of an idle connection, in multiples of `failAfterMs` and in sent bytes. */
+const VOUCHED_TIMEOUTS = 4;
+const VOUCHED_BYTES_MAX = 1_024;
 
 export interface HeartbeatTiming {
   /** The heartbeat interval. */
@@ -28,6 +36,8 @@ export interface HeartbeatTiming {
   readonly failAfterMs: number;
   /** Extends `failAfterMs` while this node is short of CPU. Default: it is never extended. */
   readonly lag?: Pick<Lag, "extensionMs">;
+  /** Default: the node never rests. */
+  readonly pace?: Pick<Pace, "delayMs" | "restMs">;
 }
 
 /** The activity of one connection. */
@@ -42,6 +52,14 @@ export class ConnectionActivity {
   hasCalled = false;
   /** True from the start of a check of the peer until something is received. */
   isUnconfirmed = false;
+  /** Set by the code that sends a frame of a group. */
+  hasSent = false;
+  /** The same for the round before. A single frame replaces no pong, because the gap after it could last two rounds. */
+  hadSent = false;
+  /** When the latest frame other than a ping was received. Set by the code that delivers it. */
+  spokeMs: number = Number.NEGATIVE_INFINITY;
+  /** Until then another connection may vouch for this one (keepalive/one-frame-at-rest). Undefined: none may. */
+  vouchableUntilMs: number | undefined;
   idleSinceMs: number;
 
   constructor(nowMs: number) {
@@ -55,6 +73,8 @@ export interface MonitoredConnection {
   /** True if it carries this node's frames. On the others the peer sends the heartbeats. */
   readonly isSending: boolean;
   ping(): void;
+  /** Only on the connection that carries the frames of groups. */
+  pong?(): void;
   close(idleMs: number): void;
 }
 
@@ -66,12 +86,23 @@ export interface HeartbeatPort {
   announce(suspect: NodeId): void;
 }
 
+interface Round {
+  readonly nowMs: number;
+  readonly wasPaused: boolean;
+  /** The previous round is longer ago than `everyMs`, by design. */
+  readonly hasRested: boolean;
+  /** keepalive/one-frame-at-rest */
+  readonly vouchedMs: number | undefined;
+}
+
 export class ConnectionHeartbeats {
   readonly checks: PeerChecks;
   readonly #clock: Clock;
   readonly #timing: HeartbeatTiming;
   readonly #port: HeartbeatPort;
   #timer: Timer | undefined;
+  /** False if the latest round found a connection in doubt, so that the next one may not wait for the node's pace. */
+  #mayRest = false;
   #closed = false;
 
   constructor(clock: Clock, timing: HeartbeatTiming, port: HeartbeatPort) {
@@ -93,26 +124,36 @@ export class ConnectionHeartbeats {
 
   #arm(): void {
     const { everyMs } = this.#timing;
-    const dueMs = this.#clock.monotonicMs() + everyMs;
-    this.#timer = this.#clock.timer(everyMs, () => {
+    const armedMs = this.#clock.monotonicMs();
+    const restMs = this.#mayRest ? this.#timing.pace?.delayMs(armedMs) : undefined;
+    const delayMs = restMs ?? everyMs;
+    const round = (): void => {
       this.#timer = undefined;
+      if (this.#closed) return;
       const nowMs = this.#clock.monotonicMs();
-      const count = this.#sendHeartbeats(nowMs, nowMs - dueMs > everyMs);
+      const count = this.#sendHeartbeats(nowMs, nowMs - armedMs - delayMs > everyMs, delayMs > everyMs);
       if (count > 0) this.begin();
-    });
+    };
+    // At rest the meta group's heartbeat is due at the same time, and must be sent first to replace the pong.
+    this.#timer = this.#clock.timer(delayMs, restMs === undefined ? round : () => this.#clock.afterIteration(round));
   }
 
   /** Returns how many connections are still open. */
-  #sendHeartbeats(nowMs: number, wasPaused: boolean): number {
+  #sendHeartbeats(nowMs: number, wasPaused: boolean, hasRested: boolean): number {
     const byPeer = Map.groupBy(this.#port.connections(), ({ peer }) => peer);
     const begun = this.checks.begin([...byPeer].map(([peer, links]) => trafficOf(peer, links)));
+    const isResting = this.checks.checksAll && this.#timing.pace?.delayMs(nowMs) !== undefined;
+    this.#mayRest = isResting;
     let count = 0;
     for (const [peer, links] of byPeer) {
       const isMonitored = this.checks.isChecked(peer) && !begun.has(peer);
+      const vouchedMs = isResting || hasRested ? this.#restWith(links, nowMs) : undefined;
       for (const link of links) {
-        link.activity.hasCalled = false;
         if (!isMonitored) restart(link, nowMs, begun.has(peer));
-        if (!isMonitored || this.#monitor(link, nowMs, wasPaused)) count++;
+        if (!isMonitored || this.#monitor(link, { nowMs, wasPaused, hasRested, vouchedMs })) count++;
+        link.activity.hasCalled = false;
+        link.activity.hadSent = link.activity.hasSent;
+        link.activity.hasSent = false;
       }
       if (!isMonitored || wasPaused) continue;
       const hasResponded = !links.some(({ activity }) => activity.isUnconfirmed);
@@ -121,8 +162,19 @@ export class ConnectionHeartbeats {
     return count;
   }
 
+  /** keepalive/one-frame-at-rest. Returns when the peer last sent such a frame, unless the next one is overdue. */
+  #restWith(links: readonly MonitoredConnection[], nowMs: number): number | undefined {
+    const sinceMs = nowMs - (this.#timing.pace?.restMs ?? 0) - this.#timing.everyMs / 2;
+    const heard = links.find(({ isSending }) => !isSending)?.activity;
+    if (heard !== undefined && (heard.hasReceived || heard.idleSinceMs >= sinceMs))
+      for (const link of links) if (!link.activity.hasSent || !link.activity.hadSent) link.pong?.();
+    if (heard !== undefined && heard.spokeMs >= sinceMs) return heard.spokeMs;
+    this.#mayRest = false;
+    return undefined;
+  }
+
   /** keepalive/close-when-silent. Returns false if the connection was closed. */
-  #monitor(link: MonitoredConnection, nowMs: number, wasPaused: boolean): boolean {
+  #monitor(link: MonitoredConnection, { nowMs, wasPaused, hasRested, vouchedMs }: Round): boolean {
     const failAfterMs = this.#timing.failAfterMs + (this.#timing.lag?.extensionMs ?? 0);
     const { activity } = link;
     if (activity.hasReceived) activity.isUnconfirmed = false;
@@ -130,8 +182,16 @@ export class ConnectionHeartbeats {
     if (isAlive) {
       activity.hasReceived = false;
       activity.sentBytes = 0;
-      activity.idleSinceMs = nowMs;
+      // Otherwise the longer round would delay the timeout.
+      const isDated = hasRested && !wasPaused && activity.spokeMs > activity.idleSinceMs;
+      activity.idleSinceMs = isDated ? activity.spokeMs : nowMs;
+      activity.vouchableUntilMs = nowMs + VOUCHED_TIMEOUTS * this.#timing.failAfterMs;
+    } else if (vouchedMs !== undefined && activity.vouchableUntilMs !== undefined) {
+      activity.idleSinceMs = Math.max(activity.idleSinceMs, vouchedMs);
+      const isIdle = !activity.hasCalled && activity.sentBytes <= VOUCHED_BYTES_MAX;
+      if (isIdle && nowMs < activity.vouchableUntilMs) return true;
     }
+    if (!isAlive) activity.vouchableUntilMs = undefined;
     const idleMs = nowMs - activity.idleSinceMs;
     if (idleMs > failAfterMs + activity.sentBytes / BYTES_PER_MS) {
       link.close(idleMs);

@@ -58,6 +58,10 @@ export class PeerChecks {
     this.#turns = new Rotation(self);
   }
 
+  get checksAll(): boolean {
+    return this.#checksAll;
+  }
+
   isChecked(peer: NodeId): boolean {
     return this.#checksAll || this.#silentRounds.has(peer);
   }

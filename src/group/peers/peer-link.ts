@@ -103,6 +103,7 @@ export class PeerLink {
     if (this.#frames === undefined) return false;
     const bytes = encodePeerFrame(group, frame);
     this.activity.sentBytes += bytes.length;
+    this.activity.hasSent = true;
     if (frame.type === "call") this.activity.hasCalled = true;
     return this.#frames.send(bytes, channelOf(group, frame));
   }

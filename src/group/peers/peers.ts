@@ -571,6 +571,7 @@ export class Peers {
 
   #deliver(from: RemoteProcess, bytes: Uint8Array, link: PeerLink): void {
     if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
+    link.activity.spokeMs = this.#ports.clock.monotonicMs();
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
     if (bytes[0] === RELAY && !link.isBulk) return this.#relay.receive(link.connection, from.id, bytes);
     if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
@@ -610,6 +611,7 @@ export class Peers {
           activity: link.activity,
           isSending,
           ping: () => link.connection.send(PING),
+          ...(link === peer.dialled && { pong: () => link.connection.send(PONG) }),
           close: (idleMs) => {
             const reason = `no message was received for ${Math.round(idleMs)} ms`;
             this.#abandon(link, reason);

@@ -34,6 +34,7 @@ export interface LargeClusterOptions extends Pick<Scenario<LargeNode>, "observe"
   /** The nodes above this number wait to be added. Default: all nodes. */
   readonly initialNodes?: number;
   readonly consensus?: ConsensusEngine;
+  readonly clusterVersionMax?: number;
   readonly seed?: number;
   readonly tuning?: KeyspaceTuning;
   /** Their times count from the start of the story. All faults end after `durationMs`. */
@@ -76,11 +77,12 @@ export async function runLargeCluster<T>(
 }
 
 export function largeConfig(id: number, options: LargeClusterOptions): NodeConfig {
-  const { nodes, initialNodes = nodes, consensus = "raft" } = options;
+  const { nodes, initialNodes = nodes, consensus = "raft", clusterVersionMax } = options;
   const config = configOf(id, initialNodes, { consensus });
   return {
     ...config,
     initialMembers: id > initialNodes ? undefined : config.initialMembers,
+    ...(clusterVersionMax === undefined ? {} : { clusterVersionMax }),
     timings: nodeDefaults.timings,
     // The simulated disks are in memory.
     limits: { ...nodeDefaults.limits, diskReserveBytes: 256 * 1024 },
