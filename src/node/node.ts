@@ -445,6 +445,7 @@ async function openMeta(
         machine: store,
         restoresInPlace: true,
         votersMax: META_VOTERS_MAX,
+        lazyMs: 2, // less than a tablet's, because the followers serve watches
       });
       return { engine, store, group };
     } catch (error) {
