@@ -1,6 +1,7 @@
 /**
  * A leader with nothing to replicate *rests*: it sends a heartbeat every `restMs` instead of every `heartbeatMs`. This
- * is for a group that must detect failures by itself, and so cannot become quiescent.
+ * is for a group that needs its own failure detection, and so cannot become quiescent.
+ * Source  Ongaro & Ousterhout 2014, section 5.6 (heartbeats must be well within the election timeout).
  * Owns    when a leader rests, and how both sides make up for the longer silence. No guarantee depends on it.
  *
  * rest/all-caught-up. A leader rests only if it has appended nothing for two heartbeats, and every follower has

@@ -16,7 +16,7 @@
  * keepalive/one-frame-at-rest. A resting node (`pace.ts`) sends each peer that it hears one frame per round: the meta
  *     group's, or else a pong. These frames also vouch for the receiver's idle connections to that peer, so it needs no
  *     pings. A ping vouches for nothing, because a node that no longer hears the peer sends only pings. A connection
- *     must respond by itself once it was pinged, and is pinged if it carries requests, or after `VOUCHED_TIMEOUTS`.
+ *     that was pinged needs its own response. It is pinged if it carries requests, or after `VOUCHED_TIMEOUTS`.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
