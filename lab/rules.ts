@@ -62,7 +62,7 @@ export const rules = {
     summary:
       "Check quorum: a leader without contact to a majority for an election timeout steps down, because the others may have elected a new leader.",
     file: "src/consensus/raft/leader-replication.ts",
-    find: "  #isConnected(state: Leader): boolean {",
+    find: "  #isConnected(state: Leader, nowMs: number): boolean {",
     lines: 10,
   },
   "newer-term": {
