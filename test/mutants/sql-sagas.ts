@@ -59,7 +59,11 @@ export const sqlSagaMutants: readonly Mutant[] = [
   ),
   mutant(
     ["sql-step-retried-without-its-record", "saga-sql/record-first", steps],
-    ["src/saga/run/cluster-sql-step.ts", "host.isFirstAttempt(path);", "true;"],
+    [
+      "src/saga/run/live-run.ts",
+      "?.mayHaveBegun === false;",
+      '?.type === "step" && this.#machine.record.operations.get(path)?.outcome === undefined;',
+    ],
     "a SQL step that has committed fails on its own rows after the response was lost",
   ),
   mutant(
