@@ -717,9 +717,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await row.getByRole("cell", { name: "none", exact: true }).waitFor(); // it is no follower
       await page.getByRole("button", { name: "Resume node-2" }).click();
       await page.getByText("All 3 nodes are healthy").waitFor();
-      const starts = await page.getByText("node-2 started").count();
+      // The list is bounded, so an earlier start may leave it.
+      const starts = (): Promise<string[]> => page.getByText("node-2 started").allInnerTexts();
+      const earlier = await starts();
       await page.getByRole("button", { name: "Restart node-2" }).click();
-      await expect.poll(() => page.getByText("node-2 started").count()).toBeGreaterThan(starts);
+      await expect.poll(async () => (await starts()).filter((text) => !earlier.includes(text))).toHaveLength(1);
       await page.getByText("All 3 nodes are healthy").waitFor();
     });
 
