@@ -8,6 +8,7 @@ import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { forLongReads } from "../../database/long-reads.ts";
+import { pointSnapshots } from "../../database/point-snapshots.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -26,7 +27,7 @@ import { BucketChanges } from "./bucket-changes.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkKeyOf, checkObjectKey } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
-import { bucketIn, type BucketRow, BucketTable, decodeBucket, trashOf } from "./bucket-table.ts";
+import { type BucketRow, BucketTable, bucketIn, decodeBucket, trashOf } from "./bucket-table.ts";
 import { ChangeQueue, type Needs, type Verify } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
@@ -243,7 +244,13 @@ class DatabaseObjectStore implements OpenObjectStore {
           await prefetchRelated(rows, needs, { quotas, names });
         },
       }),
-      reads: new ReadQueue({ database, clock, verify, load: (rows, needs) => this.#load(rows, needs) }),
+      reads: new ReadQueue({
+        database,
+        points: database.through(pointSnapshots),
+        clock,
+        verify,
+        load: (rows, needs) => this.#load(rows, needs),
+      }),
       newId,
       blobBytes,
       partBytesMin: tuning.partBytesMin ?? PART_BYTES_MIN,
@@ -375,6 +382,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     const conditions = decoding instanceof Promise ? await decoding : decoding;
     const object = await reads.submit({
       objects: [name],
+      isPoint: versionId === undefined && outside === undefined,
       run: (rows, loaded) => {
         // Most reads are of the newest version, which is already loaded.
         const isLoaded = outside === undefined && versionId === undefined && name.bucketId === undefined;

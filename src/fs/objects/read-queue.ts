@@ -39,11 +39,15 @@ import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 export type LoadedObjects = ReadonlyMap<ObjectName, Uint8Array | undefined>;
 
 export interface Read<R> extends Needs {
+  /** It usually needs no scan. */
+  readonly isPoint?: boolean;
   run(rows: TransactionRows, loaded: LoadedObjects | undefined): R | Promise<R>;
 }
 
 export interface ReadQueueOptions {
   readonly database: Database<Uint8Array>;
+  /** The same database for batches of `isPoint` reads (`database/point-snapshots.ts`). */
+  readonly points?: Pick<Database<Uint8Array>, "snapshot">;
   readonly clock: Clock;
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<LoadedObjects | undefined>;
   readonly verify: Verify;
@@ -197,7 +201,8 @@ class Lane {
     // fs-read/folder-lanes: another snapshot may have been faster
     const batch = all.filter(({ isSettled }) => !isSettled);
     if (batch.length === 0) return;
-    const { database, clock, load } = this.#options;
+    const { points, clock, load } = this.#options;
+    const database = (batch.every(({ read }) => read.isPoint === true) ? points : undefined) ?? this.#options.database;
     const { onLate } = this.#events;
     const beganMs = clock.monotonicMs();
     let halves: Promise<void> | undefined;
