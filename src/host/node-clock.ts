@@ -11,9 +11,6 @@ export interface NodeClockOptions {
   readonly keepsAlive?: boolean;
 }
 
-/** Lets the seconds begin with those of the wall clock, so that the beats of all nodes coincide (`base/beat.ts`). */
-const PHASE_MS = performance.timeOrigin % 1_000;
-
 export class NodeClock implements Clock {
   readonly sliceUnits: number = SLICE_UNITS;
   readonly #iteration: EventLoopIteration;
@@ -26,7 +23,7 @@ export class NodeClock implements Clock {
   }
 
   monotonicMs(): number {
-    return performance.now() + PHASE_MS;
+    return performance.now();
   }
 
   wallMs(): number {
@@ -60,16 +57,7 @@ export class NodeClock implements Clock {
   }
 }
 
-/** What `performance.now()` lacks to be the clock whose whole milliseconds libuv counts. */
-const LOOP_CLOCK_OFFSET_MS = -performance.now() + Number(process.hrtime.bigint()) / 1e6;
-/** A shorter timer would lose too much by waiting for one more millisecond. */
-const ROUNDED_UP_MS_MIN = 20;
-
-/**
- * The port promises "not before", but libuv counts whole milliseconds and may fire early. A short timer then waits for
- * the rest. A long one ends with the millisecond in which it is due, so that it needs only one wake-up, and shares that
- * with the timers that are due at the same time.
- */
+/** The port promises "not before", but libuv rounds to milliseconds and may fire early. This waits for the rest. */
 class NodeTimer implements Timer {
   readonly #dueMs: number;
   readonly #callback: () => void;
@@ -88,10 +76,8 @@ class NodeTimer implements Timer {
   }
 
   #arm(): NodeJS.Timeout {
-    const nowMs = performance.now();
-    const leftMs = Math.max(0, this.#dueMs - nowMs);
-    const begunMs = leftMs < ROUNDED_UP_MS_MIN ? 0 : (nowMs + LOOP_CLOCK_OFFSET_MS) % 1;
-    const timeout = setTimeout(() => this.#fire(), Math.min(Math.ceil(begunMs + leftMs), TIMER_MS_MAX));
+    const leftMs = Math.min(Math.max(0, Math.ceil(this.#dueMs - performance.now())), TIMER_MS_MAX);
+    const timeout = setTimeout(() => this.#fire(), leftMs);
     return this.#keepsAlive ? timeout : timeout.unref();
   }
 
