@@ -150,27 +150,32 @@ function levelJobs({ committed, limits }: PlanContext): FoldJob[] {
   const histories = [...byKey.values()].filter((parts) => parts.length >= limits.levelWidth);
   const apart = new Set(histories.flat());
   const groups = connected(committed.parts.filter((part) => !apart.has(part)));
-  return [...histories.map((parts) => foldOf(parts)), ...groups.flatMap((group) => similarLevels(group, limits) ?? [])];
+  return [...histories.map((parts) => foldOf(parts)), ...groups.flatMap((group) => similarLevels(group, limits))];
 }
 
 /** Merges neighbouring levels of similar sizes, so that a row is rewritten a logarithmic number of times. */
-function similarLevels(group: readonly SegmentPart[], { levelWidth }: CompactionLimits): FoldJob | undefined {
+function similarLevels(group: readonly SegmentPart[], { levelWidth }: CompactionLimits): FoldJob[] {
   const depth = group.length < levelWidth ? 0 : new SegmentList(group).layers.length;
-  if (depth < levelWidth) return undefined;
+  if (depth < levelWidth) return [];
   const levels = [...Map.groupBy(group, ({ level }) => level)].sort(([a], [b]) => b - a).map(([, parts]) => parts);
   const sizes = levels.map(bytesOf);
   let cheapest = { first: 0, bytes: Infinity };
   for (let first = 0; first + levelWidth <= levels.length; first++) {
     let end = first + 1;
     for (let sum = sizes[first] ?? 0; (sizes[end] ?? Infinity) <= SIZE_RATIO * sum; end++) sum += sizes[end] ?? 0;
-    const similar = levels.slice(first, end).flat();
-    if (end - first >= levelWidth && new SegmentList(similar).layers.length > 1) return foldOf(similar);
+    const jobs = end - first >= levelWidth ? overlapsOf(levels.slice(first, end).flat()) : [];
+    if (jobs.length > 0) return jobs;
     const window = levels.slice(first, first + levelWidth).flat();
     if (bytesOf(window) < cheapest.bytes && new SegmentList(window).layers.length > 1)
       cheapest = { first, bytes: bytesOf(window) };
   }
-  if (depth < 2 * levelWidth) return undefined;
-  return foldOf(levels.slice(cheapest.first, cheapest.first + levelWidth).flat());
+  return depth < 2 * levelWidth ? [] : overlapsOf(levels.slice(cheapest.first, cheapest.first + levelWidth).flat());
+}
+
+/** Folds only where parts overlap. The batches of a load are levels of similar sizes too, but lie side by side. */
+function overlapsOf(parts: readonly SegmentPart[]): FoldJob[] {
+  const groups = connected(parts.toSorted((a, b) => compareBytes(a.from, b.from)));
+  return groups.filter((group) => group.length > 1).map((group) => foldOf(group));
 }
 
 const bytesOf = (parts: readonly SegmentPart[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);

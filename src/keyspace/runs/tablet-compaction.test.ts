@@ -171,6 +171,24 @@ describe("compaction", () => {
     },
   );
 
+  test("does not rewrite the batches of a load that only a few scattered updates overlap", async () => {
+    const node = new Node();
+    const [keys, value] = [names(4_000), "a value of some length"];
+    for (let batch = 0; batch < 20; batch++) {
+      if (batch === 0) node.commit(keys.slice(0, 200), 1, value); // so that two of the similar levels overlap
+      node.commit(keys.slice(200 * batch, 200 * batch + 200), 2 + batch, value);
+      await node.clean();
+    }
+    let layers = 0;
+    for (let at = 2_000; at < 2_020; at++) {
+      for (const name of [keys[0], keys.at(-1)]) node.put(name ?? "", at, "new");
+      await node.clean();
+      layers = Math.max(layers, node.manifest.committed.layers.length);
+    }
+    expect(layers).toBeLessThanOrEqual(2 * compaction.levelWidth);
+    expect(node.shared.segments.compacted.bytes).toBeLessThan(node.manifest.committed.bytes / 4);
+  });
+
   test("does not rewrite rows that are appended", async () => {
     const node = new Node();
     for (const [i, name] of names(2_000).entries()) {
