@@ -20,11 +20,14 @@ import { awaitDescriptor } from "../await-descriptor.ts";
 import { diskError } from "../disk-error.ts";
 import { diskSpace } from "../disk-space.ts";
 import { open } from "../open-file.ts";
+import { openFileLimit } from "../open-file-limit.ts";
 import { syncDirectory } from "../sync-directory.ts";
 
 const DIRECTORY = "segments";
-/** Files that one reader keeps open. */
-const OPEN_FILES_MAX = 128;
+/** Files that one reader keeps open. Point reads of a large table touch many, so the engine's own may have more. */
+const OPEN_FILES = 128;
+const ENGINE_OPEN_FILES_MAX = 8_192;
+const ENGINE_SHARE_OF_FILES = 1 / 16;
 
 export interface LargeValue {
   readonly key: Uint8Array;
@@ -37,9 +40,11 @@ export class ValueFileReader {
   readonly #directory: string;
   /** File descriptors by name, the least recently opened first. */
   readonly #open = new Map<string, number>();
+  readonly #openMax: number;
 
-  constructor(environment: string) {
+  constructor(environment: string, openMax: number = OPEN_FILES) {
     this.#directory = join(environment, DIRECTORY);
+    this.#openMax = Math.max(OPEN_FILES, openMax);
   }
 
   /** Undefined: there is no such file. Throws DATA_CORRUPT if it is too short or unreadable. */
@@ -72,7 +77,7 @@ export class ValueFileReader {
 
   #openFile(name: string): number {
     // Closing first frees a descriptor for this file, even if the process has no others left.
-    const [oldest] = this.#open.size >= OPEN_FILES_MAX ? this.#open.keys() : [];
+    const [oldest] = this.#open.size >= this.#openMax ? this.#open.keys() : [];
     if (oldest !== undefined) this.#close(oldest);
     let file: number;
     try {
@@ -107,7 +112,7 @@ export class ValueFiles extends ValueFileReader {
 
   /** Removes the files that the tree does not refer to (value-files/file-first, value-files/one-place). */
   constructor(environment: string, needsFile: (key: Uint8Array) => boolean) {
-    super(environment);
+    super(environment, Math.min(ENGINE_OPEN_FILES_MAX, (openFileLimit() ?? 0) * ENGINE_SHARE_OF_FILES));
     this.#environment = environment;
     this.#directory = join(environment, DIRECTORY);
     try {
