@@ -66,8 +66,9 @@ describeWithNeeds("branches on a cluster", needs, () => {
     await psql(env, "alter table items add column note text; insert into items values ('psql')");
     const local = join(cluster.folder, "local");
     await writeFile(local, "by aws");
-    await runTool("aws", ["s3", "cp", local, "s3://docs/aws"], { env });
-    await runTool("aws", ["s3", "rm", "s3://docs/large"], { env });
+    const s3 = ["--endpoint-url", env["AWS_ENDPOINT_URL"] ?? "", "s3"]; // Debian's version ignores the variable
+    await runTool("aws", [...s3, "cp", local, "s3://docs/aws"], { env });
+    await runTool("aws", [...s3, "rm", "s3://docs/large"], { env });
     expect(await succeeds("fs cat docs/aws", env)).toBe("by aws");
     const { ALTHING_URL: _, ALTHING_TOKEN: own = "", ...keyOnly } = env;
     const byKey = { ...keyOnly, ALTHING_ENDPOINTS: cluster.node(3).endpoint };
@@ -97,7 +98,7 @@ describeWithNeeds("branches on a cluster", needs, () => {
     expect(await succeeds("fs cat docs/large", env)).toBe(LARGE);
     await succeeds("branch delete pr-142");
     await expect(psql(env, "select 1")).rejects.toThrow('branch "pr-142" does not exist');
-    await expect(runTool("aws", ["s3", "ls"], { env })).rejects.toThrow("InvalidAccessKeyId");
+    await expect(runTool("aws", [...s3, "ls"], { env })).rejects.toThrow("InvalidAccessKeyId");
   });
 
   test("the command line explains bad input, and changes nothing", async () => {
