@@ -118,11 +118,11 @@ export class Budget {
     this.strings = options.strings ?? new JoinedStrings(this.pool.joinedStrings);
   }
 
-  /** Starts a statement. A timeout of 0 means none. */
-  begin(timeoutMs: number): void {
+  /** Starts a statement. A timeout of 0 means none. `elapsedMs` of it have already passed. */
+  begin(timeoutMs: number, elapsedMs = 0): void {
     const { clock } = this.#options;
     this.#deadlineMs =
-      timeoutMs === 0 || clock === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs;
+      timeoutMs === 0 || clock === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs - elapsedMs;
     this.#isCommitted = false;
     this.stepBytes = 0;
   }

@@ -110,6 +110,13 @@ export class Session implements SqlSession, SessionContext {
   cancelRequests = 0;
   #isCancelled = false;
   #isTimedOut = false;
+  /**
+   * With a `statement_timeout`: the time of the first Parse, Bind or Describe since the last Execute, Sync, simple
+   * query or error. As in PostgreSQL, these messages and their Execute share one timeout.
+   */
+  #messagesSinceMs: number | undefined;
+  /** How much of the timeout had passed when the current call began. */
+  #elapsedMs = 0;
   /** A routine or a script of the client's current request has committed changes. */
   #hasCommitted = false;
   /** True from the start of a call until the client has the whole result. Only then can it be cancelled. */
@@ -156,6 +163,7 @@ export class Session implements SqlSession, SessionContext {
     const hasIdleTimeout = (): boolean => this.idleLimitMs > 0;
     this.#calls = new StatementCalls(this, this.runner, {
       start: () => {
+        this.#messagesSinceMs = undefined;
         this.#start();
         if (this.portals.size > 0) this.#dropUnnamedPortal();
       },
@@ -169,7 +177,10 @@ export class Session implements SqlSession, SessionContext {
         andThen(this.bind("", name, parameters, formats), () => this.execute("", 0, true, options)),
     });
     this.#queries = new SimpleQueries(this, {
-      start: () => this.#start(),
+      start: () => {
+        this.#messagesSinceMs = undefined;
+        this.#start();
+      },
       nextStatement: () => this.#beginBudget(),
       end: () => this.#endQuery(),
       short: this.#calls,
@@ -401,7 +412,7 @@ export class Session implements SqlSession, SessionContext {
   // Calls
 
   call(call: StatementCall): MaybePromise<SqlResult> | undefined {
-    return this.#calls.call(call);
+    return this.#messagesSinceMs === undefined ? this.#calls.call(call) : undefined;
   }
 
   query(text: string): AsyncIterable<SqlResult> {
@@ -430,10 +441,12 @@ export class Session implements SqlSession, SessionContext {
   }
 
   async prepare(name: string, text: string, parameterTypes: readonly number[]): Promise<StatementDescription> {
+    this.#beginMessages();
     return await this.#call(() => prepareStatement(this, { name, text, parameterTypes }));
   }
 
   describeStatement(name: string): StatementDescription {
+    this.#beginMessages();
     return this.#callSync(() => this.preparedStatement(name).description);
   }
 
@@ -457,6 +470,7 @@ export class Session implements SqlSession, SessionContext {
     const before = this.portals.get(portal);
     const message = { portal, statement, parameters, formats };
     const isCharged = isChargedPortal(this, message);
+    this.#beginMessages();
     this.#callSync(() => bindPortal(this, message, isCharged));
     return before === undefined || before.isDone ? undefined : Promise.resolve(this.#call(() => before.close()));
   }
@@ -466,6 +480,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   describePortal(name: string): readonly ResultColumn[] | undefined {
+    this.#beginMessages();
     return this.#callSync(() => portalColumns(this, this.portal(name)));
   }
 
@@ -481,10 +496,12 @@ export class Session implements SqlSession, SessionContext {
 
   *#execute(name: string, rowsMax: number, isSyncNext: boolean, options?: ExecuteOptions): Coroutine<SqlResult> {
     this.#start();
+    this.#messagesSinceMs = undefined;
     const watch = this.#enter();
     let result: SqlResult;
     let portal: Portal | undefined;
     try {
+      if (this.#elapsedMs > 0) this.budget.checkTimeout();
       portal = this.portal(name);
       if (portal.isStarted) portal = yield* awaited(resumePortal(this, portal, rowsMax));
       else {
@@ -541,6 +558,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   sync(): MaybePromise<void> {
+    this.#messagesSinceMs = undefined;
     this.budget.strings.clear();
     if (this.#settled !== undefined) return void (this.#settled = undefined);
     if (this.#block !== undefined && !this.#block.isExplicit) return this.#call(() => this.#endImplicit());
@@ -579,8 +597,14 @@ export class Session implements SqlSession, SessionContext {
     this.#beginBudget();
   }
 
+  #beginMessages(): void {
+    if (this.settings.timeouts.statementMs > 0) this.#messagesSinceMs ??= this.services.clock.monotonicMs();
+  }
+
   #beginBudget(): void {
-    this.budget.begin(this.settings.timeouts.statementMs);
+    const sinceMs = this.#messagesSinceMs;
+    this.#elapsedMs = sinceMs === undefined ? 0 : this.services.clock.monotonicMs() - sinceMs;
+    this.budget.begin(this.settings.timeouts.statementMs, this.#elapsedMs);
   }
 
   /** Called when the client has its response. Starts the idle timer, so that a lost client cannot keep locks. */
@@ -640,7 +664,8 @@ export class Session implements SqlSession, SessionContext {
   #enter(): Watch {
     this.#checkOpen();
     const limitMs = this.settings.timeouts.statementMs;
-    const timer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => this.#timeOut());
+    const leftMs = Math.max(0, limitMs - this.#elapsedMs);
+    const timer = limitMs === 0 ? undefined : this.services.clock.timer(leftMs, () => this.#timeOut());
     return { timer, steps: stepsSpent() };
   }
 
@@ -684,6 +709,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   fail(): void {
+    this.#messagesSinceMs = undefined;
     this.drawnValues.clear();
     const block = this.#block;
     if (block === undefined) this.#closeUnheld();
