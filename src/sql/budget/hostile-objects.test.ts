@@ -59,7 +59,7 @@ test.for<readonly [string, string]>([
   ["quotes in a field", `${nested(20, `repeat('"', 500)`)}::text is null`],
   ["arrays of records", `${nested(14, "1", "array[row(", ")]")}::text is null`],
   ["domains over arrays", `${inDomains(`'"'`)}::text is null`],
-  ["many columns", list(300, () => `length(${nested(16, "oid")}::text)`)],
+  ["many columns", list(1_000, () => `length(${nested(16, "oid")}::text)`)],
 ])("the text of nested values: %s", async ([, columns]) => {
   const sql = `select ${columns} from pg_database`;
   const { state, cpuMs } = await measuredAgainIf(outlastsElection, () => server.measure(client, sql));
