@@ -77,6 +77,7 @@ export class Printer {
     this.plan = plan;
     this.isPretty = isPretty;
     this.routine = routine;
+    if (routine !== undefined) this.level = 1;
     this.#printers = printers;
     const onRelation = (range: object, oid: Oid): void => void this.relations.set(range, oid);
     const onObject = (oid: Oid): void => this.trace.object(oid);

@@ -32,7 +32,11 @@ export function viewText(
   if (select === undefined) throw new SqlError("XX000", `the catalog has no query in "${query.sql}"`);
   const p = new Printer(options, query, query.sql, printers);
   withinSteps(() => p.binding.binders.query(p.binding, new NameScope(undefined), select));
-  writeQuery(p, select, { isNamed: true, isOutermost: true, names: columns.map(({ name }) => name) });
+  writeQuery(p, select, {
+    isNamed: true,
+    isOutermost: p.routine === undefined,
+    names: columns.map(({ name }) => name),
+  });
   return `${p.text};`;
 }
 
