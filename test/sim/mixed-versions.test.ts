@@ -316,10 +316,12 @@ test("stored SQL with the additions of PostgreSQL 16 to 18 waits for the finaliz
 test("xid8 and the extensions of version 3 wait for the finalized upgrade", async () => {
   await MixedCluster.run({ builds: ["old", "old", "new"] }, async (cluster) => {
     const statements = ["create extension ltree", "create table outbox (tx xid8)", "select pg_current_xact_id()"];
+    statements.push("create table signatures (s gtrgm)", "create view near as select similarity_op('a', 'b')");
     statements.push("select xmin from counted", "update counted set n = n where xmin <> '0'");
     statements.push("select '$.a.integer()'::jsonpath::text", "select interval 'infinity'");
     statements.push("select timestamp 'infinity' - timestamp '2024-01-01'");
     statements.push("grant maintain on counted to clerk", "grant pg_monitor to clerk with set false");
+    await query(cluster, 3, "create extension pg_trgm");
     await query(cluster, 3, "create table counted as select 1 as n");
     for (const text of ["create role clerk", "grant all on counted to clerk", "revoke delete on counted from clerk"])
       await query(cluster, 3, text);

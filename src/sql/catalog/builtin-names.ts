@@ -34,3 +34,7 @@ export function builtins(kind: BuiltinKind): Builtins {
   cache.set(kind, found);
   return found;
 }
+
+/** Of the first function with this name. */
+export const builtinFunctionOid = (name: string): number | undefined =>
+  builtins("functions").byName.get(name)?.[0]?.oid;

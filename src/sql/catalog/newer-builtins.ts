@@ -10,6 +10,8 @@ const TYPES: ReadonlyMap<unknown, string> = new Map([
   [271, "xid8"],
   [5038, "pg_snapshot"],
   [5039, "pg_snapshot"],
+  [15_840, "gtrgm"],
+  [15_841, "gtrgm"],
 ]);
 
 /** Fields are found by their names, as in `descriptor-parts.ts`. */

@@ -119,7 +119,7 @@ const BINARY_COMPATIBLE: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The input types of the classes that accept a type, the best match first. */
-function inputTypesOf(type: SqlType): readonly string[] {
+export function inputTypesOf(type: SqlType): readonly string[] {
   if (type.base !== undefined) return inputTypesOf(type.base);
   const polymorphic = POLYMORPHIC[type.kind];
   if (polymorphic !== undefined) return type.name === "_ltree" ? [type.name, polymorphic] : [polymorphic];

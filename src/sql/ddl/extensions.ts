@@ -146,7 +146,10 @@ function typeName(context: PlanContext, { schema }: Extension, oid: Oid): string
 function describeRoutine({ oid, extension }: Member, context: PlanContext): string {
   const definition = contentsOf(extension)?.functionOf(oid);
   const { name = "", arguments: declared = [] } = definition ?? {};
-  const types = declared.map((it) => typeName(context, extension, context.catalog.types.byName(it)?.oid ?? 0));
+  const types = declared.map((it) => {
+    const type = context.catalog.types.byName(it);
+    return type === undefined ? it : typeName(context, extension, type.oid); // `internal` exists only in signatures
+  });
   const text = isOperator(name)
     ? `operator ${name}`
     : `function ${visibleName(context, { schema: extension.schema, name })}`;

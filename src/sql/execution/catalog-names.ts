@@ -10,6 +10,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { tableOfIndex } from "../catalog/catalog-indexes.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinCollationName, DEFAULT_COLLATION, findCollation, oidOfCollation } from "../catalog/collations.ts";
+import { constructorOf, objectOidOf, relationOid } from "../catalog/derived-oids.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { detailOf, visibleOperators } from "../catalog/operators.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
@@ -86,7 +87,7 @@ export class SessionNames implements CatalogNames {
     if (own !== undefined) return own;
     const { byOid, byName } = builtins(listOf[kind]);
     const found = byOid.get(oid);
-    if (found === undefined) return this.#memberText(kind, oid);
+    if (found === undefined) return this.#memberText(kind, oid) ?? this.#constructorText(kind, oid);
     if (kind === "regtype") return found.detail;
     const name = listOf[kind] === "operators" ? found.name : quoteIdentifier(found.name);
     if (kind !== "regprocedure" && kind !== "regoperator")
@@ -94,9 +95,16 @@ export class SessionNames implements CatalogNames {
     return name + this.#argumentsText(found);
   }
 
-  #argumentsText({ detail }: Builtin): string {
+  #argumentsText({ detail }: Pick<Builtin, "detail">): string {
     const types = (detail.match(/\d+/g) ?? []).map((type) => this.textOf("regtype", Number(type)) ?? "NONE");
     return `(${types.join(",")})`;
+  }
+
+  #constructorText(kind: NamedKind, oid: number): string | undefined {
+    const found = this.#catalog && kind.startsWith("regproc") ? constructorOf(this.#catalog, oid) : undefined;
+    if (found === undefined) return undefined;
+    if (kind === "regproc") return this.#withSchema(found.type, false); // its name is overloaded
+    return `${this.textOf("regtype", found.type.oid)}${this.#argumentsText({ detail: found.argumentTypes.join(" ") })}`;
   }
 
   /** For a view, function or operator of an extension. */
@@ -207,17 +215,19 @@ export class SessionNames implements CatalogNames {
 
   #relationOid(name: string, schema: string | undefined): number | undefined {
     const where = schema === undefined ? withSystemSchema(this.#path) : [schema];
+    const catalog = this.#catalog;
     const ownIn = (schemas: readonly string[]): number | undefined => {
+      if (catalog === undefined) return undefined;
       for (const each of schemas) {
-        const relation = this.#catalog?.relation(name, [each]) ?? this.#catalog?.index(name, [each])?.index;
+        const relation = catalog.relation(name, [each]) ?? catalog.index(name, [each])?.index;
         if (relation !== undefined) return relation.oid;
-        const type = this.#catalog?.userType(name, [each]);
-        if (type?.kind === "composite") return type.oid;
+        const type = catalog.userType(name, [each]);
+        if (type?.kind === "composite") return relationOid(catalog, type.oid);
       }
       return undefined;
     };
     const found = findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
-    const views = found !== undefined || this.#catalog === undefined ? [] : extensionViews(this.#catalog);
+    const views = found !== undefined || catalog === undefined ? [] : extensionViews(catalog);
     return found ?? views.find((view) => view.name === name && where.includes(view.schema))?.oid;
   }
 
@@ -254,7 +264,7 @@ export class SessionNames implements CatalogNames {
   /** The text output for a user-defined object. */
   #ownText(kind: NamedKind, oid: number): string | undefined {
     const catalog = this.#catalog;
-    const object = catalog?.objectOf(oid);
+    const object = catalog?.objectOf(kind === "regclass" ? objectOidOf(catalog, oid) : oid);
     if (kind === "regnamespace") return quotedIfAny(object?.kind === "schema" ? object.name : undefined);
     if (object?.kind === "routine" && catalog !== undefined && kind.startsWith("regproc")) {
       if (kind === "regprocedure") return signatureOf({ catalog, searchPath: this.#path }, object);
@@ -288,12 +298,9 @@ export class SessionNames implements CatalogNames {
       return this.#withSchema(object, this.#collationOid(object.name) === oid);
     }
     if (kind !== "regclass") return undefined;
-    if (
-      object?.kind === "composite" ||
-      object?.kind === "table" ||
-      object?.kind === "view" ||
-      object?.kind === "sequence"
-    )
+    if (catalog !== undefined && object?.kind === "composite")
+      return this.#withSchema(object, this.#relationOid(object.name, undefined) === relationOid(catalog, object.oid));
+    if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")
       return this.#withSchema(object, this.#relationOid(object.name, undefined) === oid);
     const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;
     if (system !== undefined)

@@ -4,7 +4,7 @@
  * extension/fixed-oids. The objects of an extension have the same OIDs in every database, from a range that belongs to
  *     the extension. So a tablet, which has no catalog, can resolve its types and calls.
  */
-import { type FunctionDefinition, fn } from "../functions/define-function.ts";
+import { type FunctionDefinition, fn, type Options } from "../functions/define-function.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { notSupported } from "../sql-error.ts";
 import type { TypeDefinition } from "../values/define-type.ts";
@@ -31,13 +31,26 @@ export const EXTENSION_OIDS = 120;
 export type ExtensionType = Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts"> & {
   /** Of the names of its input and output functions, by which some drivers recognize the type: `hstore_`. */
   readonly functionPrefix: string;
+  /** It has no functions for a binary format. */
+  readonly isTextOnly?: boolean;
 };
+
+/** What `pg_operator` says about an operator besides its types. */
+export interface OperatorFacts {
+  /** The name of the function that does the same. */
+  readonly routine: string;
+  readonly commutator: string;
+  /** The prefix of the names of its selectivity estimators. */
+  readonly estimator?: string;
+}
 
 export interface ExtensionContents {
   /** Their order determines their OIDs, so a new type goes to the end. */
   readonly types?: readonly ExtensionType[];
   /** Functions, operators and aggregates. Signatures name the extension's types like built-in ones: `citext[]`. */
   readonly functions?: readonly FunctionDefinition[];
+  /** By the name of an operator that has no overloads in the extension. */
+  readonly operators?: ReadonlyMap<string, OperatorFacts>;
   /** One of the two types belongs to the extension. */
   readonly casts?: readonly (Omit<TypeCast, "from" | "to"> & { readonly from: string; readonly to: string })[];
   /** A virtual table. Its columns are in the format of `SystemRelation`. */
@@ -49,13 +62,13 @@ export interface ExtensionContents {
 }
 
 /** A function that is listed in the catalog, but is a `SessionFunction` or cannot be called at all. */
-export const declared = (signature: string): FunctionDefinition =>
+export const declared = (signature: string, options: Options = { volatility: "volatile" }): FunctionDefinition =>
   fn(
     signature,
     () => {
       throw notSupported(`this call of ${signature.slice(0, signature.indexOf("("))}`);
     },
-    { volatility: "volatile" },
+    options,
   );
 
 export interface ExtensionSetting {

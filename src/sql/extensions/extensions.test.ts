@@ -21,6 +21,7 @@ describe("extensions", () => {
       "hstore 15480",
       "vector 15600",
       "halfvec 15602",
+      "gtrgm 15840",
       "ltree 14760",
       "lquery 14762",
       "ltxtquery 14764",

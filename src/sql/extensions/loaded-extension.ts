@@ -19,10 +19,10 @@ const TYPE_OIDS = 8;
 
 type WithOid<T> = T & { readonly oid: number };
 
-const supportFunctions = ({ name, functionPrefix }: ExtensionType): readonly FunctionDefinition[] =>
-  [`in(cstring) ${name}`, `out(${name}) cstring`, `recv(internal) ${name}`, `send(${name}) bytea`].map((signature) =>
-    declared(functionPrefix + signature),
-  );
+const supportFunctions = ({ name, functionPrefix, isTextOnly }: ExtensionType): readonly FunctionDefinition[] =>
+  [`in(cstring) ${name}`, `out(${name}) cstring`, `recv(internal) ${name}`, `send(${name}) bytea`]
+    .slice(0, isTextOnly === true ? 2 : 4)
+    .map((signature) => declared(functionPrefix + signature, {}));
 
 export class LoadedExtension {
   /** With their array types, in a nominal schema. */
@@ -30,6 +30,7 @@ export class LoadedExtension {
   /** Including operators and aggregates. Only the OIDs of types are stored, so these may change between releases. */
   readonly functions: readonly WithOid<FunctionDefinition>[];
   readonly casts: readonly WithOid<TypeCast>[];
+  readonly operators: ExtensionContents["operators"];
   readonly unsupported: readonly string[];
   readonly subscripts: ExtensionContents["subscripts"];
   readonly view: WithOid<NonNullable<ExtensionContents["view"]>> | undefined;
@@ -38,9 +39,10 @@ export class LoadedExtension {
   readonly #byName: ReadonlyMap<string, readonly FunctionDefinition[]>;
 
   constructor({ name, firstOid, build }: AvailableExtension) {
-    const { types = [], functions = [], casts = [], unsupported = [], subscripts, view } = build?.() ?? {};
+    const { types = [], functions = [], casts = [], unsupported = [], operators, subscripts, view } = build?.() ?? {};
     this.#firstOid = firstOid;
     this.#definitions = types;
+    this.operators = operators;
     this.unsupported = unsupported;
     this.subscripts = subscripts;
     let oid = firstOid + TYPE_OIDS;

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, appendix F.35.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { type FunctionDefinition, fn, operator, stable } from "../functions/define-function.ts";
+import { type FunctionDefinition, fn, lax, operator, stable } from "../functions/define-function.ts";
 import {
   allTerms,
   anyOf,
@@ -15,10 +15,18 @@ import {
 } from "../functions/gin/gin-class.ts";
 import { lowerCase } from "../functions/letter-case.ts";
 import { withWork } from "../functions/text-search/value-functions.ts";
+import { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { SqlArray } from "../values/sql-value.ts";
 import { legacyCrc } from "../values/text-search/lexeme-text.ts";
-import { declared, type ExtensionContents, type ExtensionSetting, settingOf } from "./define-extension.ts";
+import {
+  declared,
+  type ExtensionContents,
+  type ExtensionSetting,
+  type ExtensionType,
+  type OperatorFacts,
+  settingOf,
+} from "./define-extension.ts";
 import { similarity, slidingTrigrams, trigramsOf, WORD, wordSimilarity } from "./trigrams.ts";
 
 const threshold = (name: string, value: string, operators: string): ExtensionSetting => ({
@@ -57,43 +65,100 @@ const byWords =
   (environment, pattern, text) =>
     withWork(environment, 10 * text.length ** 2, () => wordSimilarity(pattern, text, isStrict));
 
+/** An operator, with the function behind it. */
+interface TrigramOperator extends OperatorFacts {
+  readonly definition: FunctionDefinition;
+}
+
 /** `symbols`: the predicate and the distance, and then their commutators. */
-function measureFunctions(
+function operatorsOf(
   name: string,
   setting: ExtensionSetting,
   symbols: string,
   measure: Measure,
-): readonly FunctionDefinition[] {
-  const [predicate = "", distance = "", commutedPredicate, commutedDistance = ""] = symbols.split(" ");
-  const operators = (test: string, apart: string, of: Measure): readonly FunctionDefinition[] => [
-    operator(
-      `text ${test} text bool`,
+): readonly TrigramOperator[] {
+  const [test = "", apart = "", commutedTest = test, commutedApart = apart] = symbols.split(" ");
+  const isSymmetric = test === commutedTest;
+  const predicate = (symbol: string, commutator: string, suffix: string, of: Measure): TrigramOperator => ({
+    definition: operator(
+      `text ${symbol} text bool`,
       (environment, a: string, b: string) => of(environment, a, b) >= valueOf(environment, setting),
       stable,
     ),
-    operator(`text ${apart} text float4`, (environment, a: string, b: string) =>
+    ...{ routine: name + suffix, commutator, estimator: "matching" },
+  });
+  const distance = (symbol: string, commutator: string, suffix: string, of: Measure): TrigramOperator => ({
+    definition: operator(`text ${symbol} text float4`, (environment, a: string, b: string) =>
       Math.fround(1 - of(environment, a, b)),
     ),
-  ];
+    ...{ routine: name + suffix, commutator },
+  });
+  if (isSymmetric) return [predicate(test, test, "_op", measure), distance(apart, apart, "_dist", measure)];
+  const commuted: Measure = (environment, a, b) => measure(environment, b, a);
   return [
-    fn(`${name}(text, text) float4`, measure),
-    ...operators(predicate, distance, measure),
-    ...(commutedPredicate === undefined
-      ? []
-      : operators(commutedPredicate, commutedDistance, (environment, a, b) => measure(environment, b, a))),
+    predicate(test, commutedTest, "_op", measure),
+    distance(apart, commutedApart, "_dist_op", measure),
+    predicate(commutedTest, test, "_commutator_op", commuted),
+    distance(commutedApart, apart, "_dist_commutator_op", commuted),
   ];
 }
 
-export const pgTrgm = (): ExtensionContents => ({
-  functions: [
-    ...measureFunctions("similarity", similarityThreshold, "% <->", (_, a, b) => similarity(a, b)),
-    ...measureFunctions("word_similarity", wordThreshold, "<% <<-> %> <->>", byWords(false)),
-    ...measureFunctions("strict_word_similarity", strictThreshold, "<<% <<<-> %>> <->>>", byWords(true)),
-    fn("show_trgm(text) text[]", (_, text: string) => shownTrigrams(text)),
-    fn("show_limit() float4", (environment) => Math.fround(valueOf(environment, similarityThreshold)), stable),
-    declared("set_limit(float4) float4"),
-  ],
-});
+function rejectSignature(): never {
+  throw new SqlError("0A000", "cannot accept a value of type gtrgm");
+}
+
+/** The key of PostgreSQL's GiST index. SQL cannot make a value of it. */
+const signatureType: ExtensionType = {
+  ...{ name: "gtrgm", functionPrefix: "gtrgm_", isTextOnly: true },
+  ...{ representation: "bytes", category: "U", isComparable: false },
+  ...{ parse: rejectSignature, readBinary: rejectSignature, textOf: rejectSignature, binaryOf: rejectSignature },
+};
+
+/** Of the operator classes. As in PostgreSQL, SQL cannot call them, because no value has the type `internal`. */
+const supportFunctions = (): readonly FunctionDefinition[] => [
+  ...[
+    "gtrgm_consistent(internal, text, int2, oid, internal) bool",
+    "gtrgm_distance(internal, text, int2, oid, internal) float8",
+    "gtrgm_compress(internal) internal",
+    "gtrgm_decompress(internal) internal",
+    "gtrgm_penalty(internal, internal, internal) internal",
+    "gtrgm_picksplit(internal, internal) internal",
+    "gtrgm_union(internal, internal) gtrgm",
+    "gtrgm_same(gtrgm, gtrgm, internal) internal",
+    "gin_extract_value_trgm(text, internal) internal",
+    "gin_extract_query_trgm(text, internal, int2, internal, internal, internal, internal) internal",
+    "gin_trgm_consistent(internal, int2, text, int4, internal, internal, internal, internal) bool",
+    "gin_trgm_triconsistent(internal, int2, text, int4, internal, internal, internal) char",
+  ].map((signature) => declared(signature, {})),
+  declared("gtrgm_options(internal) void", lax),
+];
+
+export function pgTrgm(): ExtensionContents {
+  const measures = (
+    [
+      ["similarity", similarityThreshold, "% <->", (_, a, b) => similarity(a, b)],
+      ["word_similarity", wordThreshold, "<% <<-> %> <->>", byWords(false)],
+      ["strict_word_similarity", strictThreshold, "<<% <<<-> %>> <->>>", byWords(true)],
+    ] as const satisfies readonly Readonly<Parameters<typeof operatorsOf>>[]
+  ).map(([name, setting, symbols, measure]) => ({
+    definition: fn(`${name}(text, text) float4`, measure),
+    operators: operatorsOf(name, setting, symbols, measure),
+  }));
+  const operators = measures.flatMap((it) => it.operators);
+  return {
+    types: [signatureType],
+    // A node of cluster version 2 knows the first functions by their positions, and lacks those behind the operators.
+    functions: [
+      ...measures.flatMap((it) => [it, ...it.operators].map(({ definition }) => definition)),
+      fn("show_trgm(text) text[]", (_, text: string) => shownTrigrams(text)),
+      fn("show_limit() float4", (environment) => Math.fround(valueOf(environment, similarityThreshold)), stable),
+      declared("set_limit(float4) float4"),
+      ...operators.map(({ definition, routine }) => ({ ...definition, name: routine, isNewer: true })),
+      ...supportFunctions(),
+    ],
+    operators: new Map(operators.map((it) => [it.definition.name, it])),
+  };
+}
 
 /** A longer text counts as having too many terms. */
 const INDEXED_LENGTH_MAX = 100_000;

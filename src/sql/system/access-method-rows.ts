@@ -1,7 +1,7 @@
 /** `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class has a family of its own. */
 
 import { oidOfRole } from "../../access/role-oids.ts";
-import { builtins } from "../catalog/builtin-names.ts";
+import { builtinFunctionOid, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findExtension } from "../catalog/extensions.ts";
 import { accessMethods, classOfPart, type OperatorClass, operatorClasses } from "../catalog/operator-classes.ts";
@@ -9,7 +9,8 @@ import type { AccessMethod, Extension, IndexPart, Oid } from "../catalog/relatio
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import { requireType } from "../values/sql-type.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import { BOOTSTRAP_USER, classOid } from "./object-ids.ts";
+import { BOOTSTRAP_USER, dependRow } from "./object-ids.ts";
+import { numberIn } from "./row-values.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 
 /** The access method of all tables. */
@@ -29,14 +30,21 @@ const METHODS: Readonly<Record<AccessMethod, Oid>> = {
 
 export const accessMethodOid = (method: AccessMethod): Oid => METHODS[method];
 
-const handlerOf = (name: string): Oid => builtins("functions").byName.get(name)?.[0]?.oid ?? 0;
-
 const HANDLERS = { btree: "bt", hash: "hash", gist: "gist", gin: "gin", spgist: "spg", brin: "brin" } as const;
 
 /** PostgreSQL numbers most classes from here, in an order of its own. */
 const FIRST_CLASS = 10_000;
 
-const oidOf = (operatorClass: OperatorClass): Oid => FIRST_CLASS + operatorClasses().indexOf(operatorClass);
+/** The classes of btree that have the same OID in every version. Clients compare `indclass` with some of them. */
+const FIXED_CLASSES: Readonly<Record<string, Oid>> = {
+  ...{ int2_ops: 1979, int4_ops: 1978, int8_ops: 3124, float8_ops: 3123, numeric_ops: 3125, oid_ops: 1981 },
+  ...{ date_ops: 3122, timestamp_ops: 3128, timestamptz_ops: 3127 },
+  ...{ text_ops: 3126, text_pattern_ops: 4217, varchar_pattern_ops: 4218, bpchar_pattern_ops: 4219 },
+};
+
+const oidOf = (operatorClass: OperatorClass): Oid =>
+  (operatorClass.method === "btree" ? FIXED_CLASSES[operatorClass.name] : undefined) ??
+  FIRST_CLASS + operatorClasses().indexOf(operatorClass);
 
 /** By method, class name and type. */
 const classOids = new Map<string, Oid>();
@@ -95,26 +103,25 @@ const extensionMethodRows = (catalog: Catalog): readonly SystemRow[] =>
 
 /** Without these rows, pg_dump would write the classes of an extension. */
 const memberRows = (catalog: Catalog): readonly SystemRow[] =>
-  extensionClassRows(catalog).flatMap(({ oid, extension }) =>
-    ["pg_opclass", "pg_opfamily"].map((table) => ({
-      classid: classOid(table),
-      objid: oid,
-      objsubid: 0,
-      refclassid: classOid("pg_extension"),
-      refobjid: extension,
-      refobjsubid: 0,
-      deptype: "e",
-    })),
-  );
+  extensionClassRows(catalog).flatMap((row) => {
+    const [oid, extension, schema] = [numberIn(row, "oid"), numberIn(row, "extension"), numberIn(row, "opcnamespace")];
+    return [
+      dependRow(["pg_opclass", oid], ["pg_opfamily", oid], "a"),
+      ...["pg_opclass", "pg_opfamily"].flatMap((table) => [
+        dependRow([table, oid], ["pg_extension", extension], "e"),
+        ...(schema === PG_CATALOG ? [] : [dependRow([table, oid], ["pg_namespace", schema], "n")]),
+      ]),
+    ];
+  });
 
 export const accessMethodPart: SystemPart = {
   builtinRows: {
     pg_am: () => [
-      { oid: HEAP, amname: "heap", amhandler: handlerOf("heap_tableam_handler"), amtype: "t" },
+      { oid: HEAP, amname: "heap", amhandler: builtinFunctionOid("heap_tableam_handler"), amtype: "t" },
       ...Object.entries(HANDLERS).map(([amname, prefix]) => ({
         oid: METHODS[amname as AccessMethod], // the keys of HANDLERS
         amname,
-        amhandler: handlerOf(`${prefix}handler`),
+        amhandler: builtinFunctionOid(`${prefix}handler`),
         amtype: "i",
       })),
     ],

@@ -3,6 +3,7 @@
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
+import { partOid, relationOid, ruleOid } from "../catalog/derived-oids.ts";
 import { childrenOf, parentsWith } from "../catalog/inheritance.ts";
 import { partitionsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, CollationId } from "../catalog/relation.ts";
@@ -28,8 +29,8 @@ import type { SqlType } from "../values/sql-type.ts";
 import { baseTypeOf } from "../values/sql-type.ts";
 import { accessMethodOid, HEAP } from "./access-method-rows.ts";
 import { aclCell } from "./acl-text.ts";
-import { nodeTree } from "./node-tree.ts";
-import { BOOTSTRAP_USER, C_COLLATION, partOid, ruleOid } from "./object-ids.ts";
+import { NO_TREE, nodeTree } from "./node-tree.ts";
+import { BOOTSTRAP_USER, C_COLLATION, GLOBAL_TABLESPACE } from "./object-ids.ts";
 import { ObjectRows } from "./row-cache.ts";
 import { pagesOf, tuplesOf } from "./statistics-rows.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
@@ -98,7 +99,7 @@ function indexRow(table: Table, index: Index): SystemRow {
   return classRow(relation, table.partitioning === undefined ? "i" : "I", index.key.length + index.included.length, {
     relam: accessMethodOid(accessMethodOf(index)),
     relfilenode: table.partitioning === undefined ? index.storage : 0,
-    relpages: 1,
+    relpages: table.partitioning === undefined ? 1 : 0,
     reltuples: tuplesOf(table, 0),
     relispartition: index.inheritedFrom !== undefined,
     relhassubclass: table.partitioning !== undefined && (({ catalog }) => partitionsOf(catalog, table).length > 0),
@@ -129,7 +130,8 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
     } else if (object.kind === "sequence") {
       yield classRow(object, "S", SEQUENCE_COLUMNS.length, { relfilenode: object.storage, relpages: 1, reltuples: 1 });
     } else if (object.kind === "composite") {
-      yield classRow({ ...object, acl: undefined }, "c", object.fields?.length ?? 0, { reltype: object.oid });
+      const relation = { ...object, oid: relationOid(catalog, object.oid), acl: undefined };
+      yield classRow(relation, "c", object.fields?.length ?? 0, { reltype: object.oid });
     }
   }
 }
@@ -154,7 +156,7 @@ function* systemClassRows(): Iterable<SystemRow> {
       reltype,
       relowner: BOOTSTRAP_USER,
       relam: kind === "table" ? HEAP : 0,
-      relisshared: kind === "table" && SHARED.test(name),
+      ...(kind === "table" && SHARED.test(name) && { relisshared: true, reltablespace: GLOBAL_TABLESPACE }),
     });
   }
 }
@@ -214,6 +216,7 @@ const droppedRow = (relation: Oid, number: number): SystemRow => ({
   attnum: number,
   attcacheoff: -1,
   atttypmod: -1,
+  attbyval: true,
   attalign: "i",
   attstorage: "p",
   attisdropped: true,
@@ -264,7 +267,7 @@ function attributesOf(catalog: Catalog, object: CatalogObject): readonly SystemR
   else if (object.kind === "sequence") add(object.oid, SEQUENCE_COLUMNS);
   else if (object.kind === "composite")
     add(
-      object.oid,
+      relationOid(catalog, object.oid),
       (object.fields ?? []).map((field, i) => ({ ...field, number: i + 1 })),
     );
   return rows;
@@ -322,7 +325,7 @@ function* ruleRows(catalog: Catalog): Iterable<SystemRow> {
       ev_type: "1",
       ev_enabled: "O",
       is_instead: true,
-      ev_qual: nodeTree({ text: "" }),
+      ev_qual: NO_TREE,
       ev_action: (execution) => ruleAction(execution, query),
     };
   }

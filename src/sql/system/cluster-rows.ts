@@ -1,25 +1,25 @@
-/** Schemas, databases, tablespaces, languages and collations. */
+/** Schemas, databases, tablespaces and collations. */
 
-import { oidOfRole } from "../../access/role-oids.ts";
+import { BOOTSTRAP_ROLE, oidOfRole } from "../../access/role-oids.ts";
+import { PUBLIC } from "../catalog/acl.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import { PLAIN_LOCALE } from "../catalog/collations.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
 import { TEMPLATE_DATABASE } from "../catalog/template-database.ts";
 import { encodingNameOf, encodingNumbers } from "../values/client-encodings.ts";
 import { aclCell } from "./acl-text.ts";
-import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
+import { descriptionRows } from "./description-rows.ts";
+import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE, GLOBAL_TABLESPACE } from "./object-ids.ts";
 import { databasesOf } from "./role-rows.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
 const UTF8 = 6;
-const GLOBAL_TABLESPACE = 1664;
 
-/** `pg_language.oid` by name. */
-export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as const;
-
-/** psql and pgAdmin list only languages that have a handler. */
-export const PLPGSQL_HANDLER = 13_558;
+const SYSTEM_ACL = aclCell([
+  { grantee: BOOTSTRAP_ROLE, grantor: BOOTSTRAP_ROLE, privileges: "UC", grantable: "" },
+  { grantee: PUBLIC, grantor: BOOTSTRAP_ROLE, privileges: "U", grantable: "" },
+]);
 
 async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
   return (await databasesOf(call)).map(({ oid, name, owner, acl, locale = PLAIN_LOCALE }) => ({
@@ -58,23 +58,23 @@ const collationRows = (): readonly SystemRow[] =>
 
 export const clusterPart: SystemPart = {
   builtinRows: {
-    pg_namespace: () =>
-      Object.entries({ pg_toast: PG_TOAST, pg_catalog: PG_CATALOG, information_schema: INFORMATION_SCHEMA }).map(
-        ([nspname, oid]) => ({ oid, nspname, nspowner: BOOTSTRAP_USER }),
-      ),
+    pg_namespace: () => [
+      { oid: PG_TOAST, nspname: "pg_toast", nspowner: BOOTSTRAP_USER },
+      { oid: PG_CATALOG, nspname: "pg_catalog", nspowner: BOOTSTRAP_USER, nspacl: SYSTEM_ACL },
+      { oid: INFORMATION_SCHEMA, nspname: "information_schema", nspowner: BOOTSTRAP_USER, nspacl: SYSTEM_ACL },
+    ],
+    // pg_dump writes only the differences from these, and ignores information_schema.
+    pg_init_privs: () => [
+      { objoid: PG_CATALOG, classoid: classOid("pg_namespace"), privtype: "i", initprivs: SYSTEM_ACL },
+    ],
+    pg_description: () => [
+      ...descriptionRows("pg_namespace", { oid: PG_CATALOG, comment: "system catalog schema" }),
+      ...descriptionRows("pg_namespace", { oid: PG_TOAST, comment: "reserved schema for TOAST tables" }),
+    ],
     pg_tablespace: () => [
       { oid: DEFAULT_TABLESPACE, spcname: "pg_default", spcowner: BOOTSTRAP_USER },
       { oid: GLOBAL_TABLESPACE, spcname: "pg_global", spcowner: BOOTSTRAP_USER },
     ],
-    pg_language: () =>
-      Object.entries(LANGUAGES).map(([lanname, oid]) => ({
-        oid,
-        lanname,
-        lanowner: BOOTSTRAP_USER,
-        lanispl: lanname === "plpgsql",
-        lanplcallfoid: lanname === "plpgsql" ? PLPGSQL_HANDLER : 0,
-        lanpltrusted: lanname.endsWith("sql"),
-      })),
     pg_collation: collationRows,
   },
   rows: {

@@ -2,7 +2,9 @@
 
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { builtinOfMember, installedExtensions } from "../catalog/extensions.ts";
 import { parentsWith } from "../catalog/inheritance.ts";
+import { inputTypesOf } from "../catalog/operator-classes.ts";
 import {
   accessMethodOf,
   type CollationId,
@@ -16,7 +18,7 @@ import {
 } from "../catalog/relation.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { requireType } from "../values/sql-type.ts";
+import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import { operatorClassOid } from "./access-method-rows.ts";
 import { collationOid } from "./class-rows.ts";
 import { nodeTree, treeOf } from "./node-tree.ts";
@@ -70,19 +72,33 @@ const ACTIONS: Readonly<Record<ReferenceAction, string>> = {
   "set-default": "d",
 };
 
-/** The equality operator of a column's type. */
-function equalityOf(table: Table | undefined, column: number): Oid {
-  const VARCHAR = 1043;
-  const TEXT = 25;
-  const own = table?.columns.find(({ number }) => number === column)?.type;
-  const type = own === VARCHAR ? TEXT : own;
-  const operators = builtins("operators").byName.get("=") ?? [];
-  return operators.find(({ detail }) => detail === `${type} ${type}`)?.oid ?? 0;
+/** The OID of the operator that a constraint applies to two types, or 0. */
+function operatorOid(catalog: Catalog, name: string, left: SqlType, right: SqlType = left): Oid {
+  const ofExtensions = installedExtensions(catalog).flatMap(({ contents }) =>
+    contents.named(name).map((it) => builtinOfMember(catalog, it)),
+  );
+  const operators = [...ofExtensions, ...(builtins("operators").byName.get(name) ?? [])];
+  const operandsOf = (type: SqlType): readonly (Oid | undefined)[] => [
+    baseTypeOf(type).oid,
+    ...inputTypesOf(type).map((input) => builtins("types").byName.get(input)?.[0]?.oid),
+  ];
+  // Without an operator for both types, the right operand is converted.
+  const pairs = [right, left].flatMap((other) =>
+    operandsOf(left).flatMap((a) => operandsOf(other).map((b) => `${a} ${b}`)),
+  );
+  return pairs.flatMap((pair) => operators.find(({ detail }) => detail === pair)?.oid ?? [])[0] ?? 0;
 }
 
 function foreignKeyColumns(table: Table, key: ForeignKey): SystemRow {
-  const ofParent = ({ catalog }: SessionExecution): readonly Oid[] =>
-    key.parentColumns.map((it) => equalityOf(catalog.tableOf(key.parent), it));
+  type Pair = readonly [parent: SqlType, own: SqlType];
+  const operators =
+    (find: (catalog: Catalog, types: Pair) => Oid) =>
+    ({ catalog }: SessionExecution): readonly Oid[] => {
+      const typeOf = (owner: Table | undefined, column: number | undefined): SqlType =>
+        requireType(catalog.types, owner?.columns.find(({ number }) => number === column)?.type ?? 0);
+      const parent = catalog.tableOf(key.parent);
+      return key.columns.map((own, i) => find(catalog, [typeOf(parent, key.parentColumns[i]), typeOf(table, own)]));
+    };
   return {
     contype: "f",
     conindid: key.parentIndex,
@@ -93,9 +109,13 @@ function foreignKeyColumns(table: Table, key: ForeignKey): SystemRow {
     conkey: key.columns,
     confkey: key.parentColumns,
     confdelsetcols: deleteSetColumns(key) ?? null,
-    conpfeqop: ofParent,
-    conppeqop: ofParent,
-    conffeqop: () => key.columns.map((column) => equalityOf(table, column)),
+    conpfeqop: operators((catalog, [parent, own]) => operatorOid(catalog, "=", parent, own)),
+    conppeqop: operators((catalog, [parent]) => operatorOid(catalog, "=", parent)),
+    conffeqop: operators((catalog, [parent, own]) => {
+      const isConverted = operatorOid(catalog, "=", parent, own) === operatorOid(catalog, "=", parent);
+      return operatorOid(catalog, "=", isConverted ? parent : own);
+    }),
+    ...(table.partitioning !== undefined && { connoinherit: false }),
   };
 }
 
@@ -123,7 +143,11 @@ function ownColumns(table: Table, constraint: Constraint): SystemRow {
   if (constraint.type !== "check") {
     const index = table.indexes.find(({ oid }) => oid === constraint.index);
     const conkey = index?.key.map(({ column }) => column ?? 0);
-    return { contype: KINDS[constraint.type], conindid: constraint.index, conkey };
+    const conexclop = ({ catalog }: SessionExecution): readonly Oid[] | undefined =>
+      index?.exclusionOperators?.map((name, i) =>
+        operatorOid(catalog, name, requireType(catalog.types, index.key[i]?.type ?? 0)),
+      );
+    return { contype: KINDS[constraint.type], conindid: constraint.index, conkey, conexclop };
   }
   const { expression } = constraint;
   const conkey = (execution: SessionExecution): readonly number[] | undefined => {

@@ -1,26 +1,21 @@
-/** Domains and range types in `pg_type`, `pg_constraint`, `pg_range` and `information_schema`. */
+/** Domains in `pg_type`, `pg_constraint` and `information_schema`. */
 
 import type { Catalog } from "../catalog/catalog.ts";
 import { DEFAULT_COLLATION } from "../catalog/collations.ts";
+import { notNullOid } from "../catalog/derived-oids.ts";
 import { type Domain, isDomain } from "../catalog/domains.ts";
-import { defaultClassOf } from "../catalog/operator-classes.ts";
 import type { DomainCheck } from "../catalog/relation.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
-import { isRangeType } from "../values/range-types.ts";
-import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
-import { allBuiltinTypes } from "../values/type-registry.ts";
+import { baseTypeOf, requireType } from "../values/sql-type.ts";
 import { collationOid } from "./class-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
-import { notNullOid } from "./object-ids.ts";
 import { databaseName, numberIn, schemaName } from "./row-values.ts";
 import { dataTypeColumns } from "./standard-types.ts";
 import type { CatalogRows, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
 import { layoutOf, objectsOf, typeRows } from "./type-rows.ts";
-
-const BTREE = 403;
 
 const domainsOf = (catalog: Catalog): readonly Domain[] => objectsOf(catalog).filter(isDomain);
 
@@ -40,12 +35,8 @@ function domainColumns(catalog: Catalog, { domain }: Domain): SystemRow {
   };
 }
 
-function* userTypeRows(catalog: Catalog): Iterable<SystemRow> {
-  for (const object of objectsOf(catalog)) {
-    if (isDomain(object)) yield* typeRows(catalog, object.oid, object, domainColumns(catalog, object));
-    else if (object.kind === "range" || object.kind === "multirange") yield* typeRows(catalog, object.oid, object);
-  }
-}
+const userTypeRows = (catalog: Catalog): readonly SystemRow[] =>
+  domainsOf(catalog).flatMap((it) => typeRows(catalog, it.oid, it, domainColumns(catalog, it)));
 
 function checkRow({ oid, schema, domain }: Domain, check: DomainCheck): SystemRow {
   const definition = (isPretty: boolean) => (execution: SessionExecution) => {
@@ -68,24 +59,6 @@ function notNullRow({ oid, name, schema }: Domain): SystemRow {
     ...{ conislocal: true, confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: true },
     ...{ definition: () => "NOT NULL", clause: "VALUE IS NOT NULL" },
   };
-}
-
-function rangeRows(type: SqlType | undefined, own: SystemRow = {}): readonly SystemRow[] {
-  if (type === undefined || !isRangeType(type) || type.kind !== "range") return [];
-  const { subtype } = type.algebra;
-  return [{ rngtypid: type.oid, rngsubtype: subtype.oid, rngmultitypid: type.multirangeOid, ...own }];
-}
-
-function* userRangeRows(catalog: Catalog, rows: CatalogRows): Iterable<SystemRow> {
-  for (const object of objectsOf(catalog)) {
-    if (object.kind !== "range" || object.range === undefined) continue;
-    const { subtype, collation, difference } = object.range;
-    const type = requireType(catalog.types, subtype);
-    const rngcollation = collationOid(type, collation);
-    const classes = rows.where("pg_opclass", "opcname", defaultClassOf("btree", type)?.name);
-    const rngsubopc = classes.find(({ opcmethod }) => opcmethod === BTREE)?.["oid"];
-    yield* rangeRows(catalog.types.byOid(object.oid), { rngcollation, rngsubopc, rngsubdiff: difference });
-  }
 }
 
 function domainNames(rows: CatalogRows, type: SystemRow | undefined): SystemRow {
@@ -129,7 +102,6 @@ const standardChecks = (input: ViewInput): readonly SystemRow[] =>
     }));
 
 export const domainPart: SystemPart = {
-  builtinRows: { pg_range: () => allBuiltinTypes().flatMap((type) => rangeRows(type)) },
   views: {
     "information_schema.domains": standardDomains,
     "information_schema.domain_udt_usage": standardDomains,
@@ -138,7 +110,6 @@ export const domainPart: SystemPart = {
   },
   rows: {
     pg_type: userTypeRows,
-    pg_range: userRangeRows,
     pg_constraint: (catalog) =>
       domainsOf(catalog).flatMap((it) => [
         ...(it.domain.isNotNull ? [notNullRow(it)] : []),

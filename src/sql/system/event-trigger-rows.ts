@@ -9,7 +9,7 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { SqlArray } from "../values/sql-value.ts";
 import { descriptionRows } from "./description-rows.ts";
-import { classOid, partOid } from "./object-ids.ts";
+import { addressOf, classOid } from "./object-ids.ts";
 import { type SystemCall, type SystemPart, systemFunction, tableFunction } from "./system-part.ts";
 
 /** Fails with 39P03 outside an event trigger, or outside one of this event. */
@@ -20,8 +20,10 @@ function firedEvent({ execution }: SystemCall, name: string, event?: DdlEvent): 
   throw new SqlError("39P03", `pg_event_trigger_${name}() can only be called in ${place} event trigger function`);
 }
 
-const addressOf = ({ catalog, oid, column = 0 }: ReportedObject): SqlRow =>
-  catalog === "pg_attrdef" ? [classOid(catalog), partOid(oid, column), 0] : [classOid(catalog), oid, column];
+function addressColumns({ catalog }: SystemCall, object: ReportedObject): SqlRow {
+  const [table, oid, column = 0] = addressOf(catalog, object.catalog, object);
+  return [classOid(table), oid, column];
+}
 
 const ownSchemaOf = ({ catalog, schema }: ReportedObject): string | null =>
   catalog === "pg_trigger" || catalog === "pg_policy" ? null : (schema ?? null);
@@ -29,13 +31,13 @@ const ownSchemaOf = ({ catalog, schema }: ReportedObject): string | null =>
 const commandRows = (call: SystemCall): readonly SqlRow[] =>
   firedEvent(call, "ddl_commands").report.commands.map(({ tag, object }) =>
     "oid" in object
-      ? [...addressOf(object), tag, object.type, ownSchemaOf(object), object.identity, false, null]
+      ? [...addressColumns(call, object), tag, object.type, ownSchemaOf(object), object.identity, false, null]
       : [null, null, null, tag, object.type, null, null, false, null],
   );
 
 const droppedRows = (call: SystemCall): readonly SqlRow[] =>
   firedEvent(call, "dropped_objects", "sql_drop").report.dropped.map((it) => [
-    ...addressOf(it),
+    ...addressColumns(call, it),
     ...[it.isOriginal, it.isNormal, it.schema === TEMPORARY_SCHEMA, it.type, it.schema ?? null, it.name ?? null],
     ...[it.identity, new SqlArray(it.addressNames), new SqlArray(it.addressArguments ?? [])],
   ]);

@@ -1,6 +1,7 @@
 /** `pg_extension`, the views of the available extensions, and the objects of those that a database has created. */
 
 import { oidOfRole } from "../../access/role-oids.ts";
+import { builtinFunctionOid } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import {
   extensionViews,
@@ -8,14 +9,18 @@ import {
   type InstalledExtension,
   installedExtensions,
   plpgsqlExtension,
+  SYSTEM_SCHEMA,
 } from "../catalog/extensions.ts";
 import type { Extension } from "../catalog/relation.ts";
 import { columnsOf } from "../catalog/system-relations.ts";
 import { availableExtensions, plpgsql } from "../extensions/available.ts";
+import type { LoadedExtension } from "../extensions/loaded-extension.ts";
 import { attributeRow, classRow } from "./class-rows.ts";
-import { LANGUAGES } from "./cluster-rows.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { isOperator, operatorRow, procRow } from "./function-rows.ts";
+import { LANGUAGES } from "./language-rows.ts";
+import { type Address, dependRow } from "./object-ids.ts";
+import { numberIn } from "./row-values.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { typeOfColumn } from "./system-table.ts";
 import { typeRows } from "./type-rows.ts";
@@ -36,15 +41,49 @@ const members =
   (catalog: Catalog): readonly SystemRow[] =>
     installedExtensions(catalog).flatMap((extension) => rowsOf(catalog, extension));
 
+const SUPPORT = ["in", "out", "recv", "send"];
+
 const ownTypeRows = (catalog: Catalog, { object, contents }: InstalledExtension): readonly SystemRow[] =>
   contents.types.flatMap((type) => {
-    const [typinput, typoutput, typreceive, typsend] = ["in", "out", "recv", "send"].map((it) =>
-      contents.supportOid(type, it),
-    );
+    const [typinput, typoutput, typreceive, typsend] = SUPPORT.map((it) => contents.supportOid(type, it));
     return type.kind === "array"
       ? []
       : typeRows(catalog, type.oid, object, { typinput, typoutput, typreceive, typsend });
   });
+
+function operatorLinks(contents: LoadedExtension, name: string): SystemRow {
+  const facts = contents.operators?.get(name);
+  if (facts === undefined) return {};
+  const [oprcode, oprcom] = [facts.routine, facts.commutator].map((it) => contents.named(it)[0]?.oid);
+  const [oprrest, oprjoin] = ["sel", "joinsel"].map((it) =>
+    facts.estimator === undefined ? 0 : builtinFunctionOid(facts.estimator + it),
+  );
+  return { oprcode, oprcom, oprrest, oprjoin };
+}
+
+/** What the members need besides their extension. DDL cannot change them, so its graph omits this. */
+function* dependencyRows(catalog: Catalog, { object, contents }: InstalledExtension): Iterable<SystemRow> {
+  const inSchema = (member: Address): readonly SystemRow[] =>
+    object.schema === SYSTEM_SCHEMA ? [] : [dependRow(member, ["pg_namespace", object.schema], "n")];
+  for (const type of contents.types) {
+    const own: Address = ["pg_type", type.oid];
+    if (type.element !== undefined) {
+      yield dependRow(own, ["pg_type", type.element.oid], "i");
+      continue;
+    }
+    yield* inSchema(own);
+    for (const oid of SUPPORT.flatMap((it) => contents.supportOid(type, it) ?? []))
+      yield dependRow(own, ["pg_proc", oid], "n");
+  }
+  for (const definition of contents.functions) {
+    const own: Address = [isOperator(definition) ? "pg_operator" : "pg_proc", definition.oid];
+    yield* inSchema(own);
+    const types = [...definition.arguments, definition.result].map((name) => catalog.types.byName(name)?.oid);
+    for (const { oid } of contents.types) if (types.includes(oid)) yield dependRow(own, ["pg_type", oid], "n");
+    const routine = numberIn(operatorLinks(contents, definition.name), "oprcode");
+    if (routine !== 0) yield dependRow(own, ["pg_proc", routine], "n");
+  }
+}
 
 export const extensionPart: SystemPart = {
   builtinRows: {
@@ -55,6 +94,7 @@ export const extensionPart: SystemPart = {
     pg_extension: (catalog) => objectsOf(catalog).map(extensionRow),
     pg_description: (catalog) => objectsOf(catalog).flatMap((object) => descriptionRows("pg_extension", object)),
     pg_type: members(ownTypeRows),
+    pg_depend: members((catalog, extension) => [...dependencyRows(catalog, extension)]),
     pg_proc: members((catalog, { object, contents }) =>
       contents.functions
         .filter((it) => !isOperator(it))
@@ -78,6 +118,7 @@ export const extensionPart: SystemPart = {
           oid: it.oid,
           oprnamespace: object.schema,
           oprowner: oidOfRole(object.owner),
+          ...operatorLinks(contents, it.name),
         }),
       ),
     ),

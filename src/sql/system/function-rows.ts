@@ -13,8 +13,8 @@ import { quoteIdentifier } from "../functions/quote.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import { allBuiltinTypes, builtinTypes } from "../values/type-registry.ts";
-import { LANGUAGES, PLPGSQL_HANDLER } from "./cluster-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
+import { LANGUAGES } from "./language-rows.ts";
 import { parseNodeTree } from "./node-tree.ts";
 import { BOOTSTRAP_USER } from "./object-ids.ts";
 import { listIn, numberIn, textIn } from "./row-values.ts";
@@ -117,7 +117,7 @@ function* sessionRows(functions: Iterable<SessionFunction>): Iterable<SystemRow>
   }
 }
 
-const [BYTEA, CSTRING, LANGUAGE_HANDLER] = [17, 2275, 2280];
+const [BYTEA, CSTRING] = [17, 2275];
 
 /** The input and output functions of types cannot be called, but drivers join `pg_type` with them. */
 function* supportRows(typeRows: readonly SystemRow[]): Iterable<SystemRow> {
@@ -278,7 +278,6 @@ export const functionPart = (sessionFunctions: () => Iterable<SessionFunction>):
         ...sessionRows(sessionFunctions()),
         ...supportRows(rows.of("pg_type")),
         ...conversionRows(rows.of("pg_cast")),
-        { ...plainRow(PLPGSQL_HANDLER, "plpgsql_call_handler", [], LANGUAGE_HANDLER), prolang: LANGUAGES.c },
       ]),
     pg_aggregate: (rows) =>
       rows

@@ -57,7 +57,7 @@ const FUNCTIONS: Reasons = {
 /** They have rows in a new database of PostgreSQL, but none here. */
 const RELATIONS: Reasons = {
   "they describe only user-defined objects": String.raw`
-    pg_(constraint|index|indexes|rewrite|rules|depend|shdescription|stats|locks) pg_stat(io)?_(all|sys)_(tables|indexes)
+    pg_(constraint|index|indexes|rewrite|rules|shdescription|stats|locks) pg_stat(io)?_(all|sys)_(tables|indexes)
     information_schema\.(?!sql_)\w+`,
   "parts of PostgreSQL's indexes, planner and encodings": "pg_(amop|amproc|statistic|conversion)",
   "a node has no such files or memory": String.raw`
@@ -100,6 +100,13 @@ whenInstalled(postgresBinDirectory !== undefined, "missing built-ins (PostgreSQL
     const all = await theirs(`${select} and coalesce(obj_description(oid, 'pg_proc'), '') !~ '^implementation of'`);
     const missing = all.flatMap((row) => (existing.has(row.split(" ")[0] ?? "") ? [] : row.replace(/^\d+ /, "")));
     expect(unexplained(missing, FUNCTIONS)).toEqual([]);
+  });
+
+  test("the built-in types have PostgreSQL's rows", async () => {
+    // A `tid` holds a primary key here, so its length varies.
+    const select = `select to_json(t)::text from pg_type t where oid < 10000 and typrelid = 0 and typname <> 'tid'`;
+    const all = new Set(await theirs(select));
+    expect((await ours(select)).filter((row) => !all.has(row))).toEqual([]);
   });
 
   test("every system relation that has rows in PostgreSQL has some, or a reason to be empty", async () => {

@@ -18,11 +18,15 @@ export type NodeTree =
 
 export const nodeTree = (tree: NodeTree): string => JSON.stringify(tree);
 
+/** The tree of no expression, in a column that cannot be null. */
+export const NO_TREE = "<>";
+
 /** undefined for no expression. */
 export const treeOf = (expression: StoredExpression | undefined): string | undefined =>
   expression && nodeTree({ expressions: [expression] });
 
 export function parseNodeTree(value: string): NodeTree {
+  if (value === NO_TREE) return { text: "" };
   if (value.startsWith("(")) throw new SqlError("22023", "input is a query, not an expression"); // `ruleAction`
   return JSON.parse(value) as NodeTree; // clients cannot create one
 }

@@ -1,20 +1,22 @@
 /** Functions that describe an object, an index or the server, which administration tools call. */
+import { notNullOid, relationOid, ruleOid } from "../catalog/derived-oids.ts";
 import { isDomain } from "../catalog/domains.ts";
 import { accessMethods, isAccessMethod } from "../catalog/operator-classes.ts";
 import { identityIndex } from "../catalog/publications.ts";
 import { type AccessMethod, accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
 import { keywords } from "../catalog/system-list.ts";
+import { withSystemSchema } from "../catalog/system-relations.ts";
 import { objectsWithin } from "../ddl/dependency-graph.ts";
 import { identify, type ObjectIdentity } from "../ddl/events/object-identity.ts";
 import { qualifiedName } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { SqlArray } from "../values/sql-value.ts";
-import { LANGUAGES } from "./cluster-rows.ts";
-import { classOid, DEFAULT_TABLESPACE, notNullOid, partOid, ruleOid } from "./object-ids.ts";
+import { LANGUAGES } from "./language-rows.ts";
+import { addressOf, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
 import { rolesOf } from "./role-rows.ts";
-import { numberIn, textIn } from "./row-values.ts";
+import { numberIn, schemaName, textIn } from "./row-values.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction, tableFunction } from "./system-part.ts";
 
 /** By the addresses of `pg_depend`. A tool describes all its rows. */
@@ -36,9 +38,20 @@ function allAddressed(call: SystemCall): ReadonlyMap<string, Addressed> {
     for (const each of objectsWithin(holder, context)) {
       const { kind, object } = each;
       const { oid, column = 0 } = object;
-      const address = kind.catalog === "pg_attrdef" ? [partOid(oid, column), 0] : [oid, column];
+      const [, objid, objsubid = 0] = addressOf(call.catalog, kind.catalog, object);
       const describe = (): string => kind.describe(object, context);
-      found.set([classOid(kind.catalog), ...address].join(), { describe, identify: () => identify(context, each) });
+      found.set([classOid(kind.catalog), objid, objsubid].join(), {
+        describe,
+        identify: () => identify(context, each),
+      });
+      if (holder.kind === "composite" && kind.catalog === "pg_type" && oid === holder.oid)
+        found.set([classOid("pg_class"), relationOid(call.catalog, oid), 0].join(), {
+          describe: () => `composite ${describe()}`,
+          identify: () => {
+            const { schema = "", name = "", identity } = identify(context, each);
+            return { type: "composite type", schema, name, identity, addressNames: [schema, name] };
+          },
+        });
       if (kind.catalog === "pg_class" && column === 0 && call.first("pg_rewrite", "ev_class", oid) !== undefined)
         found.set([classOid("pg_rewrite"), ruleOid(oid), 0].join(), {
           describe: () => `rule _RETURN on ${describe()}`,
@@ -123,15 +136,41 @@ function describeObject(call: SystemCall, table: Oid, oid: Oid, column: number):
   const { names } = call.execution.environment;
   const relation = table === classOid("pg_class") ? call.first("pg_class", "oid", oid) : undefined;
   if (relation !== undefined) {
-    const noun = relation["relkind"] === "v" ? "view" : relation["relkind"] === "c" ? "composite type" : "table";
+    const noun = relation["relkind"] === "v" ? "view" : "table";
     const attribute = call.where("pg_attribute", "attrelid", oid).find(({ attnum }) => attnum === column);
     const prefix = attribute === undefined ? "" : `column ${textIn(attribute, "attname")} of `;
     return `${prefix}${noun} ${names.textOf("regclass", oid) ?? ""}`;
   }
   const other = OTHERS.find(([name]) => classOid(name) === table);
   const name = other && names.textOf(other[2], oid);
-  return other === undefined || name === undefined ? undefined : `${other[1]} ${name}`;
+  if (other !== undefined) return name === undefined ? undefined : `${other[1]} ${name}`;
+  const [listing, describe] = Object.entries(descriptions).find(([it]) => classOid(it) === table) ?? [];
+  const row = listing === undefined ? undefined : call.first(listing, "oid", oid);
+  return row && describe?.(call, row);
 }
+
+const ofMethod =
+  (noun: string, prefix: string) =>
+  (call: SystemCall, row: SystemRow): string => {
+    const method = textIn(call.first("pg_am", "oid", row[`${prefix}method`]), "amname");
+    const schema = schemaName(call, row[`${prefix}namespace`]);
+    const isVisible = withSystemSchema(call.execution.owner.runner.setup.path).includes(schema);
+    const name = qualifiedName([...(isVisible ? [] : [schema]), textIn(row, `${prefix}name`)]);
+    return `operator ${noun} ${name} for access method ${method}`;
+  };
+
+/** For the remaining objects, from their rows. */
+const descriptions: Readonly<Record<string, (call: SystemCall, row: SystemRow) => string>> = {
+  pg_opclass: ofMethod("class", "opc"),
+  pg_opfamily: ofMethod("family", "opf"),
+  pg_extension: (_, row) => `extension ${textIn(row, "extname")}`,
+  pg_constraint: (call, row) =>
+    `constraint ${textIn(row, "conname")} on ${describeObject(call, classOid("pg_class"), numberIn(row, "conrelid"), 0)}`,
+  pg_cast({ execution: { environment } }, row) {
+    const [from, to] = ["castsource", "casttarget"].map((it) => environment.names.textOf("regtype", numberIn(row, it)));
+    return `cast from ${from} to ${to}`;
+  },
+};
 
 function indexOf(call: SystemCall, oid: Oid): Index | undefined {
   const table = call.catalog.tableOf(numberIn(call.first("pg_index", "indexrelid", oid), "indrelid"));

@@ -1,28 +1,33 @@
-/**
- * The OIDs of rows that have no `CatalogObject`. They are derived from the OID of the object that they belong to, and
- * differ from those of all objects, because pgAdmin joins `pg_depend` with each system table by the OID alone.
- *
- * A composite type's row in `pg_class` has the OID of the type itself.
- */
+/** Fixed OIDs, and the addresses that `pg_depend` uses. */
+import type { Catalog } from "../catalog/catalog.ts";
+import { partOid, relationOid } from "../catalog/derived-oids.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { systemRelation } from "../catalog/system-relations.ts";
+import type { ObjectAddress } from "../ddl/object-kind.ts";
+import type { SystemRow } from "./system-part.ts";
 
 export const BOOTSTRAP_USER: Oid = 10;
 export const C_COLLATION: Oid = 950;
 export const DEFAULT_TABLESPACE: Oid = 1663;
+export const GLOBAL_TABLESPACE: Oid = 1664;
 
 /** The OID of a system table, as in `pg_depend.classid`. */
 export const classOid = (name: string): Oid => systemRelation("pg_catalog", name)?.oid ?? 0;
 
-/** Above the OIDs of objects. Clients cast OIDs to int4, so derived ones stay below 2^31. */
-const FIRST_DERIVED = 2 ** 30;
+export type Address = readonly [table: string, oid: Oid, column?: number | undefined];
 
-/** For a column default or an enum label. Two objects share values only if their OIDs are half a million apart. */
-export const partOid = (owner: Oid, number: number): Oid =>
-  FIRST_DERIVED + ((owner * 2_048 + number) % (FIRST_DERIVED - 1));
+/** The address of an object of the dependency graph. `table`: the system table that lists it. */
+export function addressOf(catalog: Catalog, table: string, { oid, column }: ObjectAddress): Address {
+  if (table === "pg_attrdef") return [table, partOid(oid, column ?? 0)];
+  return [table, table === "pg_class" ? relationOid(catalog, oid) : oid, column];
+}
 
-/** The modulus above is odd, so no two views share this. */
-export const ruleOid = (view: Oid): Oid => partOid(view, 0);
-
-/** The NOT NULL constraint of a domain, whose descriptor has only a flag. */
-export const notNullOid = (domain: Oid): Oid => partOid(domain, 0);
+export const dependRow = (from: Address, to: Address, deptype: string): SystemRow => ({
+  classid: classOid(from[0]),
+  objid: from[1],
+  objsubid: from[2] ?? 0,
+  refclassid: classOid(to[0]),
+  refobjid: to[1],
+  refobjsubid: to[2] ?? 0,
+  deptype,
+});

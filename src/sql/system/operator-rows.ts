@@ -1,6 +1,6 @@
 /** The user-defined rows of `pg_operator`. */
 import { oidOfRole } from "../../access/role-oids.ts";
-import { builtins } from "../catalog/builtin-names.ts";
+import { builtinFunctionOid } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { objectsOfKind } from "../catalog/catalog-indexes.ts";
 import { FIRST_OID } from "../catalog/descriptor-parts.ts";
@@ -8,8 +8,6 @@ import { extensionOfMember } from "../catalog/extensions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { descriptionRows } from "./description-rows.ts";
 import type { SystemPart } from "./system-part.ts";
-
-const estimator = (name = ""): Oid => builtins("functions").byName.get(name)?.[0]?.oid ?? 0;
 
 /** 0 if the operator has been dropped. */
 const linked = (catalog: Catalog, oid = 0): Oid =>
@@ -23,7 +21,7 @@ export const operatorPart: SystemPart = {
         ...{ oprkind: it.left === 0 ? "l" : "b", oprcanmerge: it.merges, oprcanhash: it.hashes },
         ...{ oprleft: it.left, oprright: it.right, oprresult: it.resultType, oprcode: it.routine },
         ...{ oprcom: linked(catalog, it.commutator), oprnegate: linked(catalog, it.negator) },
-        ...{ oprrest: estimator(it.restrict), oprjoin: estimator(it.join) },
+        ...{ oprrest: builtinFunctionOid(it.restrict ?? ""), oprjoin: builtinFunctionOid(it.join ?? "") },
       })),
     pg_description: (catalog) => objectsOfKind(catalog, "operator").flatMap((it) => descriptionRows("pg_operator", it)),
   },

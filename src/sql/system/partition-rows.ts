@@ -4,6 +4,7 @@ import { partitionMapOf, partitionTreeOf } from "../catalog/partitions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { partitionConstraintText, partitionKeyText } from "../definitions/partition-definitions.ts";
 import { requireType } from "../values/sql-type.ts";
+import { operatorClassOid } from "./access-method-rows.ts";
 import { collationOid } from "./class-rows.ts";
 import { definitionOptions, viewDefinition } from "./definition-functions.ts";
 import { nodeTree } from "./node-tree.ts";
@@ -29,7 +30,7 @@ function* partitionedRows(catalog: Catalog): Iterable<SystemRow> {
       partnatts: key.length,
       partdefid: partitionMapOf(catalog, table)?.fallback?.oid,
       partattrs: key.map(({ column = 0 }) => column),
-      partclass: key.map(() => 0),
+      partclass: key.map((part) => operatorClassOid(catalog, strategy === "hash" ? "hash" : "btree", part)),
       partcollation: key.map(({ type, collation }) => collationOid(requireType(catalog.types, type), collation)),
       partexprs: expressions.length === 0 ? undefined : nodeTree({ expressions }),
     };

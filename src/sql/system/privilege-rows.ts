@@ -19,6 +19,7 @@ import {
 } from "../catalog/acl.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { publicSchema } from "../catalog/catalog-store.ts";
+import { partOid } from "../catalog/derived-oids.ts";
 import type { CatalogObject, Policy, StoredExpression, Table } from "../catalog/relation.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
@@ -26,7 +27,7 @@ import { aclCell } from "./acl-text.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { treeOf } from "./node-tree.ts";
-import { classOid, partOid } from "./object-ids.ts";
+import { classOid } from "./object-ids.ts";
 import { privilegeFunctions } from "./privilege-functions.ts";
 import { databasesOf } from "./role-rows.ts";
 import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";

@@ -12,6 +12,10 @@ const TYPES: Readonly<Record<string, string>> = { boolean: "bool", choice: "enum
 /** PostgreSQL does not list these. */
 const HIDDEN = /^(role|session_authorization|is_superuser)$/;
 
+/** A real number has six digits. */
+const boundText = (type: string, bound: number): string =>
+  String(type === "real" ? Number(bound.toPrecision(6)) : bound);
+
 function settingRows({ execution: { owner } }: SystemCall): readonly SystemRow[] {
   const { settings } = owner;
   return settingDefinitions
@@ -26,8 +30,8 @@ function settingRows({ execution: { owner } }: SystemCall): readonly SystemRow[]
       context: isReadOnly === true ? "internal" : "user",
       vartype: TYPES[kind.type] ?? "string",
       source: settings.sourceOf(name),
-      min_val: "min" in kind ? String(kind.min) : undefined,
-      max_val: "max" in kind ? String(kind.max) : undefined,
+      min_val: "min" in kind ? boundText(kind.type, kind.min) : undefined,
+      max_val: "max" in kind ? boundText(kind.type, kind.max) : undefined,
       enumvals: kind.type === "choice" ? kind.values : undefined,
       boot_val: value,
       reset_val: isReadOnly === true ? value : settings.resetAll().get(name),

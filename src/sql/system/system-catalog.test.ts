@@ -2,6 +2,7 @@
 // @slow
 import { expect, test } from "vitest";
 import { systemRelations } from "../catalog/system-relations.ts";
+import { availableExtensions } from "../extensions/available.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 
 test("every column of every system relation has values of its type", async () => {
@@ -24,6 +25,25 @@ test("every column of every system relation has values of its type", async () =>
   expect(
     await session.run("select null_frac, n_distinct from pg_stats where tablename = 'p' and attname = 'id'"),
   ).toEqual(["0|-1"]);
+});
+
+test("the OIDs in pg_depend, pg_type and the functions of a schema refer to rows", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`${availableExtensions.map(({ name }) => `create extension if not exists "${name}"`).join(";")};
+    create type pair as (a int); create type span as range (subtype = int); create view v as select (null::pair).a`);
+  const dangling = (table: string, column: string, target: string, condition = "true"): string =>
+    `select ${column} from ${table} where ${condition} and ${column} not in (select oid from ${target} union select 0)`;
+  const [listed = ""] = await session.run(
+    "select classid::regclass from pg_depend union select refclassid from pg_depend",
+  );
+  const queries = listed
+    .split("\n")
+    .flatMap((table) =>
+      ["", "ref"].map((it) => dangling("pg_depend", `${it}objid`, table, `${it}classid = '${table}'::regclass`)),
+    );
+  queries.push(dangling("pg_type", "typrelid", "pg_class"), dangling("pg_attribute", "attrelid", "pg_class"));
+  queries.push(dangling("pg_proc, unnest(proargtypes::oid[] || prorettype) t", "t", "pg_type", "pronamespace <> 11"));
+  for (const query of queries) expect(await session.run(query), query).toEqual([""]);
 });
 
 test("system/rows-of-version: sessions share rows, but neither uncommitted DDL nor a search path", async () => {

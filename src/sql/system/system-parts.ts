@@ -14,15 +14,18 @@ import { eventTriggerPart } from "./event-trigger-rows.ts";
 import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { inputPart } from "./input-functions.ts";
+import { languagePart } from "./language-rows.ts";
 import { objectPart } from "./object-functions.ts";
 import { operatorPart } from "./operator-rows.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { privilegePart } from "./privilege-rows.ts";
 import { publicationPart } from "./publication-rows.ts";
+import { rangePart } from "./range-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { routinePart } from "./routine-rows.ts";
 import { serverPart } from "./server-rows.ts";
 import { settingPart } from "./setting-rows.ts";
+import { sharedDependencyPart } from "./shared-dependency-rows.ts";
 import { sizePart } from "./size-functions.ts";
 import { standardConstraintPart } from "./standard-constraints.ts";
 import { standardRelationPart } from "./standard-relations.ts";
@@ -55,6 +58,9 @@ export const parts: readonly SystemPart[] = [
   eventTriggerPart,
   extensionPart,
   inputPart,
+  languagePart,
+  rangePart,
+  sharedDependencyPart,
   partitionPart,
   objectPart,
   operatorPart,

@@ -2,16 +2,19 @@
 
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { Owned } from "../catalog/acl.ts";
-import { builtins } from "../catalog/builtin-names.ts";
+import { builtinFunctionOid, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { DEFAULT_COLLATION } from "../catalog/collations.ts";
+import { partOid, relationOid } from "../catalog/derived-oids.ts";
 import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
+import type { RangeType } from "../values/range-types.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
 import { aclCell } from "./acl-text.ts";
-import { BOOTSTRAP_USER, C_COLLATION, partOid } from "./object-ids.ts";
+import { BOOTSTRAP_USER, C_COLLATION } from "./object-ids.ts";
 import { ObjectRows } from "./row-cache.ts";
+import { numberIn } from "./row-values.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 
 /** How PostgreSQL would store a value of the type. `pg_attribute` repeats it for each column. */
@@ -23,11 +26,18 @@ export interface TypeLayout {
   readonly collation: Oid;
 }
 
-type Described = Pick<SqlType, "name" | "schema" | "kind" | "category" | "length" | "element">;
+type Described = Pick<SqlType, "name" | "schema" | "kind" | "category" | "length" | "element" | "base">;
 
-function alignOf({ name, kind, length, element }: Described): string {
-  if (element !== undefined) return alignOf(element) === "d" ? "d" : "i";
-  if (kind === "composite" || /^(record|aclitem|interval|timetz|anyarray|tstzrange|tsrange|int8range)$/.test(name))
+/** The polymorphic types that stand for values of any length. */
+const isContainer = ({ name, kind }: Described): boolean =>
+  kind === "pseudo" && /^any(compatible)?(array|range|multirange)$/.test(name);
+
+function alignOf(type: Described): string {
+  const { name, kind, length, base } = type;
+  if (base !== undefined) return alignOf(base);
+  const part = "algebra" in type ? (type as RangeType).algebra.subtype : type.element; // as in `isRangeType`
+  if (part !== undefined) return alignOf(part) === "d" ? "d" : "i";
+  if (kind === "composite" || isContainer(type) || /^(record|aclitem|interval|timetz|pg_snapshot)$/.test(name))
     return "d";
   if (length === 1 || length === -2 || name === "name" || name === "uuid") return "c";
   return length === 8 && name !== "macaddr8" ? "d" : length === 2 ? "s" : "i";
@@ -44,9 +54,10 @@ const layouts = new WeakMap<Described, TypeLayout>();
 export function layoutOf(type: Described): TypeLayout {
   let layout = layouts.get(type);
   if (layout !== undefined) return layout;
-  const { name, schema, length } = type;
-  const builtin = schema === "pg_catalog" ? name : "";
-  const isPlain = length !== -1 || /^(int2vector|oidvector|tsquery)$/.test(builtin);
+  const { name, schema, kind } = type;
+  const length = isContainer(type) ? -1 : type.length;
+  const builtin = schema === "pg_catalog" || kind === "base" ? name : "";
+  const isPlain = length !== -1 || /^(int2vector|oidvector|tsquery|gtrgm)$/.test(builtin);
   layout = {
     length,
     isByValue: [1, 2, 4, 8].includes(length) && builtin !== "macaddr8",
@@ -58,8 +69,6 @@ export function layoutOf(type: Described): TypeLayout {
   return layout;
 }
 
-const functionOid = (name: string): Oid | undefined => builtins("functions").byName.get(name)?.[0]?.oid;
-
 const KINDS: Readonly<Record<string, string>> = {
   composite: "c",
   domain: "d",
@@ -69,19 +78,36 @@ const KINDS: Readonly<Record<string, string>> = {
   range: "r",
 };
 
+const PREFIXES: ReadonlyMap<string, string> = new Map([
+  ["money", "cash"],
+  ["refcursor", "text"],
+]);
+
 /** The common prefix of the names of a type's input and output functions. */
 function prefixOf({ name, kind }: Described): string {
   if (kind === "composite") return "record";
-  return kind === "base" || kind === "pseudo" ? name : kind;
+  return kind === "base" || kind === "pseudo" ? (PREFIXES.get(name) ?? name) : kind;
+}
+
+/** Drivers recognize arrays by `typinput`, and the binary format by `typreceive`. */
+function supportOf(type: Described): SystemRow {
+  const own = functionsWith(prefixOf(type));
+  if (type.base !== undefined) {
+    const { typoutput, typsend, typanalyze } = supportOf(type.base);
+    return { ...own, typoutput, typsend, typanalyze };
+  }
+  if (type.kind !== "array" || type.element === undefined) return own;
+  const { typmodin, typmodout } = supportOf(type.element);
+  return { ...own, typmodin, typmodout };
 }
 
 const supportColumns = new Map<string, SystemRow>();
 
-/** Drivers recognize arrays by `typinput`, and the binary format by `typreceive`. */
-function supportOf(prefix: string): SystemRow {
+function functionsWith(prefix: string): SystemRow {
   let columns = supportColumns.get(prefix);
   if (columns !== undefined) return columns;
-  const find = (suffix: string): Oid => functionOid(prefix + suffix) ?? functionOid(`${prefix}_${suffix}`) ?? 0;
+  const find = (suffix: string): Oid =>
+    builtinFunctionOid(prefix + suffix) ?? builtinFunctionOid(`${prefix}_${suffix}`) ?? 0;
   columns = {
     typinput: find("in"),
     typoutput: find("out"),
@@ -119,7 +145,7 @@ export function typeRow(
     typstorage: storage,
     typtypmod: -1,
     typcollation: collation,
-    ...supportOf(prefixOf(type)),
+    ...supportOf(type),
     ...own,
   };
 }
@@ -150,7 +176,8 @@ export const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalo
 function typesOf(catalog: Catalog, object: CatalogObject): readonly SystemRow[] {
   if (object.kind === "table" || object.kind === "view")
     return typeRows(catalog, object.rowType, object, { typrelid: object.oid });
-  if (object.kind === "composite") return typeRows(catalog, object.oid, object, { typrelid: object.oid });
+  if (object.kind === "composite")
+    return typeRows(catalog, object.oid, object, { typrelid: relationOid(catalog, object.oid) });
   return object.kind === "enum" ? typeRows(catalog, object.oid, object) : [];
 }
 
@@ -176,19 +203,29 @@ function* enumRows(catalog: Catalog): Iterable<SystemRow> {
 
 const CHAR = 18;
 
+function irregularColumns({ name, element }: SqlType): SystemRow {
+  if (name === "name") return { typelem: CHAR, typsubscript: builtinFunctionOid("raw_array_subscript_handler") };
+  if (name === "int2vector" || name === "oidvector")
+    return { typsubscript: builtinFunctionOid("array_subscript_handler") };
+  if (name === "tsvector") return { typanalyze: builtinFunctionOid("ts_typanalyze") };
+  return element?.name === "record" ? { typtype: "p", typcategory: "P" } : {};
+}
+
+/** No value has one of these types, but the signatures of support functions name them. */
+const SIGNATURE_TYPES = /^(internal|\w+_handler)$/;
+
+function* builtinTypeRows(): Iterable<SystemRow> {
+  const own = { typnamespace: PG_CATALOG, typowner: BOOTSTRAP_USER };
+  for (const type of allBuiltinTypes()) yield typeRow(type, { ...own, ...irregularColumns(type) });
+  for (const { oid, name } of builtins("types").byOid.values()) {
+    if (!SIGNATURE_TYPES.test(name)) continue;
+    const length = name === "internal" ? 8 : 4;
+    const type = { oid, name, length, schema: "pg_catalog", kind: "pseudo", category: "P" } as const;
+    yield typeRow({ ...type, element: undefined, arrayOid: 0, isPreferred: false }, own);
+  }
+}
+
 export const typePart: SystemPart = {
-  builtinRows: {
-    pg_type: () =>
-      allBuiltinTypes()
-        .toSorted((a, b) => a.oid - b.oid)
-        .map((type) =>
-          typeRow(type, {
-            typnamespace: PG_CATALOG,
-            typowner: BOOTSTRAP_USER,
-            ...(type.name === "name" ? { typelem: CHAR } : {}),
-            ...(type.element?.name === "record" ? { typtype: "p", typcategory: "P" } : {}),
-          }),
-        ),
-  },
+  builtinRows: { pg_type: () => [...builtinTypeRows()].sort((a, b) => numberIn(a, "oid") - numberIn(b, "oid")) },
   rows: { pg_type: userTypeRows, pg_enum: enumRows },
 };

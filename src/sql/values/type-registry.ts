@@ -55,7 +55,7 @@ function pseudoType(name: string, oid: number): SqlType {
     kind: "pseudo",
     representation: name.endsWith("array") && !name.endsWith("nonarray") ? "array" : "text",
     category: "P",
-    length: 4,
+    length: name === "pg_ddl_command" ? 8 : 4,
     isComparable: false,
     textOf: () => "",
     parse: isVoid ? () => "" : reject,

@@ -3,6 +3,7 @@
  * if it has some, and otherwise from the search path. It also tells the recorder, if there is one.
  */
 import { type BoundRelation, literalKey, type NameKind, nameKey } from "../../catalog/bindings.ts";
+import { objectOidOf, relationOid } from "../../catalog/derived-oids.ts";
 import { type InstalledExtension, installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
 import type { Oid, Table, UserType, View } from "../../catalog/relation.ts";
 import { definerOf } from "../../catalog/user-types.ts";
@@ -11,8 +12,8 @@ import { hasPart } from "../../values/domain-type.ts";
 import { namedTypes } from "../../values/name-types.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
-import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
-import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
+import { baseTypeOf, builtinNameOf, type SqlType } from "../../values/sql-type.ts";
+import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
@@ -148,14 +149,27 @@ const isReference = ({ oid }: SqlType): boolean => namedTypes.some((it) => it.oi
 export function literalValue(binding: Binding, type: SqlType, text: string, parse: () => SqlValue): SqlValue {
   const { bindings, recorder, catalog } = binding;
   const known = bindings?.literals?.[literalKey(type.oid, text)];
-  const value = known === undefined ? parse() : decodeConstant(known, type, catalog.types);
+  const value =
+    known === undefined
+      ? parse()
+      : mapRelations(type, decodeConstant(known, type, catalog.types), (oid) => relationOid(catalog, oid));
   if (recorder === undefined) return value;
   binding.use(type.oid);
   const hasNames = hasPart(type, (it) => baseTypeOf(it).kind === "enum" || isReference(baseTypeOf(it)));
   if (!hasNames || hasPart(type, (it) => baseTypeOf(it).kind === "composite")) return value;
-  recorder.trail.push((recorder.literals[literalKey(type.oid, text)] = encodeConstant(value, type, catalog.types)));
+  const stored = mapRelations(type, value, (oid) => objectOidOf(catalog, oid));
+  recorder.trail.push((recorder.literals[literalKey(type.oid, text)] = encodeConstant(stored, type, catalog.types)));
   if (!isReference(baseTypeOf(baseTypeOf(type).element ?? type))) return value;
-  for (const oid of typeof value === "number" ? [value] : (value as SqlArray).items)
+  for (const oid of typeof stored === "number" ? [stored] : (stored as SqlArray).items)
     if (typeof oid === "number") binding.use(oid);
   return value;
+}
+
+/** A stored `regclass` has the OID of an object, which for a composite type is not that of its relation. */
+function mapRelations(type: SqlType, value: SqlValue, map: (oid: Oid) => Oid): SqlValue {
+  if (builtinNameOf(baseTypeOf(baseTypeOf(type).element ?? type)) !== "regclass") return value;
+  const mapItem = (item: SqlValue): SqlValue => (typeof item === "number" ? map(item) : item);
+  return value instanceof SqlArray
+    ? new SqlArray(value.items.map(mapItem), value.lengths, value.lowerBounds)
+    : mapItem(value);
 }
