@@ -216,6 +216,7 @@ test("kv-store/no-read-in-install: every read on a follower is correct or fails 
   const [first, second] = [await openNode(1, peers), await openNode(2, peers)];
   const follower = await openNode(FOLLOWER, peers);
   const { store } = follower.server.node;
+  await expect.poll(() => [first, second, follower].flatMap(({ server }) => server.node.unreadiness())).toEqual([]);
   const account = await fill(first);
   await follower.administer("/v3/kv/range", { key: btoa("a/key") }); // it has caught up, and has loaded its routes
   const reads = readsOf(follower.server.routes);
@@ -231,6 +232,10 @@ test("kv-store/no-read-in-install: every read on a follower is correct or fails 
     }
   });
   await reached.promise;
+  // The snapshot needs only the leader's connection, but the audit log is collected from all nodes.
+  await expect
+    .poll(async () => await (await follower.fetch(account, "audit")).json())
+    .toMatchObject({ unavailable: [] });
   expect(store.isComplete).toBe(false);
   expect(store.keyCount, "some of the keys have arrived").toBeGreaterThan(0);
   expect(store.keyCount, "only fillers have arrived").toBeLessThan(8);
