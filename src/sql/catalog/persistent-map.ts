@@ -6,7 +6,6 @@
 
 const BITS = 4;
 const WIDTH = 1 << BITS;
-const TOP_SHIFT = 32 - BITS;
 
 /** Any new object. Changes with the same batch may modify each other's results, so only the last one may be kept. */
 export type Batch = object;
@@ -75,9 +74,12 @@ function addDifferences<V>(a: Trie<V>, b: Trie<V>, shift: number, found: Differe
 /** The keys are unsigned integers of 32 bits. Lists are in their order. */
 export class IntegerMap<V> {
   readonly #root: Trie<V>;
+  /** That of the root's slots. There are no levels for the leading zeros that all keys have. */
+  readonly #shift: number;
 
-  constructor(root?: Trie<V>) {
+  constructor(root?: Trie<V>, shift = 0) {
     this.#root = root;
+    this.#shift = shift;
   }
 
   get isEmpty(): boolean {
@@ -86,7 +88,7 @@ export class IntegerMap<V> {
 
   get(key: number): V | undefined {
     let trie = this.#root;
-    for (let shift = TOP_SHIFT; trie?.slots !== undefined; shift -= BITS)
+    for (let shift = this.#shift; trie?.slots !== undefined; shift -= BITS)
       trie = trie.slots[(key >>> shift) & (WIDTH - 1)];
     return trie?.key === key ? trie.value : undefined;
   }
@@ -98,7 +100,17 @@ export class IntegerMap<V> {
   /** `undefined` removes the entry. */
   with(key: number, value: V | undefined, batch?: Batch): IntegerMap<V> {
     const leaf = value === undefined ? undefined : { slots: undefined, key, value };
-    return new IntegerMap(withEntry(this.#root, TOP_SHIFT, key, leaf, batch));
+    let shift = this.#shift;
+    while (key >>> shift >= WIDTH) shift += BITS;
+    return new IntegerMap(withEntry(this.#rootAt(shift), shift, key, leaf, batch), shift);
+  }
+
+  /** The root with further levels above it. A leaf may be on any level. */
+  #rootAt(shift: number): Trie<V> {
+    let root = this.#root;
+    for (let at = this.#shift; at < shift && root?.slots !== undefined; at += BITS)
+      root = { slots: slotsOf<V>(undefined, at).with(0, root), batch: undefined };
+    return root;
   }
 
   values(): V[] {
@@ -107,7 +119,8 @@ export class IntegerMap<V> {
 
   /** The entries whose values are not identical. */
   differencesFrom(before: IntegerMap<V>): Difference<V>[] {
-    return addDifferences(before.#root, this.#root, TOP_SHIFT, []);
+    const shift = Math.max(before.#shift, this.#shift);
+    return addDifferences(before.#rootAt(shift), this.#rootAt(shift), shift, []);
   }
 }
 
