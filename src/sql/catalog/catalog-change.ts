@@ -230,9 +230,6 @@ export class CatalogChange {
     if (shared !== others) for (const object of others) this.#unshared.push(object);
     this.#change(shared);
     this.#changeTemporary(objects.filter(isTemporary));
-    for (const object of shared) {
-      this.statement.update(objectKey(this.database, object.oid), encodeObject(object));
-    }
   }
 
   /** The permanent objects put since the last call, with `pg_temp` still in their search paths (temporary/private). */
@@ -245,7 +242,6 @@ export class CatalogChange {
     const shared = oids.filter((oid) => !this.#temporary.objects.has(oid));
     this.#change(shared.map(dropped));
     this.#changeTemporary(oids.filter((oid) => this.#temporary.objects.has(oid)).map(dropped));
-    for (const oid of shared) this.statement.remove(objectKey(this.database, oid));
   }
 
   /** Allocates a storage id for new rows or index entries. */
@@ -359,8 +355,9 @@ export class CatalogChange {
         for (const key of keys) await lock(this.statement, key, strength);
       }
     }
+    const batch = {};
     for (const [name, strength] of missing)
-      this.#locks = this.#locks.with(name, combineStrengths(this.#locks.get(name) ?? strength, strength));
+      this.#locks = this.#locks.with(name, combineStrengths(this.#locks.get(name) ?? strength, strength), batch);
     const newest = await this.store.current(this.database);
     if (newest === this.#draft.base) return;
     const committed = ObjectLocks.of(this.#draft.base, newest);
@@ -402,6 +399,12 @@ export class CatalogChange {
   async finish(): Promise<void> {
     this.#listTemporaryStorages();
     if (!this.#isChanged) return;
+    // Only now, because a statement changes most objects several times.
+    for (const oid of this.#written) {
+      const [key, object] = [objectKey(this.database, oid), this.#catalog.objectOf(oid)];
+      if (object === undefined) this.statement.remove(key);
+      else this.statement.update(key, encodeObject(object));
+    }
     await this.revokeLeases();
     // A catalog with a missing type could not even be repaired. Fail this statement rather than all later ones.
     checkTypesExist(this.#draft.catalog, this.#catalog);

@@ -4,13 +4,16 @@
  */
 
 import type { ColumnDef, Constraint as ConstraintNode, Node, TypeName } from "@pgsql/types";
+import { literalKey } from "../catalog/bindings.ts";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { relationText } from "../functions/quote.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { intervalType } from "../values/date-types.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { encodeConstant } from "../values/row-codec.ts";
+import { requireType, type SqlType } from "../values/sql-type.ts";
+import { builtinTypes } from "../values/type-registry.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { uniqueName } from "./object-names.ts";
 import { columnSequence } from "./sequences.ts";
@@ -113,9 +116,16 @@ export async function defineColumn(
 const conflict = (ddl: DdlContext, what: string, table: string, column: string, location?: number): SqlError =>
   ddl.error("42601", `${what} for column "${column}" of table "${table}"`, location);
 
+const REGCLASS = 2205;
+
+/** It has its bindings already, so that CREATE TABLE need not store the table a second time. */
 function nextValueOf(ddl: DdlContext, sequence: Sequence): StoredExpression {
   const text = relationText(ddl.schemaName(sequence.schema), sequence.name);
-  return { sql: `nextval('${text.replaceAll("'", "''")}'::regclass)`, searchPath: [] };
+  const stored = { sql: `nextval('${text.replaceAll("'", "''")}'::regclass)`, searchPath: [] };
+  if (!ddl.change.store.isUpgraded) return stored; // bindings/not-for-older-nodes
+  const value = encodeConstant(sequence.oid, requireType(builtinTypes, REGCLASS), builtinTypes);
+  const literals = { [literalKey(REGCLASS, text)]: value };
+  return { ...stored, bindings: { path: [], literals, uses: [[sequence.oid]] } };
 }
 
 export function readConstraints(ddl: DdlContext, table: string, name: string, nodes: readonly Node[]): Draft {

@@ -13,7 +13,7 @@
  *     `'2020-01-01 00:00:00+00'`, and `'now'` as the time of the statement. Otherwise sessions in different time zones
  *     would disagree on which rows a partial index contains.
  */
-import { type Bindings, literalKey, usedOids } from "../catalog/bindings.ts";
+import { type Bindings, usedOids } from "../catalog/bindings.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Catalog, CatalogIndex } from "../catalog/catalog.ts";
 import { partsOf } from "../catalog/descriptor-parts.ts";
@@ -22,16 +22,13 @@ import { checkNewerBuiltins } from "../catalog/newer-builtins.ts";
 import type { CatalogObject, Column, StoredExpression, UserType } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { qualifiedName } from "../definitions/sql-names.ts";
-import { relationText } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { hasState, notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { rewrittenText } from "../syntax/stored-text.ts";
 import { hasPart } from "../values/domain-type.ts";
-import { encodeConstant } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
-import { builtinTypes } from "../values/type-registry.ts";
+import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import {
   bindingsOf,
@@ -227,8 +224,9 @@ export function withNewBindings(
   owner: SqlOwner,
 ): StoredExpression {
   const { plan, change } = ddl;
-  const known = knownBindings(plan.catalog, given, owner);
-  if (known !== undefined) return change.store.isUpgraded ? { ...given, bindings: known } : given;
+  // The most common defaults name nothing.
+  if (/^(?:\d+|true|false)$/.test(given.sql))
+    return change.store.isUpgraded ? { ...given, bindings: { path: [] } } : given;
   const contexts = [{ ...plan, catalog: before }, plan];
   if (plan.catalog.tableOf(owner.table?.oid ?? 0) !== undefined) contexts.reverse();
   for (const context of contexts) {
@@ -246,19 +244,6 @@ export function withNewBindings(
     return { ...given, bindings: bindingsOf(context, given, owner, recording) };
   }
   return given;
-}
-
-const REGCLASS = 2205;
-
-/** For the most common defaults, so that CREATE TABLE need not bind them again. */
-function knownBindings(catalog: Catalog, { sql }: StoredExpression, { column }: SqlOwner): Bindings | undefined {
-  if (/^(?:\d+|true|false)$/.test(sql)) return { path: [] };
-  const sequence = catalog.relationOf(column?.sequence ?? 0);
-  if (sequence === undefined) return undefined;
-  const text = relationText(catalog.schemaOf(sequence.schema)?.name ?? "", sequence.name);
-  if (sql !== `nextval('${text}'::regclass)`) return undefined;
-  const value = encodeConstant(sequence.oid, requireType(builtinTypes, REGCLASS), builtinTypes);
-  return { path: [], literals: { [literalKey(REGCLASS, text)]: value }, uses: [[sequence.oid]] };
 }
 
 /** bindings/fixed-literals */
