@@ -15,6 +15,7 @@
  * checkpoint omitted the deletion, a read would return a@5.
  */
 import { assert } from "../base/assert.ts";
+import { Slab } from "../base/slab.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../base/timestamp.ts";
 import { containsKey, intersectRanges, isOneKey, type KeyRange } from "./key-range.ts";
 import type { MemtableView } from "./memtable.ts";
@@ -25,6 +26,7 @@ import { clearedUpTo, type Manifest } from "./runs/manifest.ts";
 import type { CursorRow } from "./runs/provisional-run.ts";
 import { KeyRows } from "./runs/row-merge.ts";
 import { newestOf, oldestOf, type SegmentList, type SegmentPart } from "./runs/segment-list.ts";
+import { BLOCK_BYTES } from "./runs/segment-writer.ts";
 import { type Retention, VersionMerge } from "./runs/version-merge.ts";
 import { storeVersion } from "./stored-version.ts";
 import {
@@ -83,8 +85,8 @@ export class TabletView implements VersionReader {
       bestAt = best.timestamp;
     }
     const { committed } = this.manifest;
-    const row = committed.newest > bestAt ? lookUp(committed, key, hash, bestAt, at) : undefined;
-    return this.#visible(key, row === undefined ? best : versionOf(row));
+    const stored = committed.newest > bestAt ? lookUp(committed, key, hash, bestAt, at) : undefined;
+    return this.#visible(key, stored ?? best);
   }
 
   *scan(
@@ -188,17 +190,28 @@ function versionOf({ kind, stamp, bytes, start, end }: CursorRow): Version {
 
 /** For point reads, each of which ends before the next one begins. */
 const found = new KeyRows();
+const buffer = new Uint8Array(2 * BLOCK_BYTES);
+let isBufferUsed = false;
+/** The values that were found in `buffer`. */
+const values = new Slab(8 * 1024);
 
-/** The newest row of `key` in (after, at]. It is valid until the next call. */
+function bufferOf(length: number): Uint8Array {
+  if (isBufferUsed || length > buffer.length) return new Uint8Array(length);
+  isBufferUsed = true;
+  return buffer.subarray(0, length);
+}
+
+/** The newest version of `key` in (after, at]. */
 function lookUp(
   segments: SegmentList,
   key: Uint8Array,
   hash: number,
   after: number,
   at: number,
-): CursorRow | undefined {
+): Version | undefined {
   const parts = segments.partsAt(key);
   found.count = 0;
+  isBufferUsed = false;
   for (let i = 0; i < parts.length; i++) {
     const part = parts[i] as SegmentPart; // in range by the loop bound
     // A row of a newer part usually makes the others unnecessary.
@@ -206,7 +219,7 @@ function lookUp(
     const { segment } = part;
     if (oldestOf(part) > at || !segment.mayHave(hash)) continue;
     const number = segment.blockOf(key);
-    const block = segment.block(number);
+    const block = segment.block(number, bufferOf);
     const first = block.lowerBound(key);
     if (first === block.count || block.compareKey(first, key) !== 0) continue;
     if (part.commit === undefined && block.stamp(first) + part.firstSequence <= Math.min(at, part.highestStamp)) {
@@ -217,5 +230,11 @@ function lookUp(
     found.addVersionAt(at, part, { blockNumber: number, block, first, end, continuation: segment.block.bind(segment) });
   }
   const row = found.newest;
-  return row !== undefined && row.stamp > after ? row : undefined;
+  if (row === undefined || row.stamp <= after) return undefined;
+  const version = versionOf(row);
+  if (!isBufferUsed || version.value === undefined) return version;
+  // The next read overwrites the buffer.
+  const value = values.allocate(version.value.length);
+  value.set(version.value);
+  return { timestamp: version.timestamp, value };
 }

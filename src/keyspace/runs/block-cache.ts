@@ -4,7 +4,7 @@
  *
  * A full cache admits only a fraction of the blocks that were missing. Frequently read blocks still get in soon, and
  * random reads of a large table do not replace the whole cache several times a second. Each replaced block is garbage
- * that only a full collection of the heap frees.
+ * that only a full collection of the heap frees. For the same reason, a block's first point read does not offer it.
  */
 import { Prng } from "../../base/prng.ts";
 import { Block } from "./block.ts";
@@ -24,7 +24,7 @@ type Cached = Block | Uint8Array;
 /** What the cache has of one segment, by number. */
 export class CachedBlocks {
   readonly slots: (Cached | undefined)[];
-  /** 1: read since its last chance. */
+  /** 1: read since its last chance, or since its eviction. */
   readonly used: Uint8Array;
 
   constructor(count: number) {
@@ -150,7 +150,6 @@ export class BlockCache {
 
   /** Called after a miss. */
   offer(segment: CachedBlocks, number: number, block: Block): void {
-    this.misses++;
     const hasSpace = this.#blocks.bytes + sizeOf(block) <= this.#bytesMax;
     const target = hasSpace || this.#random.below(ADMITTED_ONE_IN) === 0 ? this.#blocks : this.#recent;
     target.add(segment, number, block);

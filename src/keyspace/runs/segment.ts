@@ -266,20 +266,23 @@ export class Segment {
     return low;
   }
 
-  /** One block, through the cache. */
-  block(number: number): Block {
+  /** One block, through the cache. With `bufferOf`, its first read goes into that memory, and is not cached. */
+  block(number: number, bufferOf?: (length: number) => Uint8Array): Block {
     const cache = this.#source?.blockCache;
     const cached = this.#cached ?? this.#enterCache();
+    const isFirst = bufferOf !== undefined && cached?.used[number] === 0;
     // The entry of a block is never a page.
     const known = cached === undefined ? this.#unsavedBlocks[number] : (cached.get(number) as Block | undefined);
     if (known !== undefined) {
       if (cache !== undefined && cached !== undefined) cache.hits++;
       return known;
     }
-    const [block] = this.blocks(number, number + 1);
+    const [block] = this.blocks(number, number + 1, isFirst ? bufferOf : undefined);
     assert(block !== undefined, "a block of the segment");
-    if (cached !== undefined) cache?.offer(cached, number, block);
-    else if (this.#bytes !== undefined) this.#unsavedBlocks[number] = block;
+    if (cache !== undefined && cached !== undefined) {
+      cache.misses++;
+      if (!isFirst) cache.offer(cached, number, block);
+    } else if (this.#bytes !== undefined) this.#unsavedBlocks[number] = block;
     return block;
   }
 
