@@ -221,8 +221,7 @@ export class LmdbEngine implements Engine {
 
   readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
     this.#check();
-    const part = this.#files.has(key) ? this.#files.read(key, offset, length, buffer) : undefined;
-    return part ?? new Uint8Array(partOf(this.get(key), offset, length));
+    return this.#files.read(key, offset, length, buffer) ?? new Uint8Array(partOf(this.get(key), offset, length));
   }
 
   async write(writes: readonly EngineWrite[]): Promise<void> {

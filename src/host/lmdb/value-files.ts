@@ -51,7 +51,8 @@ export class ValueFileReader {
   read(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array | undefined {
     const name = key.toHex();
     try {
-      const file = this.#open.get(name) ?? this.#openFile(name);
+      const file = this.#open.get(name) ?? (this.mayHave(name) ? this.#openFile(name) : undefined);
+      if (file === undefined) return undefined;
       const bytes = buffer ?? new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
       for (let done = 0; done < length;) {
         const read = readSync(file, bytes, done, length - done, offset + done);
@@ -64,6 +65,10 @@ export class ValueFileReader {
       if (hasErrno(error, "EIO")) throw this.#corrupt(name, "the disk reports an I/O error", error);
       throw error instanceof AlthingError ? error : diskError(`read ${join(this.#directory, name)}`, error);
     }
+  }
+
+  protected mayHave(_name: string): boolean {
+    return true;
   }
 
   closeFile(key: Uint8Array): void {
@@ -133,7 +138,11 @@ export class ValueFiles extends ValueFileReader {
   }
 
   has(key: Uint8Array): boolean {
-    return this.#sizes.has(key.toHex());
+    return this.mayHave(key.toHex());
+  }
+
+  protected override mayHave(name: string): boolean {
+    return this.#sizes.has(name);
   }
 
   async freeBytes(): Promise<number> {
