@@ -505,6 +505,20 @@ test("a corrupt block is reported as damage of the engine (segment/checksummed-b
   expect(node.damage).toMatchObject([{ code: "DATA_CORRUPT" }]);
 });
 
+test("a block is cached at its second point read, and the value of the first one stays intact", async () => {
+  const node = new Node();
+  for (const name of names(500)) node.put(name, 5, name.repeat(50));
+  await node.save();
+  const { blockCache } = node.shared.segments;
+  const read = (name: string) => node.store.latest(utf8(name))?.value;
+  const [first = "", last = ""] = [names(500)[0], names(500)[499]];
+  const values = [read(first), read(last)];
+  expect(values).toEqual([utf8(first.repeat(50)), utf8(last.repeat(50))]);
+  expect([blockCache.misses, blockCache.hits]).toEqual([2, 0]);
+  expect([read(first), read(first)]).toEqual([values[0], values[0]]);
+  expect([blockCache.misses, blockCache.hits]).toEqual([3, 1]);
+});
+
 describe("the filter of a segment", () => {
   async function withFilter(): Promise<Node> {
     const node = new Node();
