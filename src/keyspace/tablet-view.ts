@@ -202,13 +202,7 @@ function bufferOf(length: number): Uint8Array {
 }
 
 /** The newest version of `key` in (after, at]. */
-function lookUp(
-  segments: SegmentList,
-  key: Uint8Array,
-  hash: number,
-  after: number,
-  at: number,
-): Version | undefined {
+function lookUp(segments: SegmentList, key: Uint8Array, hash: number, after: number, at: number): Version | undefined {
   const parts = segments.partsAt(key);
   found.count = 0;
   isBufferUsed = false;
