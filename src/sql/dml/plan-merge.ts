@@ -7,16 +7,17 @@
 import type { MergeStmt } from "@pgsql/types";
 import { keyName } from "../../txn/key-name.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
-import { type MergeClause, type MergeRows, planMergeRows } from "../query/merge-rows.ts";
+import { type MergeClause, type MergeRows, OPERATIONS, planMergeRows } from "../query/merge-rows.ts";
 import { withPolicyCheck } from "../query/policy-checks.ts";
 import { type PlanContext, rowChanged } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
+import { ColumnDefaults } from "./column-defaults.ts";
 import { spillWrites } from "./large-writes.ts";
 import { checkNotNested } from "./nested-changes.ts";
 import { rowCompletion } from "./plan-insert.ts";
-import { assignedKeys, assignedNames, assignments } from "./plan-update.ts";
+import { assignedKeys, assignedNames, assignments, defaultsOf } from "./plan-update.ts";
 import type { ChangeRun, PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
 import { TableWriter } from "./table-writer.ts";
@@ -25,7 +26,7 @@ import { keyOfTarget, storedOfTarget } from "./target-change.ts";
 /** The approximate memory of a changed row's key, besides its bytes. */
 const KEY_BYTES = 60;
 
-interface PlannedClause extends Pick<MergeClause, "match" | "condition" | "operation"> {
+interface PlannedClause extends Pick<MergeClause, "match" | "condition" | "operation" | "checkWritten"> {
   /** The lock that the target row needs. */
   readonly strength?: "update" | "no-key-update";
   /** Returns the row that it has written or deleted, unless a trigger has skipped it. Absent for DO NOTHING. */
@@ -38,9 +39,7 @@ export function planMerge(statement: MergeStmt, change: ChangeBinding, context: 
   const assigned = source.clauses.flatMap((it) => (it.operation === "UPDATE" ? it.targetList : []));
   const writer = new TableWriter(context, table, assignedNames(change, table, assigned));
   const clauses = source.clauses.map((clause) => ({ ...clause, ...planAction(clause, writer, context) }));
-  const operations = (["INSERT", "UPDATE", "DELETE"] as const).filter((operation) =>
-    source.clauses.some((clause) => clause.operation === operation),
-  );
+  const operations = OPERATIONS.filter((operation) => source.clauses.some((clause) => clause.operation === operation));
   return {
     table,
     columns: source.returning?.columns,
@@ -63,7 +62,9 @@ function planAction(
     case "INSERT": {
       const complete = withPolicyCheck(
         clause.checkNew,
-        rowCompletion(writer, clause.columns, clause.override, context),
+        rowCompletion(writer, clause.columns, clause.override, context, {
+          defaults: new ColumnDefaults(context, clause.withDefaults),
+        }),
       );
       return {
         async apply(row, execution) {
@@ -74,7 +75,8 @@ function planAction(
       };
     }
     case "UPDATE": {
-      const assign = withPolicyCheck(clause.checkNew, assignments(writer, clause.assigned, context));
+      const defaults = defaultsOf({ table: clause.withDefaults }, clause.assigned, context);
+      const assign = withPolicyCheck(clause.checkNew, assignments(writer, clause.assigned, context, { defaults }));
       return {
         strength: assignedKeys(writer, clause.assigned).length > 0 ? "update" : "no-key-update",
         async apply(row, execution) {
@@ -178,6 +180,7 @@ class Merge {
     }
     const values = await clause.apply(row, execution);
     if (values === undefined) return undefined;
+    await clause.checkWritten?.(values, execution);
     const identity = clause.operation === "DELETE" ? row.slice(0, 2) : [execution.work.lastKey, execution.work.lastRow];
     this.#count++;
     if (name !== undefined) {

@@ -88,7 +88,7 @@ export const assignmentsRunSql = (
 
 /** The defaults of the columns that are SET to DEFAULT. */
 export function defaultsOf(
-  { table }: TableWriter,
+  { table }: Pick<TableWriter, "table">,
   assigned: readonly Assigned[],
   context: PlanContext,
 ): ColumnDefaults {

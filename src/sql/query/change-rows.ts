@@ -96,7 +96,9 @@ export class ChangeBinding {
   /** Part of REFRESH or CREATE TABLE AS, which need no privilege on their own relation. */
   #isFilling = false;
   readonly #use: TargetUse = { isRead: false };
+  /** For MERGE: its first action that assigns columns, if it has one. */
   readonly #operation: RowOperation;
+  readonly #isMerge: boolean;
   /** Set by `table` if the statement names a view. */
   #view: BoundTarget | undefined;
 
@@ -105,7 +107,8 @@ export class ChangeBinding {
     const parent = outer as { readonly binding: Binding; readonly scope: NameScope } | undefined;
     this.binding = parent?.binding ?? new Binding(context, text, binders);
     this.binding.isWriting = true;
-    this.#operation = "override" in statement ? "INSERT" : "targetList" in statement ? "UPDATE" : "DELETE";
+    this.#isMerge = "mergeWhenClauses" in statement;
+    this.#operation = operationOf(statement);
     this.#planRecheck = ChangeBinding.#recheckOf(context, text, statement);
     this.scope = new NameScope(undefined);
     if (parent !== undefined) this.scope.ctes = parent.scope.ctes;
@@ -164,6 +167,11 @@ export class ChangeBinding {
     throw this.binding.error("42809", `cannot change sequence "${relname}"`);
   }
 
+  /** Call it after `table`. */
+  target(range: RangeVar): BoundTarget {
+    return this.#view ?? bindTarget(this.binding, range, this.#operation, true, this.#use);
+  }
+
   /** The view whose INSTEAD OF triggers receive the rows. `table` has then returned it in the shape of a table. */
   get instead(): View | undefined {
     return this.#view?.base.kind === "view" ? this.#view.base : undefined;
@@ -183,7 +191,8 @@ export class ChangeBinding {
     const position = layout ? positionIn(layout, name) : (named?.columns.findIndex((it) => it.name === name) ?? -1);
     const column = table.columns[view === undefined ? position : (basePositions(view)[position] ?? -1)];
     if (column !== undefined) return column;
-    if (view !== undefined && position >= 0) throw computedColumn(view, position, this.#operation);
+    if (view !== undefined && position >= 0)
+      throw computedColumn(view, position, this.#isMerge ? "MERGE" : this.#operation);
     const relation = view?.levels.at(-1)?.view ?? table;
     throw this.binding.error("42703", `column "${name}" of relation "${relation.name}" does not exist`, location);
   }
@@ -223,8 +232,17 @@ export class ChangeBinding {
     return positions.slice(0, end < 0 ? undefined : end).flatMap((at) => table.columns[at] ?? []);
   }
 
-  /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. */
-  requireWrite(table: Table, privilege: "a" | "w" | "d", columns: readonly Pick<Column, "number">[]): void {
+  /** Fails if `count` values reach the column of a view before which `columns`, from `allColumns`, end. */
+  checkAssignable(count: number, columns: readonly Column[]): void {
+    const positions = this.#view === undefined ? [] : basePositions(this.#view);
+    if (this.#view === undefined || count <= columns.length || count > positions.length) return;
+    const twice = this.#view.base.columns[positions[columns.length] ?? -1];
+    if (twice === undefined) throw computedColumn(this.#view, columns.length, this.#isMerge ? "MERGE" : "INSERT");
+    throw this.binding.error("42601", `multiple assignments to same column "${twice.name}"`);
+  }
+
+  /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. DO NOTHING needs `r`. */
+  requireWrite(table: Table, privilege: "a" | "w" | "d" | "r", columns: readonly Pick<Column, "number">[]): void {
     if (table.materialized !== undefined) return; // only REFRESH writes it, which requires ownership instead
     if (this.#isFilling) return;
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
@@ -284,7 +302,7 @@ export class ChangeBinding {
     const { binding, scope } = this;
     const range = relation ?? {};
     const named = this.table(range);
-    const target = this.#view ?? bindTarget(binding, range, this.#operation, true, this.#use);
+    const target = this.target(range);
     const table = target.node.type === "scan" && target.node.table.members !== undefined ? target.node.table : named;
     const unread = new Set<number>();
     binding.updatedTables.push(table.oid);
@@ -369,12 +387,7 @@ export class ChangeBinding {
     unread: ReadonlySet<number>,
   ): { readonly input: QueryNode; readonly identity: { readonly key: Variable; readonly stored: Variable } } {
     const { binding } = this;
-    const shown = (input: QueryNode): QueryNode =>
-      levels.reduce(
-        (rows, { view, condition }) =>
-          viewRows(binding, view, condition ? { type: "filter", input: rows, condition } : rows),
-        input,
-      );
+    const shown = (input: QueryNode): QueryNode => shownRows(binding, levels, input);
     if (node.type === "scan") {
       const table = this.#isRecheck ? givenRowsTable(node.table) : node.table;
       const command = this.#operation === "DELETE" ? "delete" : "update";
@@ -491,12 +504,7 @@ export class ChangeBinding {
 
   #checkWidth(count: number, columns: readonly Column[], isListed: boolean, location: number | undefined): void {
     this.#suppliedCount = count;
-    const positions = this.#view === undefined || isListed ? [] : basePositions(this.#view);
-    if (this.#view !== undefined && count > columns.length && count <= positions.length) {
-      const twice = this.#view.base.columns[positions[columns.length] ?? -1];
-      if (twice === undefined) throw computedColumn(this.#view, columns.length, "INSERT");
-      throw this.binding.error("42601", `multiple assignments to same column "${twice.name}"`);
-    }
+    if (!isListed) this.checkAssignable(count, columns);
     const width = isListed ? this.#targets.length : columns.length;
     if (count > width) {
       throw this.binding.error("42601", "INSERT has more expressions than target columns", location);
@@ -659,6 +667,21 @@ export class ChangeBinding {
     return { scope, row: [...target.variables, ...(excluded?.variables ?? [])], target };
   }
 }
+
+function operationOf(statement: MergeStmt): RowOperation {
+  if ("override" in statement) return "INSERT";
+  const types = nodesOf(statement.mergeWhenClauses, "MergeWhenClause").map(({ commandType }) => commandType);
+  const first = types.find((it) => it === "CMD_INSERT" || it === "CMD_UPDATE");
+  return first === "CMD_INSERT" ? "INSERT" : first !== undefined || "targetList" in statement ? "UPDATE" : "DELETE";
+}
+
+/** The rows that the conditions of the views admit. */
+export const shownRows = (binding: Binding, levels: BoundTarget["levels"], input: QueryNode): QueryNode =>
+  levels.reduce(
+    (rows, { view, condition }) =>
+      viewRows(binding, view, condition ? { type: "filter", input: rows, condition } : rows),
+    input,
+  );
 
 /** The key and the stored form of a row. A view with INSTEAD OF triggers has neither. */
 const identityOf = ({ node }: BoundTarget): readonly Variable[] =>

@@ -12,11 +12,11 @@ import type { Binding } from "./bind/binding.ts";
 import { bindCondition, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, findRelation, join, withPresence } from "./bind/from.ts";
-import { requireOnColumns } from "./bind/privileges.ts";
 import { visibleRows } from "./bind/row-security.ts";
 import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { type ChangeBinding, columnsOf, insertedValues } from "./change-rows.ts";
+import { type ChangeBinding, columnsOf, insertedValues, shownRows } from "./change-rows.ts";
+import { withCheckOptions } from "./check-options.ts";
 import { type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
 import {
   type ConflictUpdate,
@@ -27,7 +27,7 @@ import {
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
 import { mapInOrder } from "./run/operator.ts";
-import { bindTarget } from "./view-targets.ts";
+import { hasInsteadTrigger, tableOfTarget } from "./view-targets.ts";
 
 /** A row has the key, the stored value and the columns of the target, all null without a match, and then the source. */
 export interface MergeRows extends InsertRows {
@@ -40,8 +40,17 @@ export interface MergeRows extends InsertRows {
 
 type Match = MergeWhenClause["matchKind"];
 
-export type MergeClause = { readonly match: Match; readonly condition: RowExpression | undefined } & MergeAction &
+export type MergeClause = {
+  readonly match: Match;
+  readonly condition: RowExpression | undefined;
+  /** The table with the defaults that the action has through views. */
+  readonly withDefaults: Table;
+  /** WITH CHECK OPTION, for the columns of the written row. */
+  readonly checkWritten: ReturningRows["evaluate"] | undefined;
+} & MergeAction &
   MergeChecks;
+
+export const OPERATIONS = ["INSERT", "UPDATE", "DELETE"] as const;
 
 /** The policies for the matched row, and for the row that is written. */
 interface MergeChecks {
@@ -61,13 +70,17 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
   const whens = nodesOf(statement.mergeWhenClauses, "MergeWhenClause");
   checkSyntax(statement, whens);
   const relation = findRelation(binding, range.schemaname, range.relname ?? "", range.location);
-  if (relation.kind !== "table" || "materialized" in relation) {
+  if ((relation.kind !== "table" && relation.kind !== "view") || "materialized" in relation) {
     throw new SqlError("0A000", `cannot execute MERGE on relation "${relation.name}"`, {
       detail: `This operation is not supported for ${relation.kind === "table" ? "materialized view" : relation.kind}s.`,
     });
   }
   const table = change.table(range);
-  const target = bindTarget(binding, range, "UPDATE");
+  const target = change.target(range);
+  const operations = OPERATIONS.filter((it) => whens.some(({ commandType }) => commandType === `CMD_${it}`));
+  if (change.instead !== undefined || change.views.some((view) => operations.some((it) => hasInsteadTrigger(view, it))))
+    throw notSupported("MERGE into a view with INSTEAD OF triggers", { hint: "Use UPDATE and INSERT." });
+  if (relation.kind === "view") binding.recordNewer("MERGE into a view");
   if (target.node.type !== "scan") throw new TypeError("the target of MERGE must be a table");
   if (target.node.table.members !== undefined)
     throw notSupported("MERGE into a table that others inherit from", { hint: "Use ONLY, or UPDATE and INSERT." });
@@ -106,13 +119,26 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
     const action = actionOf(when, change, table, row);
     if (action.operation === "INSERT") change.requireWrite(table, "a", action.columns);
     if (action.operation === "DELETE") change.requireWrite(table, "d", []);
-    if (action.operation === "NOTHING") requireOnColumns(binding.authority, table, "r");
-    const checks = checksOf(binding, table, action, returningClause !== undefined);
-    return { match, condition: own && rowExpression(binding, own, row), ...action, ...checks };
+    if (action.operation === "NOTHING") change.requireWrite(table, "r", []);
+    const checks = binding.as(target.authority, () => checksOf(binding, table, action, returningClause !== undefined));
+    const isAssigning = action.operation === "INSERT" || action.operation === "UPDATE";
+    return {
+      match,
+      condition: own && rowExpression(binding, own, row),
+      withDefaults: isAssigning ? tableOfTarget(target, action.operation) : table,
+      checkWritten: isAssigning ? withCheckOptions(binding, target, target.variables, undefined)?.evaluate : undefined,
+      ...action,
+      ...checks,
+    };
   });
   const keepsSources = clauses.some(({ operation }) => operation === "INSERT");
   const kind = keepsTargets ? (keepsSources ? "full" : "right") : keepsSources ? "left" : "inner";
-  const visible = visibleRows(binding, target.node, table, ["select"]);
+  const { node: scan, levels } = target;
+  const visible = shownRows(
+    binding,
+    levels,
+    binding.as(target.authority, () => visibleRows(binding, scan, table, ["select"])),
+  );
   const rows = change.planRows(join(kind, source, visible, condition), row);
   [scope.tables, scope.hidden] = [[...sourceTables, ...target.tables], []];
   const action = (scope.mergeAction = binding.variable("merge_action", binding.type("text")));
@@ -152,11 +178,12 @@ function actionOf(when: MergeWhenClause, change: ChangeBinding, table: Table, ro
     return { operation: "UPDATE", targetList, ...change.rowUpdate(table, targetList, row) };
   if (commandType !== "CMD_INSERT") return { operation: commandType === "CMD_DELETE" ? "DELETE" : "NOTHING" };
   const { binding, scope } = change;
-  const listed = targetList.length > 0 ? change.listedColumns(table, targetList) : table.columns;
+  const listed = targetList.length > 0 ? change.listedColumns(table, targetList) : change.allColumns(table);
   scope.clause = "VALUES";
   const cells = (values ?? []).flatMap((item): readonly (Expression | undefined)[] =>
     "SetToDefault" in item ? [undefined] : expandRow(binding, scope, [item]),
   );
+  if (targetList.length === 0) change.checkAssignable(cells.length, listed);
   const width = targetList.length > 0 ? targetList.length : listed.length;
   if (cells.length > width)
     throw binding.error("42601", "INSERT has more expressions than target columns", cells[width]?.location);

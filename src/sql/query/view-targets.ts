@@ -118,7 +118,7 @@ function throughView(
 /** Checks the privilege on each view and on `base`. `positions`: of the written columns in `base`. */
 export function requireThroughViews(
   target: BoundTarget,
-  privilege: "a" | "w" | "d",
+  privilege: "a" | "w" | "d" | "r",
   positions: readonly number[],
 ): void {
   for (const { view, authority, columns } of target.levels.toReversed()) {
@@ -181,6 +181,7 @@ const verbs = {
   INSERT: ["insert into", "inserting into"],
   UPDATE: ["update", "updating"],
   DELETE: ["delete from", "deleting from"],
+  MERGE: ["merge into", "merging into"],
 } as const;
 
 function notUpdatable({ name }: View, operation: RowOperation, reason: string): SqlError {
@@ -200,10 +201,10 @@ export const basePositions = (target: BoundTarget): readonly number[] =>
   (target.tables[0]?.columns ?? []).map(({ expression }) => basePosition(target, expression));
 
 /** The error for assigning a computed column. It names the view that computes it. */
-export const computedColumn = (target: BoundTarget, position: number, operation: RowOperation): SqlError =>
+export const computedColumn = (target: BoundTarget, position: number, operation: keyof typeof verbs): SqlError =>
   notAssignable(target, target.tables[0]?.columns[position]?.expression, operation);
 
-function notAssignable(target: BoundTarget, e: Expression | undefined, operation: RowOperation): SqlError {
+function notAssignable(target: BoundTarget, e: Expression | undefined, operation: keyof typeof verbs): SqlError {
   const { view, columns = [] } = target.levels.find((level) => level.columns.some((it) => it.expression === e)) ?? {};
   const name = view?.columns[columns.findIndex(({ expression }) => expression === e)]?.name ?? "";
   return new SqlError("0A000", `cannot ${verbs[operation][0]} column "${name}" of view "${view?.name ?? ""}"`, {
