@@ -23,6 +23,7 @@ import type { TxnJob, TxnMeasure, TxnRequest } from "./lib/txn-jobs.ts";
 
 const TABLETS = 5;
 const KEYS = 1_000;
+const SETTLE_SECONDS = 20;
 const here = dirname(fileURLToPath(import.meta.url));
 
 interface Load {
@@ -67,6 +68,7 @@ export async function benchTxn(args: readonly string[]): Promise<void> {
   try {
     const tablets = await nodes.call({ type: "prepare", tablets: TABLETS });
     if (tablets !== TABLETS) throw new Error(`Cannot measure: there are ${String(tablets)} tablets, not ${TABLETS}`);
+    await settleLeaders(nodes);
     const rows = loads.map((load) => ({ load, ours: [] as TxnMeasure[], etcd: [] as number[] }));
     let counted = 0;
     for (let round = 0; round <= rounds; round++) {
@@ -89,6 +91,15 @@ export async function benchTxn(args: readonly string[]): Promise<void> {
     await nodes.close();
     await etcd.close();
     rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Under load, tablets that commit together move to the node of their clients. Waits for that, or until time is up. */
+async function settleLeaders(nodes: TxnNodes): Promise<void> {
+  for (let second = 0; second < SETTLE_SECONDS; second++) {
+    await nodes.call({ type: "write", tablets: TABLETS, clients: 64, seconds: 1, keys: KEYS });
+    const leaders = (await nodes.call({ type: "leaders" })) as readonly number[]; // from txn-node.ts
+    if (leaders.every((leader) => leader === 1)) return;
   }
 }
 

@@ -1,9 +1,10 @@
 /**
- * The leaders of SQL's tablets follow the timestamp oracle until its node is busy, and the oracle follows the clients
- * (design/transactions.md#leaders-and-follower-reads).
+ * The leaders of SQL's tablets, and of those that commit together, follow the timestamp oracle until its node is busy.
+ * The oracle follows the clients (design/transactions.md#leaders-and-follower-reads).
  */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
+import { encodeKey } from "../../src/database/database-key.ts";
 import { STAYS_MS } from "../../src/node/tablets/oracle-mover.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
@@ -96,5 +97,29 @@ test("oracle-mover/cooldown: the leaders follow the clients, whose transactions 
     await write(far, 10_000);
     expect(await roles()).toEqual([far, far]);
     await run(far, async (session) => expect(await rowsOf(session, "select n from t")).toEqual([[commits]]));
+  });
+});
+
+test("tablets that often commit together follow the oracle, and the others stay", async () => {
+  await story({ durationMs: 20_000, network: steadyNetwork }, async (client) => {
+    await lead(client, undefined, 1);
+    await client.call(1, ({ database }) => database.put("first", 1));
+    for (const start of ["t", "m", "g"])
+      await toFirst(client, 1, (admin, tablet) => admin.split(tablet, encodeKey("split", start, 1_000)));
+    const isGathered = async (): Promise<boolean> => (await leaders(client)).now.slice(1).every((node) => node === 1);
+    for (let second = 0; second < 15 && !(await isGathered()); second++) {
+      const untilMs = client.nowMs + 1_000;
+      const call = await client.call(3, async ({ database }) => {
+        await database.get("first");
+        const commit = (i: number): Promise<void> =>
+          database.transaction((tx) => ["g", "m", "t"].forEach((start) => tx.put(`${start}/${i}`, second)));
+        await Promise.all(Array.from({ length: 70 }, (_, i) => commit(i)));
+      });
+      expect(call.type).toBe("response");
+      await client.sleep(Math.max(0, untilMs - client.nowMs));
+    }
+    const { now, first } = await leaders(client);
+    expect(now.map((node) => node === 1)).toEqual([false, true, true, true]);
+    expect(first.slice(1)).not.toEqual([1, 1, 1]);
   });
 });

@@ -1,8 +1,9 @@
 /**
- * Chooses the nodes that should lead the oracle and the tablets. A tablet that SQL uses is led by the node of the
- * timestamp oracle, where a read needs one round trip instead of two, until that node is busy. Every other tablet is
- * led by its first replica, which the planner chooses by load (`replication/placement-planner.ts`). The oracle, and so
- * SQL's tablets, move to a node that has nearly all clients, whose requests then need no other node.
+ * Chooses the nodes that should lead the oracle and the tablets. A tablet that SQL uses, or that often commits together
+ * with others, *follows the oracle*: the oracle's node leads it until that node is busy. There a read needs one round
+ * trip instead of two, and the tablets of a commit share a sync. Every other tablet is led by its first replica, which
+ * the planner chooses by load (`replication/placement-planner.ts`). The oracle moves to a node that has nearly all
+ * clients, whose requests then need no other node.
  * Owns    the load of this node by its origin, and which tablets it accepts while it leads the oracle.
  * Leaves  when and how the leadership moves to `tablet-controller.ts` and `oracle-mover.ts`.
  * Source  design/transactions.md#leaders-and-follower-reads.
@@ -55,7 +56,7 @@ export class LeaderPlacement {
   readonly #remoteWork: RateMeter;
   readonly #arriving = new Map<GroupId, { readonly work: number; readonly untilMs: number }>();
   #busyMs = Number.NEGATIVE_INFINITY;
-  /** The current window: its start, all its work, and the work of SQL's tablets for each other node. */
+  /** The current window: its start, all its work, and each other node's work in tablets that follow the oracle. */
   #sinceMs: number;
   #total = 0;
   #byNode = new Map<NodeId, { work: number; tablet: GroupId }>();
@@ -70,7 +71,7 @@ export class LeaderPlacement {
     this.#sinceMs = options.clock.monotonicMs();
   }
 
-  /** The node at which the leaders of SQL's tablets gather, if any. */
+  /** The node at which the tablets that follow the oracle gather, if any. */
   get oracleNode(): NodeId | undefined {
     return this.#options.workMax === 0 ? undefined : this.#options.meta.leader;
   }
@@ -81,13 +82,13 @@ export class LeaderPlacement {
     this.#total += work;
   }
 
-  /** Counts work for another node. `sqlTablet`: the tablet, if SQL uses it. */
-  addRemote(work: number, from: NodeId, sqlTablet: GroupId | undefined): void {
+  /** Counts work for another node. `following`: the tablet, if it follows the oracle. */
+  addRemote(work: number, from: NodeId, following: GroupId | undefined): void {
     this.addOwn(work);
     this.#remoteWork.add(work);
-    if (sqlTablet === undefined) return;
+    if (following === undefined) return;
     const counted = this.#byNode.get(from);
-    this.#byNode.set(from, { work: (counted?.work ?? 0) + work, tablet: sqlTablet });
+    this.#byNode.set(from, { work: (counted?.work ?? 0) + work, tablet: following });
   }
 
   /** Begins a new window if the current one is complete. */
@@ -127,12 +128,12 @@ export class LeaderPlacement {
    */
   preferredLeader(
     { replicas, pinned }: Pick<TabletDescriptor, "replicas" | "pinned">,
-    isUsedBySql: boolean,
+    followsOracle: boolean,
     work: number,
   ): NodeId | undefined {
     const { nodeId, meta, workMax } = this.#options;
     const oracle = meta.leader;
-    if (!isUsedBySql || pinned || workMax === 0) return replicas[0];
+    if (!followsOracle || pinned || workMax === 0) return replicas[0];
     if (oracle === undefined) return undefined;
     // leader-placement/shed-for-gain
     const isShed = oracle === nodeId && work < NEARLY_ALL * this.#work.last && this.#isBusy();

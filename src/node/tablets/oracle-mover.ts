@@ -1,6 +1,6 @@
 /**
- * Transfers the leadership of the meta group, and so the oracle, to the node that has the clients. The leaders of SQL's
- * tablets then follow the oracle.
+ * Transfers the leadership of the meta group, and so the oracle, to the node that has the clients. The tablets that
+ * follow the oracle then move too.
  * Owns    whether that node may take over now. Leaves finding it to `leader-placement.ts`.
  *
  * oracle-mover/cooldown. After a change of the leader, or an attempt, the oracle stays for `STAYS_MS`. So clients that

@@ -185,7 +185,7 @@ export class TabletController {
   /** The leader of a tablet in use follows the oracle without waiting for its next check. */
   oracleMoved(): void {
     const { load, placement, replica, features } = this.#options;
-    if (!replica.group.isReadyLeader || !load.isUsedBySql || load.work.last === 0) return;
+    if (!replica.group.isReadyLeader || !load.followsOracle || load.work.last === 0) return;
     this.#followsClients = placement.hasOracleClients && features.isActive("safe-defaults");
     this.scheduleReconcile();
   }
@@ -372,13 +372,13 @@ export class TabletController {
   async #moveLeadership(descriptor: TabletDescriptor): Promise<boolean> {
     const { replica, ports, placement, load, calls } = this.#options;
     const isDeclined = ports.clock.monotonicMs() - this.#declinedMs < DECLINED_MS;
-    const preferred = placement.preferredLeader(descriptor, load.isUsedBySql && !isDeclined, load.work.last);
+    const preferred = placement.preferredLeader(descriptor, load.followsOracle && !isDeclined, load.work.last);
     const sinceMs = this.#leadsSinceMs ?? ports.clock.monotonicMs();
     const hasChanged = preferred !== this.#lastPreferred;
     this.#lastPreferred = preferred;
     if (preferred === replica.group.nodeId) this.#beforeTransfer.forget();
     if (!hasChanged || preferred === undefined || preferred === replica.group.nodeId) return false;
-    const isToOracle = load.isUsedBySql && preferred === placement.oracleNode;
+    const isToOracle = load.followsOracle && preferred === placement.oracleNode;
     const isAtOnce = isToOracle && this.#followsClients; // tablet-control/follow-at-once
     const mustWait = !isAtOnce && !(isToOracle && this.#isFirstLeader);
     if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;

@@ -12,12 +12,16 @@ const SAMPLES = 64;
 const STRIDE = 17;
 /** The first byte of all keys of `sql/storage/row-keys.ts`. */
 const SQL_PREFIX = 0x60;
-/** A tablet counts as used by SQL for this long after a request for one of its keys. */
-const SQL_USE_MS = 600_000;
+/** A tablet with this many prepares a second follows the oracle, where its commits need no requests. */
+const PREPARES_MIN = 50;
+/** A tablet follows the oracle for this long after a request for a key of SQL, or a second with that many prepares. */
+const FOLLOWS_MS = 600_000;
 
 export class TabletLoad {
   /** In the units of `workOf` (`leader-placement.ts`). */
   readonly work: RateMeter;
+  /** Its parts of commits over several tablets. */
+  readonly prepares: RateMeter;
   /** All requests since this replica was opened. */
   requestCount = 0;
   readonly #clock: Pick<Clock, "monotonicMs">;
@@ -25,12 +29,13 @@ export class TabletLoad {
   readonly #requests: RateMeter;
   #untilSample = 1;
   #samples = 0;
-  #sqlUseMs = Number.NEGATIVE_INFINITY;
+  #followsSinceMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
     this.#requests = new RateMeter(clock);
     this.work = new RateMeter(clock);
+    this.prepares = new RateMeter(clock);
   }
 
   /** Counts a request. Returns true if `sample` should get its key: a few keys are enough. */
@@ -46,15 +51,15 @@ export class TabletLoad {
     this.#keys[this.#samples++ % SAMPLES] = key;
     this.#requests.closeWindow();
     this.work.closeWindow();
-    if (key[0] === SQL_PREFIX) this.noteSqlUse();
+    if (this.prepares.last >= PREPARES_MIN || key[0] === SQL_PREFIX) this.followOracle();
   }
 
-  noteSqlUse(): void {
-    this.#sqlUseMs = this.#clock.monotonicMs();
+  followOracle(): void {
+    this.#followsSinceMs = this.#clock.monotonicMs();
   }
 
-  get isUsedBySql(): boolean {
-    return this.#clock.monotonicMs() - this.#sqlUseMs < SQL_USE_MS;
+  get followsOracle(): boolean {
+    return this.#clock.monotonicMs() - this.#followsSinceMs < FOLLOWS_MS;
   }
 
   /** The sustained load over some seconds: the minimum of the last windows. */

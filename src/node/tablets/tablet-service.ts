@@ -195,11 +195,15 @@ export class TabletService {
     this.#controller.requestArrived();
   }
 
+  prepared(): void {
+    this.load.prepares.add(1);
+  }
+
   #count(request: TabletRequest, from?: NodeId): void {
     const [{ load }, { placement }, work] = [this, this.#shared, workOf(request)];
     load.work.add(work);
     if (from === undefined) placement.addOwn(work);
-    else placement.addRemote(work, from, load.isUsedBySql ? this.replica.tablet : undefined);
+    else placement.addRemote(work, from, load.followsOracle ? this.replica.tablet : undefined);
     if (request.type === "try-locks") {
       for (const { key } of request.locks) if (load.count()) this.#sample(key);
     } else if (load.count()) this.#sample(keyOf(request));
@@ -217,7 +221,7 @@ export class TabletService {
 
   /** As `LeaderPlacement.admit`. */
   admitLeadership(work: number): boolean {
-    this.load.noteSqlUse(); // this replica has not seen the requests, and would move the leadership back
+    this.load.followOracle(); // this replica has not seen the requests, and would move the leadership back
     return this.#shared.placement.admit(this.replica.tablet, work);
   }
 

@@ -99,8 +99,11 @@ export interface TabletServerOptions {
   readonly features?: FeatureGates;
   /** Shared by all tablets of the node. Default: this tablet has its own. */
   readonly recoveries?: RecoveryDriver;
-  /** For transactions in this process. `sample` gets each key that they use. Absent: they send requests. */
-  readonly local?: { readonly proofs: LocalProofs; sample(key: Uint8Array): void };
+  /**
+   * For transactions in this process. Absent: they send requests. `sample` gets each key that they use, and `prepared`
+   * is called for each prepare that this leader has proposed, for any gateway.
+   */
+  readonly local?: { readonly proofs: LocalProofs; sample(key: Uint8Array): void; prepared?(): void };
   /** Gets the errors of reads. Returns true if the replica is damaged and will be rebuilt. Otherwise they propagate. */
   readonly contains?: (error: unknown) => boolean;
 }
@@ -659,6 +662,7 @@ export class TabletServer {
     if (leader !== undefined && (command.type === "commit-merge" || command.type === "unseal")) this.#adopt(leader);
     if (command.type === "split" && result.type === "done") this.#tickets?.counters.forgetFrom(keyName(command.at));
     if (command.type !== "prepare" && command.type !== "commit-merge") return;
+    if (command.type === "prepare" && isOurs) this.#options.local?.prepared?.();
     if (this.#term === undefined || this.#stuck.dueMs !== undefined) return;
     const nowMs = this.#options.clock.monotonicMs();
     this.#stuck.prepared(nowMs);
