@@ -3,12 +3,15 @@
  * about n/96 chunks: `get` and `put` take O(log n), and `put` moves a part of one chunk. `view` takes O(n/96), and
  * after it each chunk is copied before its first change. Names have one character for each byte, so that they sort as
  * the bytes do (memcmp).
+ *
+ * New entries wait in a hash map until a cursor or a view needs their order. Most are replaced or deleted before that.
  */
 import { assert } from "../base/assert.ts";
 import { lowerBound } from "../base/partition-point.ts";
+import { RenewedMap } from "../base/renewed-map.ts";
 
 const CHUNK_MAX = 128;
-const RECENT_MAX = 256;
+const UNSORTED_MAX = 512;
 
 export interface Named {
   readonly name: string;
@@ -32,8 +35,8 @@ export class SortedLayer<E extends Named> {
   readonly #starts: string[];
   #generation = 0;
   #count: number;
-  /** Recent `get` results. A transaction looks up each key five times, and a search causes CPU cache misses. */
-  #recent: Map<string, E | undefined> | undefined;
+  /** Entries whose names are in no chunk. */
+  #unsorted: RenewedMap<string, E> | undefined;
 
   constructor(chunks: Chunk<E>[] = [], starts: string[] = [], count = 0) {
     this.#starts = starts;
@@ -46,19 +49,12 @@ export class SortedLayer<E extends Named> {
   }
 
   get(name: string): E | undefined {
-    const last = this.#chunks.at(-1)?.entries.at(-1);
-    if (last === undefined || last.name < name) return undefined; // a bulk load writes keys in ascending order
-    if (this.#count <= CHUNK_MAX) return this.#search(name);
-    const recent = (this.#recent ??= new Map<string, E | undefined>());
-    const cached = recent.get(name);
-    if (cached !== undefined || recent.has(name)) return cached;
-    const entry = this.#search(name);
-    if (recent.size >= RECENT_MAX) recent.clear();
-    recent.set(name, entry);
-    return entry;
+    return this.#count === 0 ? undefined : (this.#unsorted?.get(name) ?? this.#search(name));
   }
 
   #search(name: string): E | undefined {
+    const last = this.#chunks.at(-1)?.entries.at(-1);
+    if (last === undefined || last.name < name) return undefined; // names often come in ascending order
     const entries = this.#chunks[this.#chunkOf(name)]?.entries;
     if (entries === undefined) return undefined;
     const entry = entries[lowerBound(entries, name)];
@@ -67,8 +63,23 @@ export class SortedLayer<E extends Named> {
 
   /** Replaces an entry of the same name. */
   put(entry: E): void {
+    if (this.#search(entry.name) !== undefined) return this.#insert(entry);
+    const unsorted = (this.#unsorted ??= new RenewedMap<string, E>());
+    const { size } = unsorted;
+    unsorted.set(entry.name, entry);
+    this.#count += unsorted.size - size;
+    if (size >= UNSORTED_MAX) this.#sort();
+  }
+
+  #sort(): void {
+    const unsorted = this.#unsorted;
+    if (unsorted === undefined || unsorted.size === 0) return;
+    for (const entry of unsorted.values()) this.#insert(entry);
+    unsorted.clear();
+  }
+
+  #insert(entry: E): void {
     const { name } = entry;
-    if (this.#recent?.has(name) === true) this.#recent.set(name, entry);
     if (this.#chunks.length === 0) this.#chunks.push({ entries: [], generation: this.#generation });
     const index = this.#chunkOf(name);
     const entries = this.#writable(index);
@@ -81,7 +92,6 @@ export class SortedLayer<E extends Named> {
     }
     if (at === length) entries.push(entry);
     else entries.splice(at, 0, entry);
-    this.#count++;
     if (entries.length <= CHUNK_MAX) return;
     // A chunk that grew at its end keeps seven eighths of its entries: names often come in order, and then nothing more
     // is added to it.
@@ -91,8 +101,11 @@ export class SortedLayer<E extends Named> {
   }
 
   delete(name: string): void {
+    if (this.#unsorted?.delete(name) === true) {
+      this.#count--;
+      return;
+    }
     if (this.#search(name) === undefined) return;
-    this.#recent?.delete(name);
     const index = this.#chunkOf(name);
     const entries = this.#writable(index);
     entries.splice(lowerBound(entries, name), 1);
@@ -104,12 +117,14 @@ export class SortedLayer<E extends Named> {
 
   /** Returns a read-only view of the current content. Later changes of this map do not affect it. */
   view(): SortedLayer<E> {
+    this.#sort();
     this.#generation++;
     return new SortedLayer(this.#chunks.slice(), this.#starts.slice(), this.#count);
   }
 
   /** Iterates over [from, to), or to the end if `to` is undefined. The map must not change meanwhile. */
   cursor(from: string, to: string | undefined, reverse = false): LayerCursor<E> {
+    this.#sort();
     return reverse
       ? new Backward(this.#chunks, from, this.#position(to))
       : new Forward(this.#chunks, this.#position(from), to);

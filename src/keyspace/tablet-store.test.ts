@@ -197,11 +197,29 @@ describe("TabletStore checkpoints", () => {
     expect([...store.rows("intent")]).toEqual(held);
     expect(lookups).not.toHaveBeenCalled();
 
-    store.setRow("intent", k("b"), new Uint8Array(40_000));
+    store.setRow("intent", k("b"), new Uint8Array(300_000));
     await store.durable.checkpoint(meta);
     expect(store.row("intent", k("a"))).toEqual(k("held"));
     expect([...store.rows("intent")].map(([key]) => key)).toEqual([k("a"), k("b")]);
     expect(lookups).toHaveBeenCalled();
+  });
+
+  test("look up a gap between stored records once, and find the records around it (transaction-rows/known-gap)", async () => {
+    const { engine, open } = memory();
+    const store = open();
+    const found = (names: string): string => names.replace(/./g, (name) => (store.row("record", k(name)) ? name : ""));
+    for (const name of "bx") store.setRow("record", k(name), k("stored"));
+    await store.durable.checkpoint(meta);
+    const lookups = vi.spyOn(engine, "get");
+    expect([found("cdew"), lookups.mock.calls.length]).toEqual(["", 1]);
+    expect(found("xbazyxb")).toBe("xbxb");
+
+    expect(found("c")).toBe("");
+    store.setRow("record", k("e"), k("new"));
+    const saved = store.durable.checkpoint(meta);
+    expect(found("ce")).toBe("e");
+    await saved;
+    expect(found("cde")).toBe("e");
   });
 
   test("delete only those resolved intents that an earlier checkpoint has stored", async () => {

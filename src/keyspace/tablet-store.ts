@@ -24,6 +24,7 @@ import { assert } from "../base/assert.ts";
 import { ByteReader, compareBytes } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { GroupId } from "../base/ids.ts";
+import { cachedLatin1 } from "../base/latin1-cache.ts";
 import { runToEnd, type Steps } from "../base/slices.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import { defaultLimits } from "../config/limits.ts";
@@ -314,7 +315,7 @@ export class TabletStore implements MergeableTablet {
     const bytesMax = space === "intent" ? STORED_KEY_BYTES_MAX : STORED_NAME_BYTES_MAX;
     assert(key.length <= bytesMax, "a row's name within the limit", { space, length: key.length });
     const { rows } = this.#live;
-    const name = this.#latin1(key);
+    const name = cachedLatin1(key, this.#latin1);
     if (space === "intent") this.#requireOwn(key);
     if (space === "intent" && bytes === undefined) {
       // Most intents are resolved before a checkpoint. Their deletion markers would slow down every scan until then.

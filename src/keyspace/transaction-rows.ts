@@ -6,7 +6,8 @@
  * transaction-rows/cached-intents. The intents that the engine has when a view first reads them are valid for this
  *     view: what a checkpoint writes later is in the view's changes, and there is a new view before these are dropped.
  *     The engine has only those that were unresolved at a checkpoint, so they usually fit in memory and need no lookup.
- *     Of records and rejections the view caches only that there are none.
+ * transaction-rows/known-gap. Of records and rejections the view caches the gap in the engine's names that
+ *     follows its last miss. Names begin with a timestamp, so new transactions are in that gap, and need no lookup.
  */
 import { assert } from "../base/assert.ts";
 import { hasCode } from "../base/errors.ts";
@@ -22,7 +23,7 @@ export const ROW_SPACES: readonly RowSpace[] = ["intent", "record", "rejection"]
 /** Memory that a change takes in addition to its key and value. */
 const ROW_BYTES = 96;
 /** transaction-rows/cached-intents: their maximum total size. */
-const CACHED_INTENT_BYTES_MAX = 32 * 1024;
+const CACHED_INTENT_BYTES_MAX = 256 * 1024;
 
 interface RowEntry {
   readonly name: string;
@@ -101,6 +102,8 @@ export class RowChanges implements RowChangesView {
 interface RowSources {
   readonly layers: readonly SortedLayer<RowEntry>[];
   readonly needsEngine: boolean;
+  /** transaction-rows/known-gap: the engine has no name in [from, to). */
+  gap?: { readonly from: string; readonly to: string | undefined };
 }
 
 export class RowView {
@@ -136,7 +139,22 @@ export class RowView {
       const entry = layer.get(name);
       if (entry !== undefined) return entry.bytes;
     }
-    return sources.needsEngine ? this.#engine.get(this.#keys.row(space, key)) : undefined;
+    if (!sources.needsEngine) return undefined;
+    const { gap } = sources;
+    if (gap !== undefined && name >= gap.from && (gap.to === undefined || name < gap.to)) return undefined;
+    const bytes = this.#engine.get(this.#keys.row(space, key));
+    if (bytes === undefined && space !== "intent") this.#learnGap(space, key, sources);
+    return bytes;
+  }
+
+  /** transaction-rows/known-gap. The engine lacks `key`. */
+  #learnGap(space: RowSpace, key: Uint8Array, sources: RowSources): void {
+    try {
+      const [next] = this.#engine.range({ ...this.#keys.rowSpan(space, { from: key, to: undefined }), limit: 1 });
+      sources.gap = { from: this.#latin1(key), to: next && this.#latin1(this.#keys.nameOf(space, next[0])) };
+    } catch (error) {
+      if (!hasCode(error, "DATA_CORRUPT")) throw error; // other keys remain readable
+    }
   }
 
   rows(space: RowSpace, range: KeyRange = EVERY_KEY): Iterable<Row> {

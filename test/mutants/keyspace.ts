@@ -306,6 +306,22 @@ export const keyspaceMutants: readonly Mutant[] = [
     why: "stored intents that do not fit in the cache are invisible",
   },
   {
+    name: "gap-includes-next-record",
+    engine: "unit",
+    invariant: "transaction-rows/known-gap",
+    test: storeTest,
+    edits: [{ file: rows, find: "name < gap.to", replace: "name <= gap.to" }],
+    why: "a stored decision is invisible, so its transaction can be decided again",
+  },
+  {
+    name: "gap-without-start",
+    engine: "unit",
+    invariant: "transaction-rows/known-gap",
+    test: storeTest,
+    edits: [{ file: rows, find: "name >= gap.from && ", replace: "" }],
+    why: "the records of older transactions are invisible",
+  },
+  {
     name: "stored-intent-without-marker",
     engine: "unit",
     invariant: "transaction-rows/newer-hides-older",
