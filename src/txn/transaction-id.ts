@@ -76,18 +76,33 @@ export function decodeTransactionId(input: ByteReader): TransactionId {
   return textOf(bytes);
 }
 
-/** The last conversion in either direction. One log entry converts the same id for each of its keys. */
-let last: { readonly id: TransactionId; readonly bytes: Uint8Array } | undefined;
+/**
+ * Recent conversions in either direction, by the end of the counter. A commit converts its id for each key and each
+ * entry, between those of other transactions. A hit also returns a string whose hash V8 has already computed.
+ */
+const RECENT_SLOTS = 1_024;
+const recent = new Array<{ readonly id: TransactionId; readonly bytes: Uint8Array } | undefined>(RECENT_SLOTS);
+
+const byteAt = (id: TransactionId, at: number): number =>
+  (digit(id.charCodeAt(2 * at)) << 4) | digit(id.charCodeAt(2 * at + 1));
+const slotOf = (high: number, low: number): number => ((high << 8) | low) & (RECENT_SLOTS - 1);
 
 /** The key under which a tablet stores rows about the transaction. It is shared, and must not be modified. */
 export function transactionRow(id: TransactionId): Uint8Array {
-  if (last?.id === id) return last.bytes;
+  const slot = slotOf(byteAt(id, TRANSACTION_ID_BYTES - 2), byteAt(id, TRANSACTION_ID_BYTES - 1));
+  const known = recent[slot];
+  if (known?.id === id) return known.bytes;
   const bytes = new Uint8Array(TRANSACTION_ID_BYTES);
-  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) {
-    bytes[i] = (digit(id.charCodeAt(2 * i)) << 4) | digit(id.charCodeAt(2 * i + 1));
-  }
-  last = { id, bytes };
+  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) bytes[i] = byteAt(id, i);
+  recent[slot] = { id, bytes };
   return bytes;
+}
+
+/** Whether `bytes` begin with the encoded id. */
+export function beginsWithId(bytes: Uint8Array, id: TransactionId): boolean {
+  const row = transactionRow(id);
+  for (let i = TRANSACTION_ID_BYTES - 1; i >= 0; i--) if (bytes[i] !== row[i]) return false;
+  return true;
 }
 
 /** The inverse of `transactionRow`; undefined: the row is not about a transaction. */
@@ -95,13 +110,16 @@ export function transactionOfRow(name: Uint8Array): TransactionId | undefined {
   return name.length === TRANSACTION_ID_BYTES ? textOf(name) : undefined;
 }
 
+/** `bytes` has the length of an id, so all indexes are in bounds. */
 function textOf(bytes: Uint8Array): TransactionId {
-  if (last !== undefined && equalBytes(last.bytes, bytes)) return last.id;
+  const slot = slotOf(bytes[TRANSACTION_ID_BYTES - 2] as number, bytes[TRANSACTION_ID_BYTES - 1] as number);
+  const known = recent[slot];
+  if (known !== undefined && equalBytes(known.bytes, bytes)) return known.id;
   const copy = new Uint8Array(TRANSACTION_ID_BYTES);
-  // The index is in bounds.
   for (let i = 0; i < TRANSACTION_ID_BYTES; i++) putDigits((copy[i] = bytes[i] as number), 2 * i, 2 * i + 2);
-  last = { id: String.fromCharCode(...digits) as TransactionId, bytes: copy }; // the brand's constructor from bytes
-  return last.id;
+  const id = String.fromCharCode(...digits) as TransactionId; // the brand's constructor from bytes
+  recent[slot] = { id, bytes: copy };
+  return id;
 }
 
 /** The value of one hexadecimal digit, by its character code. */

@@ -63,7 +63,7 @@ import {
 } from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
-import { intentOn, intentStrength } from "./transaction-records.ts";
+import { hasIntentOf, intentOn, intentStrength } from "./transaction-records.ts";
 import type { Blocker } from "./write-conflicts.ts";
 
 export interface RowLocksPort {
@@ -449,7 +449,7 @@ export class RowLocks {
     this.#heartbeats.forget(transaction);
     const { inFlight, state } = this.#port;
     for (const name of this.#table.namesOf(transaction)) {
-      const isWritten = intentOn(state, keyOfName(name))?.transaction === transaction;
+      const isWritten = hasIntentOf(state, transaction, keyOfName(name));
       if (!isWritten && inFlight.on(name)?.transaction !== transaction) this.unpin(transaction, name);
     }
   }

@@ -2,8 +2,8 @@
  * The encoding of a tablet's log entries and their results.
  * Source  RFC 4506, section 4 (no field names in the bytes, a tag before each variant), as in `tablet-wire.ts`.
  *
- * Decoded keys and values are views of the entry's bytes. Writes and `commit` are written by hand, because every
- * transaction passes through them.
+ * Decoded keys and values are views of the entry's bytes. Writes and the commands of a commit are written by hand,
+ * because every transaction passes through them.
  */
 
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
@@ -11,12 +11,14 @@ import * as c from "../../base/codec.ts";
 import { messageWriter } from "../../base/slab.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { type KeyRange, keyRange } from "../../keyspace/key-range.ts";
-import type { LockedKey, TabletWork, Write } from "../tablet-protocol.ts";
+import type { LockedKey, RequestOf, TabletWork, Write } from "../tablet-protocol.ts";
+import { decodeTransactionId, encodeTransactionId } from "../transaction-id.ts";
 import { keys, logged, results, rows, storedDecision, strength, transaction } from "../wire-parts.ts";
 import { strengthByte, strengthOf } from "./stored-value.ts";
 import {
   changeRejections,
   type CheckedCommit,
+  type Prepare,
   type StoredWrite,
   type TabletCommand,
   type TabletResult,
@@ -95,12 +97,45 @@ export function encodeAhead(large: TabletWork): void {
 }
 
 const { term, timestamp: merge } = c;
+const stagedKeys = c.optional(keys);
+
+const prepare = new c.Codec<Prepare<Write>, Prepare<StoredWrite>>(
+  (out, command) => {
+    encodeTransactionId(out.varint(command.term), command.transaction);
+    stagedKeys.write(out.varint(command.attempt).u53(command.at).bytes(command.anchor), command.staged);
+    work.write(out, command.work);
+  },
+  (input) => ({
+    type: "prepare",
+    term: term.read(input),
+    transaction: decodeTransactionId(input),
+    attempt: input.varint(),
+    at: c.timestamp.read(input),
+    anchor: input.bytes(),
+    staged: stagedKeys.read(input),
+    work: work.read(input),
+  }),
+);
+
+const resolve = new c.Codec<RequestOf<"resolve">>(
+  (out, command) => {
+    encodeTransactionId(out, command.transaction);
+    storedDecision.write(out, command.decision);
+    keys.write(out, command.keys);
+  },
+  (input) => ({
+    type: "resolve",
+    transaction: decodeTransactionId(input),
+    decision: storedDecision.read(input),
+    keys: keys.read(input),
+  }),
+);
 
 const commands: c.Variants<TabletCommand<Write>, TabletCommand> = {
   "one-phase-commit": { term, transaction, at: c.timestamp, work },
-  prepare: { term, transaction, attempt: c.varint, at: c.timestamp, anchor: c.bytes, staged: c.optional(keys), work },
+  prepare,
   decide: { transaction, anchor: c.bytes, decision: storedDecision, ifAttempt: c.optionalVarint },
-  resolve: { transaction, decision: storedDecision, keys },
+  resolve,
   forbid: logged.forbid,
   collect: { horizon: c.timestamp, forget: c.timestamp },
   "clear-range": logged["clear-range"],
@@ -152,7 +187,7 @@ function sizeOf(command: TabletCommand<Write>): number {
   if (command.type === "flush") return 128 + 2 * command.anchor.length + command.segment.length;
   if (command.type === "merge-part") return 32 + command.bytes.length;
   if (command.type !== "one-phase-commit" && command.type !== "prepare") return 128;
-  return sizeOfWork(command.work);
+  return sizeOfWork(command.work) + (command.type === "prepare" ? 32 * (command.staged?.length ?? 0) : 0);
 }
 
 function sizeOfWork({ writes, locks, reads, absent }: TabletWork): number {

@@ -96,7 +96,7 @@ import { TimestampCache } from "./timestamp-cache.ts";
 import { intentOn, metadataOf, recordOf } from "./transaction-records.ts";
 import { TransactionWaitQueue } from "./transaction-wait-queue.ts";
 import { isWithin, lacksRecord, validate, wrongTablet } from "./validation.ts";
-import { VotedCommits } from "./voted-commits.ts";
+import { hasIntent, VotedCommits } from "./voted-commits.ts";
 import { type Blocker, WriteConflicts } from "./write-conflicts.ts";
 
 export interface TabletLeaderOptions {
@@ -626,7 +626,7 @@ export class TabletLeader {
 
   #unpin(transaction: TransactionId, key: Uint8Array, name: string): void {
     if (!this.#locks.has(name)) return; // only locked keys are pinned
-    if (containsKey(this.#state.range, key) && intentOn(this.#state, key)?.transaction === transaction) return;
+    if (hasIntent(this.memory, transaction, key)) return;
     this.#locks.unpin(transaction, name);
   }
 

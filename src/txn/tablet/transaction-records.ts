@@ -21,7 +21,13 @@ import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergedRow, TabletState } from "../../keyspace/tablet-state.ts";
 import { RUN_ATTEMPT } from "../runs/run-records.ts";
 import type { Attempt, Decision, RecordState, TransactionId } from "../tablet-protocol.ts";
-import { decodeTransactionId, encodeTransactionId, transactionOfRow, transactionRow } from "../transaction-id.ts";
+import {
+  beginsWithId,
+  decodeTransactionId,
+  encodeTransactionId,
+  transactionOfRow,
+  transactionRow,
+} from "../transaction-id.ts";
 import { storedState } from "../wire-parts.ts";
 import { parkedKeyOf } from "./parked-locks.ts";
 import { type StoredValue, strengthOf } from "./stored-value.ts";
@@ -78,13 +84,22 @@ export const intentOn = (state: TabletState, key: Uint8Array): Intent | undefine
   return bytes === undefined ? undefined : decodeIntent(bytes);
 };
 
+/** Whether the key has an intent of the transaction. */
+export function hasIntentOf(state: TabletState, transaction: TransactionId, key: Uint8Array): boolean {
+  const bytes = state.row("intent", key);
+  return bytes !== undefined && beginsWithId(bytes, transaction);
+}
+
 export const intentStrength = ({ stored }: Intent): "update" | "no-key-update" => strengthOf(stored);
 
 export const ABORTED: Decision = { type: "aborted" };
 
 const transactionRecord = c.struct<TransactionRecord>({ anchor: c.bytes, state: storedState });
 /** The result is a copy. */
-const decodeRecord = (bytes: Uint8Array): TransactionRecord => transactionRecord.decode(new Uint8Array(bytes));
+const decodeRecord = (bytes: Uint8Array): TransactionRecord =>
+  transactionRecord.decode(messageWriter(bytes.length).raw(bytes).finish());
+/** Enough for a record with a few short keys. */
+const RECORD_BYTES = 192;
 
 export function recordOf(state: TabletState, transaction: TransactionId): TransactionRecord | undefined {
   const bytes = state.row("record", transactionRow(transaction));
@@ -92,7 +107,7 @@ export function recordOf(state: TabletState, transaction: TransactionId): Transa
 }
 
 export function setRecord(state: TabletState, transaction: TransactionId, record: TransactionRecord): void {
-  state.setRow("record", transactionRow(transaction), transactionRecord.encode(record));
+  state.setRow("record", transactionRow(transaction), transactionRecord.encodeSized(record, RECORD_BYTES));
 }
 
 /** Ids begin with a zero byte, as no timestamp fills eight bytes. `HEAD_ROW`, one zero byte, sorts before them. */

@@ -34,6 +34,7 @@ import { strengthOf, strengthOfWrite } from "./stored-value.ts";
 import type { StoredWrite, TabletResult, Work } from "./tablet-command.ts";
 import {
   decodeIntent,
+  hasIntentOf,
   type Intent,
   intentOn,
   intentStrength,
@@ -164,7 +165,7 @@ export function lacksRecord(
   { transaction, attempt, work }: Pick<ValidationInput, "transaction" | "work"> & { readonly attempt: Attempt },
 ): boolean {
   const first = work.writes[0];
-  if (first === undefined || intentOn(state, first.key)?.transaction !== transaction) return false;
+  if (first === undefined || !hasIntentOf(state, transaction, first.key)) return false;
   const record = recordOf(state, transaction)?.state;
   return record === undefined || (record.type === "staging" && record.attempt < attempt);
 }

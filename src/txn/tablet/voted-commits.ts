@@ -18,7 +18,7 @@ import type { Hurried, LocalCommit } from "../local/local-commit.ts";
 import type { TransactionId } from "../tablet-protocol.ts";
 import type { InFlightWrite } from "./in-flight-writes.ts";
 import type { LeaderMemory } from "./leader-reads.ts";
-import { intentOn } from "./transaction-records.ts";
+import { hasIntentOf } from "./transaction-records.ts";
 import type { Blocker } from "./write-conflicts.ts";
 
 export type VoteEvent = {
@@ -40,7 +40,7 @@ interface Waiters {
 
 /** Whether the key is in the tablet, with an intent of the transaction. */
 export const hasIntent = ({ state }: LeaderMemory, transaction: TransactionId, key: Uint8Array): boolean =>
-  containsKey(state.range, key) && intentOn(state, key)?.transaction === transaction;
+  containsKey(state.range, key) && hasIntentOf(state, transaction, key);
 
 export class VotedCommits {
   readonly #memory: LeaderMemory;
