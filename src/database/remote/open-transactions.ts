@@ -162,6 +162,8 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
   readonly #open = new Map<string, Entry<Transaction>>();
   /** The oldest first. */
   readonly #ended = new Map<string, Outcome>();
+  /** Kept open, because a new iterator would skip thousands of deleted entries first. */
+  #oldestEnded: MapIterator<string> | undefined;
 
   constructor(all: OpenTransactions, memory: Resource | undefined) {
     this.#all = all;
@@ -244,8 +246,9 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     entry.transaction.onEnd?.();
     entry.timer?.cancel();
     this.#ended.set(handle, outcome);
-    const [oldest] = this.#ended.keys();
-    if (this.#ended.size > ENDED_MAX && oldest !== undefined) this.#ended.delete(oldest);
+    if (this.#ended.size <= ENDED_MAX) return;
+    const { value: oldest } = (this.#oldestEnded ??= this.#ended.keys()).next();
+    if (oldest !== undefined) this.#ended.delete(oldest);
   }
 
   /** Does nothing if the transaction has ended. */
