@@ -21,6 +21,7 @@ import type { ConsensusCore, CoreEvent, Effects, Input, StepOutcome } from "../c
 import type { LogRecord } from "../consensus/contract/record.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Ports } from "../ports/ports.ts";
+import { BatchRounds, type RoundMember } from "./batch-rounds.ts";
 import type { GroupSettings } from "./group-options.ts";
 import { Channel, type PeerFrame } from "./peers/frames.ts";
 
@@ -33,16 +34,19 @@ export interface CoreDriverListener {
   stepped(): void;
   /** At the end of an iteration for which `scheduleBatch` was called, before the WAL is flushed. */
   runBatch(nowMs: number): void;
+  /** After that flush has begun. */
+  batchEnded?(): void;
   /** The quiescent group must wake: an input was not a message or a tick, or the core must send or persist. */
   mustWake?(): void;
   /** True if too few voters are connected to elect a leader. */
   lacksMajority?(): boolean;
 }
 
-export class CoreDriver {
+export class CoreDriver implements RoundMember {
   readonly ports: Ports;
   readonly settings: GroupSettings;
   readonly core: ConsensusCore;
+  readonly rounds: BatchRounds;
   /** They get no entries and no snapshots until they respond again (space-guard/full-counts-as-down). */
   pausedPeers: readonly NodeId[] = [];
   /** The time of the latest step, on the monotonic clock. */
@@ -74,6 +78,7 @@ export class CoreDriver {
     this.ports = ports;
     this.settings = settings;
     this.core = core;
+    this.rounds = settings.rounds ?? new BatchRounds(ports.clock);
     this.#listener = listener;
     this.#lastActivityMs = ports.clock.monotonicMs();
   }
@@ -141,18 +146,23 @@ export class CoreDriver {
   scheduleBatch(): void {
     if (this.#batchScheduled || this.#closed) return;
     this.#batchScheduled = true;
-    this.ports.clock.afterIteration(this.#runBatch);
+    this.rounds.schedule(this);
   }
 
-  readonly #runBatch = (): void => {
+  runBatch(): void {
     this.#batchScheduled = false;
     if (this.#closed) return;
     this.#isInBatch = true;
     this.#listener.runBatch(this.ports.clock.monotonicMs());
     this.#isInBatch = false;
+  }
+
+  endBatch(): void {
+    if (this.#closed) return;
     this.#flush();
+    this.#listener.batchEnded?.();
     this.scheduleTick();
-  };
+  }
 
   /** Calls back once, unless the group is closed first. */
   timer(delayMs: number, callback: () => void): Timer {
@@ -256,6 +266,7 @@ export class CoreDriver {
   /** Cancels all further batches, ticks and timers. */
   close(): void {
     this.#closed = true;
+    this.rounds.release(this);
     for (const timer of this.#timers) timer.cancel();
     this.#nextTick?.timer.cancel();
   }
@@ -293,6 +304,7 @@ export class CoreDriver {
     this.#flushingTicket = 0;
     this.#flushedTicket = ticket;
     if (this.#closed) return;
+    this.rounds.release(this);
     try {
       this.step({ type: "durable", ticket });
       this.#flush(); // records that arrived during the sync are written immediately

@@ -48,6 +48,8 @@ export class EntryBuilder {
   /** entry-builder/paced: the last entry that was proposed, until it is committed. 0: none. */
   #openIndex = 0;
   #proposedMs = 0;
+  /** The current batch has proposed that entry. */
+  #hasProposed = false;
   #shortestCommitMs = Number.POSITIVE_INFINITY;
 
   constructor(driver: CoreDriver, port: EntryBuilderPort) {
@@ -61,15 +63,26 @@ export class EntryBuilder {
 
   /** entry-builder/paced: true if `bytes` of local commands should wait. Each step of the core may change that. */
   mustWait(bytes: number, nowMs: number): boolean {
-    if (this.#openIndex === 0 || bytes >= PACED_BYTES_MAX || this.#parts.length > 0) return false;
-    if (this.#driver.isFlushing) return true;
+    const driver = this.#driver;
+    if (bytes >= PACED_BYTES_MAX || this.#parts.length > 0) return false;
+    if (driver.isLeader && driver.rounds.paces(driver)) return true;
+    if (this.#openIndex === 0) return false;
+    if (driver.isFlushing) return true;
     return this.#shortestCommitMs < FAST_COMMIT_MS && nowMs - this.#proposedMs < PACED_MS_MAX;
+  }
+
+  /** rounds/shared-pace */
+  batchEnded(): void {
+    const driver = this.#driver;
+    if (this.#hasProposed && this.#openIndex !== 0 && driver.isFlushing) driver.rounds.hold(driver);
+    this.#hasProposed = false;
   }
 
   /** Called after each step of the core. */
   stepped(): void {
     if (this.#openIndex === 0 || this.#driver.core.commit < this.#openIndex) return;
     this.#openIndex = 0;
+    this.#driver.rounds.release(this.#driver);
     const tookMs = this.#driver.steppedMs - this.#proposedMs;
     this.#shortestCommitMs = Math.min(tookMs, Math.max(this.#shortestCommitMs, FAST_COMMIT_MS / 4) * FORGET);
   }
@@ -118,6 +131,7 @@ export class EntryBuilder {
         this.#reject(batch, outcome.reason === "overloaded" ? "overloaded" : "not-leader");
       else if (this.#driver.settings.lazyMs !== undefined) {
         this.#openIndex = outcome.index;
+        this.#hasProposed = true;
         this.#proposedMs = this.#driver.steppedMs;
       }
     }
@@ -126,6 +140,7 @@ export class EntryBuilder {
   /** Rejects the queued parts after this node loses leadership, so that their senders resend them. */
   rejectAll(): void {
     this.#openIndex = 0;
+    this.#driver.rounds.release(this.#driver);
     for (const part of this.#parts.splice(0)) this.#reject([part], "not-leader");
   }
 

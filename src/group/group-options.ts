@@ -6,6 +6,7 @@ import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { AwakeGroups } from "./awake-groups.ts";
+import type { BatchRounds } from "./batch-rounds.ts";
 import type { Lag } from "./lag-monitor.ts";
 import type { Pace } from "./pace.ts";
 import type { Peers } from "./peers/peers.ts";
@@ -53,6 +54,8 @@ export interface GroupSettings {
    * (`consensus/raft/lazy-followers.ts`, entry-builder/paced). A group with this setting is *thrifty*.
    */
   readonly lazyMs?: number | undefined;
+  /** Shared by the groups that commit together. Absent: the group has its own. */
+  readonly rounds?: BatchRounds;
   /** No caller is waiting for the group: it is opened at node startup (awake/requests-never-queue). */
   readonly mayPostponeWake?: boolean;
   /**

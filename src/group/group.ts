@@ -83,6 +83,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       event: (event) => this.#event(event),
       stepped: () => this.#stepped(),
       runBatch: (nowMs) => this.#runBatch(nowMs),
+      batchEnded: () => this.#entries.batchEnded(),
       mustWake: () => this.#quiescence.wakeForWork(),
       lacksMajority: () => this.#majority.isLacking,
     });

@@ -32,6 +32,7 @@ import { type GroupId, type LogIndex, logIndex, type NodeId, term } from "../bas
 import type { Configuration } from "../consensus/contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import type { AwakeGroups } from "../group/awake-groups.ts";
+import { BatchRounds } from "../group/batch-rounds.ts";
 import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { Peers } from "../group/peers/peers.ts";
@@ -106,6 +107,7 @@ interface Open {
 
 export class GroupHost {
   readonly #port: HostPort;
+  readonly #rounds: BatchRounds;
   readonly #open = new Map<GroupId, Open>();
   /** Being opened, closed or destroyed. */
   readonly #busy = new Set<GroupId>();
@@ -126,6 +128,7 @@ export class GroupHost {
 
   constructor(port: HostPort) {
     this.#port = port;
+    this.#rounds = new BatchRounds(port.ports.clock);
     this.#repairTask = new BackgroundTask(port.ports, {
       name: "log-repair",
       step: () => this.#clearRepaired(),
@@ -245,6 +248,7 @@ export class GroupHost {
       inherits: true,
       awake: this.#port.awake,
       lazyMs: 10,
+      rounds: this.#rounds,
       mayPostponeWake,
       retainsLog: options.retainsLog,
       ...(holders === undefined ? {} : { holders }),

@@ -13,6 +13,28 @@ const peers = "src/group/peers/peers.ts";
 
 export const groupMutants: readonly Mutant[] = [
   {
+    name: "group-flushes-before-round-ends",
+    engine: "unit",
+    invariant: "rounds/flush-last",
+    test: "test/sim/thrifty-tablets.test.ts",
+    edits: [
+      {
+        file: "src/group/batch-rounds.ts",
+        find: "member.runBatch();",
+        replace: "(member.runBatch(), member.endBatch());",
+      },
+    ],
+    why: "a commit over several tablets waits for two syncs",
+  },
+  {
+    name: "group-ignores-shared-pace",
+    engine: "unit",
+    invariant: "rounds/shared-pace",
+    test: "test/sim/thrifty-tablets.test.ts",
+    edits: [{ file: "src/group/batch-rounds.ts", find: "this.#pacer ??= member;", replace: "void member;" }],
+    why: "tablets take turns at the disk instead of sharing its syncs",
+  },
+  {
     name: "sessions-not-in-the-snapshot",
     engine: "host",
     invariant: "group/sessions-with-state",
