@@ -13,8 +13,9 @@ import { cpuMsOf } from "./lib/saga-systems.ts";
 import { median } from "./lib/stats.ts";
 
 const systems = ["embedded", "nodes", "dbos"] as const;
+const parts = ["steps", "starts"] as const;
 const concurrencies = [1, 64] as const;
-const STEP_ROW = "SQL steps";
+const STEP_ROWS = ["SQL steps", "floor: their transactions without a saga"];
 const START = "select althing.start('order', jsonb_build_object('order', $1::int), namespace => 'idle'";
 /** The statement between INSERT and COMMIT. */
 const starts: Readonly<Record<string, string | undefined>> = {
@@ -26,6 +27,7 @@ const starts: Readonly<Record<string, string | undefined>> = {
 interface Options {
   readonly rounds: number;
   readonly loadMs: number;
+  readonly part: readonly string[];
 }
 
 interface Rate {
@@ -43,12 +45,15 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
     options: {
       rounds: { type: "string", default: "3" },
       only: { type: "string", multiple: true, default: [...systems] },
+      part: { type: "string", multiple: true, default: [...parts] },
       quick: { type: "boolean", default: false },
       profile: { type: "string" },
       dir: { type: "string", default: tmpdir() },
     },
   });
-  const options = { rounds: Number(values.rounds), loadMs: values.quick ? 100 : 1_000 };
+  const options = { rounds: Number(values.rounds), loadMs: values.quick ? 100 : 1_000, part: values.part };
+  if (!options.part.every((name) => parts.some((part) => part === name)))
+    throw new Error(`Cannot measure: --part is one of ${parts.join(", ")}`);
   if (!Number.isSafeInteger(options.rounds) || options.rounds < 1)
     throw new Error("Cannot measure: --rounds is a number of at least 1");
   const only = systems.filter((name) => values.only.includes(name));
@@ -82,14 +87,24 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
 
 async function measure(system: StepSystem | AlthingSystem, options: Options): Promise<Column> {
   const column: Column = new Map();
-  const cell = ({ perSecond, cpuMs }: Rate, size = 1): string =>
-    `${Math.round(perSecond * size).toLocaleString("en-US")}/s, ${(cpuMs / size).toFixed(2)} ms CPU`;
-  await warmUp(system, [() => system.run()], options);
+  if (options.part.includes("steps")) await measureSteps(system, options, column);
+  if (options.part.includes("starts") && "order" in system) await measureStarts(system, options, column);
+  return column;
+}
+
+const cell = ({ perSecond, cpuMs }: Rate, size = 1): string =>
+  `${Math.round(perSecond * size).toLocaleString("en-US")}/s, ${(cpuMs / size).toFixed(2)} ms CPU`;
+
+async function measureSteps(system: StepSystem | AlthingSystem, options: Options, column: Column): Promise<void> {
+  const loads = [() => system.run(), ...("floor" in system ? [() => system.floor()] : [])];
+  await warmUp(system, loads.slice(0, 1), options);
   for (const atOnce of concurrencies) {
-    const [rate] = await ratesOf(system, [() => system.run()], atOnce, options);
-    if (rate !== undefined) column.set(`${STEP_ROW}, ${atOnce} concurrent`, cell(rate, STEPS));
+    for (const [i, rate] of (await ratesOf(system, loads, atOnce, options)).entries())
+      column.set(`${STEP_ROWS[i]}, ${atOnce} concurrent`, cell(rate, STEPS));
   }
-  if (!("order" in system)) return column;
+}
+
+async function measureStarts(system: AlthingSystem, options: Options, column: Column): Promise<void> {
   const loads = Object.values(starts).map((start) => () => system.order(start));
   await warmUp(system, loads, options);
   const delaysMs: number[] = [];
@@ -103,7 +118,6 @@ async function measure(system: StepSystem | AlthingSystem, options: Options): Pr
       column.set(`transactions ${Object.keys(starts)[i]}, ${atOnce} concurrent`, cell(rate) + ratio);
     }
   }
-  return column;
 }
 
 /** The JIT compiler needs thousands of calls, which one round at a concurrency of 1 does not make. */
@@ -116,7 +130,7 @@ async function ratesOf(
   system: StepSystem,
   loads: readonly (() => Promise<unknown>)[],
   atOnce: number,
-  { rounds, loadMs }: Options,
+  { rounds, loadMs }: Pick<Options, "rounds" | "loadMs">,
 ): Promise<readonly Rate[]> {
   const cpuMs = (): number => {
     const { user, system: kernel } = process.cpuUsage();

@@ -24,7 +24,7 @@ const systems = {
 type SystemName = keyof typeof systems;
 const isSystem = (name: string): name is SystemName => name in systems;
 
-const parts = ["steps", "long", "timers", "recovery"] as const;
+const parts = ["rest", "steps", "long", "timers", "recovery"] as const;
 type Part = (typeof parts)[number];
 const isPart = (name: string): name is Part => parts.some((part) => part === name);
 
@@ -55,6 +55,7 @@ const loads: readonly Load[] = [
   ...sizes.flatMap((size) =>
     many.map((atOnce): Load => ({ name: loadOf(size, atOnce), job: { type: "steps", size, atOnce }, steps: size })),
   ),
+  { name: "floor: the 4 commits of 3 steps, 1 concurrent", job: { type: "commits", size: 4, atOnce: 1 }, steps: 3 },
   { name: "5 steps compensated, 1 concurrent", job: { type: "undo", size: 5, atOnce: 1 }, steps: 10 },
   { name: "5 steps compensated, 64 concurrent", job: { type: "undo", size: 5, atOnce: 64 }, steps: 10 },
   { name: "100 parallel steps", job: { type: "fan", size: 100, atOnce: 1 }, steps: 100 },
@@ -191,16 +192,16 @@ async function measure(key: SystemName, folder: string, options: Options): Promi
   const first = await open();
   const trial = new Trial(first, open);
   const inProcess = async <T>(
-    name: Part | "rest",
+    name: Part,
     work: (system: SagaSystem, process: SagaProcess) => Promise<T>,
   ): Promise<T | undefined> => {
-    if (name !== "rest" && !options.part.includes(name)) return undefined;
+    if (!options.part.includes(name)) return undefined;
     const times = name === "steps" ? rounds : 1;
     return await trial.part(name, times * limitMs, async (system) => await work(system, await trial.process(system)));
   };
   try {
     const restMs = await inProcess("rest", (...it) => measureRest(...it, options));
-    const rates = (await inProcess("steps", (...it) => measureRates(...it, options))) ?? new Map<string, Rate[]>();
+    const rates = (await inProcess("steps", (...it) => measureRates(...it, key, options))) ?? new Map<string, Rate[]>();
     const long = await inProcess("long", (...it) => measureLong(...it, options));
     const lateMs = await inProcess("timers", (...it) => measureTimers(...it, rates, options));
     await trial.endProcess();
@@ -216,11 +217,13 @@ async function measure(key: SystemName, folder: string, options: Options): Promi
 async function measureRates(
   system: SagaSystem,
   process: SagaProcess,
+  key: SystemName,
   { rounds, scale }: Options,
 ): Promise<Result["rates"]> {
   const rates = new Map<string, Rate[]>();
   for (let round = 0; round <= rounds; round++) {
     for (const { name, job, steps } of loads) {
+      if (job.type === "commits" && key !== "nodes") continue;
       const before = cpuMsOf(system.servers());
       const { ms, runs, cpuMs } = await process.do({ ...job, forMs: LOAD_MS * scale });
       if (round === 0) continue; // a warm-up, because code is still being compiled

@@ -15,6 +15,7 @@ import { type Plan, startCoordinator } from "../test/e2e/lib/two-phase/coordinat
 import { isInMemory } from "./lib/hardware.ts";
 import { cpuMsOf } from "./lib/saga-systems.ts";
 import { median, percentile } from "./lib/stats.ts";
+import { groupCommit, WITNESS_TABLE, witnessedCommit } from "./lib/tm-floor.ts";
 
 const ACCOUNTS_PER_CLIENT = 100;
 const DEPOSIT = "update accounts set balance = balance + 1 where id = $1";
@@ -75,14 +76,17 @@ async function measure(databases: { first: string; second: string }, dir: string
   const pools = [poolOf(databases.first), poolOf(databases.second)] as const;
   for (const pool of pools) {
     await pool.query(`create table accounts (id int primary key, balance int not null default 0);
-      insert into accounts select generate_series(0, ${options.clients * ACCOUNTS_PER_CLIENT})`);
+      insert into accounts select generate_series(0, ${options.clients * ACCOUNTS_PER_CLIENT}); ${WITNESS_TABLE}`);
   }
   await using node = await start({ dir });
   const resources = { first: postgresResource(pools[0]), second: postgresResource(pools[1]) };
   const tm = await openTransactionManager({ resources, log: node });
+  const decide = groupCommit(node.db, options.clients / 2);
   let deposits = await compareLoads(options, {
     "bare loop": (account) => bare(pools, account, false),
     "bare loop, BEGIN to PREPARE in one message": (account) => bare(pools, account, true),
+    "floor: with timeouts and witnesses": (account) => witnessedCommit(pools, [DEPOSIT, [account]]),
+    "floor: also with logged decisions": (account) => witnessedCommit(pools, [DEPOSIT, [account]], decide),
     "tm.run": (account) =>
       tm.run(async (tx) => {
         await (await tx.use("first")).query(DEPOSIT, [account]);

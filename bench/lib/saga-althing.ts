@@ -57,7 +57,11 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
   const isPostgres = url.startsWith("postgres:");
   const client = isPostgres ? undefined : await connect(url);
   const engine = await openEngine(client ?? url, { sagas: [steps, undo, fan, long, sleep, half] });
+  let rows = 0;
   return {
+    commits: async (count) => {
+      for (let i = 0; i < count; i++) await client?.db.put(["floor", process.pid, rows++], STEP);
+    },
     steps: async (count) => await (await engine.start(steps, count)).result(),
     fan: async (count) => await (await engine.start(fan, count)).result(),
     long: async (alone, together) => await (await engine.start(long, { alone, together })).result(),

@@ -6,6 +6,8 @@
 export interface SagaPeer {
   /** A run of so many steps, one after the other. Resolves with its result: how many steps there were. */
   steps(count: number): Promise<number>;
+  /** The floor of such a run: its commits, one after the other, each of one row. Only on Althing's nodes. */
+  commits?(count: number): Promise<void>;
   /** Five steps are done, the sixth fails permanently, and the five are undone. Resolves with how many were undone. */
   undo(): Promise<number>;
   /** So many steps at the same time. Resolves with how many results came back. */
@@ -53,7 +55,12 @@ export type PeerName = (typeof peerNames)[number];
 
 export type SagaJob =
   /** `atOnce` runs at the same time; new ones begin for `forMs`. `size`: steps of one run. */
-  | { readonly type: "steps" | "undo" | "fan"; readonly size: number; readonly atOnce: number; readonly forMs: number }
+  | {
+      readonly type: "steps" | "undo" | "fan" | "commits";
+      readonly size: number;
+      readonly atOnce: number;
+      readonly forMs: number;
+    }
   | { readonly type: "long"; readonly alone: number; readonly together: number }
   /** Nothing happens for a while. */
   | { readonly type: "rest"; readonly forMs: number }

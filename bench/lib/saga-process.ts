@@ -68,7 +68,11 @@ async function work(job: SagaJob): Promise<void> {
   switch (job.type) {
     case "steps":
     case "fan":
-      return await repeat(job.forMs, job.atOnce, async () => expect(job.size, await peer[job.type](job.size)));
+      return await repeat(job.forMs, job.atOnce, async () => {
+        expect(job.size, await (job.type === "fan" ? peer.fan(job.size) : peer.steps(job.size)));
+      });
+    case "commits":
+      return await repeat(job.forMs, job.atOnce, async () => await peer.commits?.(job.size));
     case "undo":
       return await repeat(job.forMs, job.atOnce, async () => expect(UNDONE, await peer.undo()));
     case "long":

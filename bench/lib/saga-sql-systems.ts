@@ -3,6 +3,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { start } from "../../src/althing.ts";
 import { connect } from "../../src/client.ts";
+import { LATE_BEGIN, type PipelineOptions } from "../../src/database/sql-pipeline.ts";
 import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
 import { openEngine, saga } from "../../src/saga.ts";
 import { installPackages } from "./npm-packages.ts";
@@ -27,6 +28,8 @@ export interface StepSystem {
 }
 
 export interface AlthingSystem extends StepSystem {
+  /** The transactions of one run, in as many round trips, without its journal, records and fence. */
+  floor(): Promise<void>;
   /** A transaction that inserts a row, and then runs `statement` with the row's id. */
   order(statement: string | undefined): Promise<void>;
   /** The time from the response to a commit with a start until the run's first step begins. */
@@ -59,6 +62,10 @@ export async function openAlthing(
     name: nodes?.name ?? "Althing, one embedded node",
     servers: () => nodes?.servers() ?? [],
     run: async () => await (await engine.start(steps, undefined)).result(),
+    floor: async () => {
+      const options: PipelineOptions = { [LATE_BEGIN]: true };
+      for (let i = 0; i < STEPS; i++) await source.sql.transaction((sql) => sql.query(INSERT, [++ids, ITEM]), options);
+    },
     order,
     firstStepMs: async () => {
       stepped = Promise.withResolvers();
