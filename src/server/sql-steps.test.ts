@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { PgSession } from "../client/sql/pg-session.ts";
 import { connect, type Sql } from "../client.ts";
 import { internalDatabase } from "../database/database.ts";
+import { decodeEntries } from "../saga/entry.ts";
 import { DatabaseJournal } from "../saga/journals/database-journal.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
@@ -47,6 +48,17 @@ const resultOf = async (definition: AnySaga, id: string): Promise<unknown> =>
 const logOf = async (run: string): Promise<readonly number[]> =>
   (await client.sql<{ n: number }>`select n from log where run = ${run} order by n`).map(({ n }) => n);
 const log = (sql: Sql, run: string, n: number) => sql`insert into log values (${run}, ${n}) returning n`;
+
+async function journalOf(run: string): Promise<readonly string[]> {
+  const rows = await new DatabaseJournal(internalDatabase(client.db), undefined, "steps").entries(run);
+  return rows.flatMap(decodeEntries).map((entry) => ("path" in entry ? `${entry.type} ${entry.path}` : entry.type));
+}
+
+/** The client, with `around` enclosing each of its SQL transactions. */
+function wrapped(around: <T>(transaction: () => Promise<T>) => Promise<T>): Pick<typeof client, "db" | "sql"> {
+  const transaction: Sql["transaction"] = (...args) => around(() => client.sql.transaction(...args));
+  return { db: client.db, sql: Object.assign(client.sql.with({}), { transaction }) };
+}
 
 describe("ctx.sql", () => {
   test("commits before and after the pivot, without a table of its own", async () => {
@@ -99,15 +111,13 @@ describe("ctx.sql", () => {
 
   test("saga-sql/record-first: a step whose response was lost does not fail on its own unique key", async () => {
     let calls = 0;
-    const lossy = Object.assign(client.sql.with({}), {
-      transaction: async <T>(...args: Parameters<typeof client.sql.transaction<T>>): Promise<T> => {
-        const result = await client.sql.transaction(...args);
-        if (++calls === 1) throw new Error("the connection was lost");
-        return result;
-      },
+    const lossy = wrapped(async (transaction) => {
+      const result = await transaction();
+      if (++calls === 1) throw new Error("the connection was lost");
+      return result;
     });
     const unique = saga("unique", (ctx) => ctx.sql("step", (sql) => sql`insert into items values (70) returning id`));
-    await using engine = await openEngine({ db: client.db, sql: lossy }, { sagas: [unique] });
+    await using engine = await openEngine(lossy, { sagas: [unique] });
     expect([...(await (await engine.start(unique, undefined)).result())]).toEqual([{ id: 70 }]);
   });
 
@@ -117,6 +127,91 @@ describe("ctx.sql", () => {
     const short = saga("short", (ctx) => ctx.sql("step", (sql) => log(sql, ctx.run, 1)));
     await resultOf(short, "short");
     expect(requests.mock.calls.map(([text]) => text.split(" ")[0])).toEqual(["insert", "COMMIT"]);
+  });
+
+  test("saga-sql/entries-with-step: a step commits its entry, and the outcome of the step before it", async () => {
+    const seen: (readonly string[])[] = [];
+    const observed = wrapped(async (transaction) => {
+      const result = await transaction();
+      seen.push(await journalOf("chain"));
+      return result;
+    });
+    const writes = vi.spyOn(DatabaseJournal.prototype, "write");
+    onTestFinished(() => writes.mockRestore());
+    const chain = saga("chain", async (ctx) => {
+      for (const n of [1, 2, 3]) await ctx.sql(`é${n}`, (sql) => log(sql, ctx.run, n));
+    });
+    await using engine = await openEngine(observed, { sagas: [chain], namespace: "steps" });
+    const [startMs, run] = [performance.now(), await engine.start(chain, undefined, { id: "chain" })];
+    await run.result();
+    const all = ["step é1", "done é1", "step é2", "done é2", "step é3"];
+    expect(seen).toEqual([1, 3, 5].map((count) => all.slice(0, count)));
+    // The worker itself writes the entries of a step that takes a second
+    if (performance.now() - startMs < 1_000) expect(writes).toHaveBeenCalledTimes(2);
+  });
+
+  test("saga-sql/entries-with-step: the outcome of a step without a record is durable before the next", async () => {
+    const mixed = saga("mixed", async (ctx) => {
+      await ctx.step("plain", () => undefined);
+      return await ctx.sql("sql", () => journalOf(ctx.run));
+    });
+    expect(await resultOf(mixed, "mixed")).toEqual(["step plain", "done plain", "step sql"]);
+  });
+
+  test("saga-batch/same-row: a step whose entries were recalled does not overwrite later ones", async () => {
+    const recalled = saga("recalled", async (ctx) => {
+      await ctx.sql("first", (sql) => log(sql, ctx.run, 1));
+      const parallel = Promise.withResolvers<void>();
+      const second = ctx.sql("second", (sql) => parallel.promise.then(() => log(sql, ctx.run, 2)));
+      const seen = await ctx.step("parallel", () => journalOf(ctx.run));
+      parallel.resolve();
+      await second;
+      return seen;
+    });
+    const steps = ["step first", "done first", "step second", "step parallel", "done parallel", "done second"];
+    expect(await resultOf(recalled, "recalled")).toEqual(steps.slice(0, 4));
+    expect(await journalOf("recalled")).toEqual([...steps, "ended"]);
+  });
+
+  test("the journal shows a step that takes long", async () => {
+    const slow = saga("slow", async (ctx) => {
+      await ctx.sql("first", () => undefined);
+      await ctx.sql("slow", async () => {
+        await expect.poll(() => journalOf(ctx.run), PATIENT).toContain("step slow");
+      });
+    });
+    await resultOf(slow, "slow");
+  });
+
+  test("with a node of 0.1.0, the worker writes the entries, and no attempt is used up", async () => {
+    let rejections = 0;
+    const old = Object.assign(client.sql.with({}), {
+      transaction: <T>(work: (sql: Sql) => Promise<T>): Promise<T> =>
+        client.sql.transaction((sql) => {
+          const query = (text: string, parameters: readonly string[]) => {
+            if (!text.includes("$7")) return sql.query(text, parameters);
+            rejections++;
+            return sql.query(text.replace("$7", "$7, 1, 2"), parameters);
+          };
+          return work(Object.assign(sql.with({}), { query }));
+        }),
+    });
+    const upgraded = saga("upgraded", async (ctx) => {
+      for (const n of [1, 2, 3]) await ctx.sql("step", (sql) => log(sql, ctx.run, n), { retry: { maxAttempts: 1 } });
+    });
+    await using engine = await openEngine({ db: client.db, sql: old }, { sagas: [upgraded] });
+    await (await engine.start(upgraded, undefined, { id: "upgraded" })).result();
+    expect([rejections, await logOf("upgraded")]).toEqual([1, [1, 2, 3]]);
+  });
+
+  test("end_step rejects entries without a valid number", async () => {
+    for (const from of [null, -1]) {
+      const step = client.sql.transaction(async (sql) => {
+        await sql`select althing.begin_step('steps', 'w', 'r', 'step', 60000)`;
+        await sql`select althing.end_step('steps', 'w', 'r', 'step', '', ${from}, '{}')`;
+      });
+      await expect(step).rejects.toMatchObject({ code: "22023" });
+    }
   });
 
   test("sql-sagas/step-once: the transaction of a worker that was ended does not commit", async () => {

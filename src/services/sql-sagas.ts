@@ -20,6 +20,7 @@ import { checkShapesInSlices } from "../base/json-depth.ts";
 import { parseInPieces } from "../base/json-pieces.ts";
 import type { Steps } from "../base/slices.ts";
 import type { Database } from "../database/database.ts";
+import type { Key } from "../database/database-key.ts";
 import { parseJson } from "../formats/text/json-lines.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
@@ -45,7 +46,7 @@ import { decodePayload, isSamePayload } from "../saga/payload.ts";
 import { encodeInSlices } from "../saga/payload-slices.ts";
 import { increasingClock, newRunId } from "../saga/run-ids.ts";
 import { checkName } from "../saga/saga.ts";
-import { ID_BYTES_MAX, isId, optional } from "../saga/stored-data.ts";
+import { ID_BYTES_MAX, isCount, isId, optional } from "../saga/stored-data.ts";
 import { isTraceparent } from "../saga/tracing.ts";
 import type * as sql from "../sql/contract/sql-sagas.ts";
 import { quoteIdentifier } from "../sql/functions/quote.ts";
@@ -196,7 +197,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     for (const runs of permitted) await runs.requireWork();
     if (!isId(run) || !isId(worker)) throw invalid("begin the step", "its run or its worker is not a valid id");
     const row = key("once", run, path);
-    const [first] = await rowReader(namespace, (keys) => call.lock(keys)).getMany([row]);
+    const first = await lockExpecting(undefined, namespace, row, (keys, onTrust) => call.lock(keys, onTrust));
     const reader = rowReader(namespace, (keys) => call.read(keys));
     if (first !== undefined) return await getText(reader, row); // sql-sagas/step-once
     const name = stepName(step);
@@ -205,25 +206,32 @@ export class NodeSqlSagas implements sql.SqlSagas {
       for (const runs of permitted) await runs.requireWork(); // sql-sagas/permitted-at-commit
       // sql-sagas/step-once
       if (call.deferred(`end ${name}`) === undefined) throw endedEarly(path, "COMMIT");
-      const fences = rowReader(namespace, (keys) => rows.lock(keys, "share"));
-      const [fence] = await fences.getMany([key("dispatch", "worker", worker)]);
+      const share: Lock = (keys, onTrust) => rows.lock(keys, "share", onTrust);
+      const fence = await lockExpecting("live", namespace, key("dispatch", "worker", worker), share);
       if (fence !== "live") throw endedError();
     };
     call.defer({ name, order: "3", bytes: WRITE_BYTES, apply });
     return undefined;
   }
 
-  endStep(call: sql.SagaCall, step: sql.StepRequest, record: string): void {
+  endStep(call: sql.SagaCall, step: sql.StepRequest, record: string, row?: sql.EntryRow): void {
     const { namespace = DEFAULT_NAMESPACE, run, path } = step;
     const [doing, name] = [`end the step ${path}`, stepName(step)];
     if (call.deferred(name) === undefined || call.deferred(`end ${name}`) !== undefined)
       throw endedEarly(path, "ROLLBACK");
-    if (record.length > RECORD_CHARS_MAX) throw tooLarge(doing);
+    const chars = record.length + (row?.entries.length ?? 0);
+    if (Math.max(record.length, row?.entries.length ?? 0) > RECORD_CHARS_MAX) throw tooLarge(doing);
+    if (row !== undefined && !(isCount(row.from) && row.entries !== ""))
+      throw invalid(doing, "its entries must not be empty, and need the number of the first");
     const apply = (rows: sql.CommitRows): Promise<void> => {
       const journal = committingJournal(rows, namespace, false, () => undefined);
-      return Promise.resolve(putText(journal, key("once", run, path), record));
+      putText(journal, key("once", run, path), record);
+      if (row === undefined) return Promise.resolve();
+      // saga-sql/entries-with-step. The worker may write the same row (saga-batch/same-row)
+      const shared = committingJournal(rows, namespace, true, () => undefined);
+      return Promise.resolve(putText(shared, key("history", run, "entry", row.from), row.entries));
     };
-    call.defer({ name: `end ${name}`, order: "3", bytes: 2 * record.length, apply });
+    call.defer({ name: `end ${name}`, order: "3", bytes: 2 * chars, apply });
   }
 
   views(...[client, reads, warn]: Parameters<sql.SqlSagas["views"]>): sql.RunViews {
@@ -239,6 +247,20 @@ export class NodeSqlSagas implements sql.SqlSagas {
   #randomId(bytes: number): string {
     return this.#ports.random.bytes(bytes).toHex();
   }
+}
+
+type Lock = sql.SagaCall["lock"];
+
+/** Locks a row and reads it. The commit confirms the `expected` value, so only another one costs a round trip. */
+async function lockExpecting(
+  expected: string | undefined,
+  namespace: string,
+  row: Key,
+  lock: Lock,
+): Promise<string | undefined> {
+  const read = async (onTrust: boolean): Promise<string | undefined> =>
+    (await rowReader(namespace, (keys) => lock(keys, onTrust)).getMany([row]))[0];
+  return (await read(true)) === expected ? expected : await read(false);
 }
 
 /** The names whose grant allows a start, the narrowest last. */

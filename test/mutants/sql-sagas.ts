@@ -67,6 +67,26 @@ export const sqlSagaMutants: readonly Mutant[] = [
     "a SQL step that has committed fails on its own rows after the response was lost",
   ),
   mutant(
+    ["sql-step-commits-without-its-entry", "saga-sql/entries-with-step", steps],
+    [bridge, "if (row === undefined) return Promise.resolve();", "if (row?.from !== -1) return Promise.resolve();"],
+    "a SQL step takes effect, and the journal has no entry by which to compensate it",
+  ),
+  mutant(
+    ["plain-outcome-waits-for-a-sql-step", "saga-sql/entries-with-step", steps],
+    ["src/saga/run/live-run.ts", "return this.#calls.get(entry.path)?.isSql === true;", "return true;"],
+    "a step begins before the outcome of the step before it is durable",
+  ),
+  mutant(
+    ["recalled-entries-share-a-row", "saga-batch/same-row", steps],
+    ["src/saga/engine/batch-writer.ts", "if (wasLent === true) ofRun.delete(run);", ""],
+    "the commit of a SQL step overwrites later entries of its run",
+  ),
+  mutant(
+    ["later-entries-overtake-lent-ones", "saga-batch/same-row", steps],
+    ["src/saga/engine/batch-writer.ts", "this.#recall(run.run); // saga-batch/same-row", ""],
+    "the journal has a gap while a SQL step executes",
+  ),
+  mutant(
     ["failed-begin-is-forgotten", "sql-pool/begin-first", "src/server/late-begin.test.ts"],
     ["src/client/sql/sql-sessions.ts", "if (connection.inTransaction) before.length = 0;", "before.length = 0;"],
     "after a BEGIN that has failed or was not sent, the statements of a step commit on their own",

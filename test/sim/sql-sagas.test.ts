@@ -40,9 +40,12 @@ const isRefused = (id: number): boolean => id % 3 === 0;
 const order = saga("order", async (ctx, id: number) => {
   const effect = (what: string) => (sql: Sql) => sql`insert into effects values (${id}, ${what})`;
   await ctx.sql("reserve", effect("reserved"), { compensate: effect("released") });
+  await ctx.sql("pack", effect("packed"), { compensate: effect("unpacked") });
   const paid = await ctx.signal<number>("paid");
   await ctx.sql("charge", effect(isRefused(paid) ? "refused" : "charged"), { compensate: effect("refunded") });
-  await (await ctx.pivot("ship", () => undefined)).sql("mark", effect("shipped"));
+  const forward = await ctx.pivot("ship", () => undefined);
+  await forward.sql("mark", effect("shipped"));
+  await forward.sql("bill", effect("billed"));
 });
 
 interface Program {
@@ -96,6 +99,8 @@ const PAY = `with paid as (insert into payments select id from orders on conflic
 /** sql-sagas/with-commit, saga-views/one-snapshot: it is empty at every snapshot. */
 const UNMATCHED = `(select id from orders except all select input::text::int from althing.runs)
   union all (select input::text::int from althing.runs except all select id from orders)`;
+const JOURNALS = `select string_agg(path, ' ' order by position) as paths from althing.runs r
+  join althing.steps s on s.run = r.id where s.state <> 'open' group by r.input order by r.input::text::int`;
 
 /** Inserts the order `id`, and the order `-id` under a savepoint that is rolled back. */
 const insert = (sql: Sql, id: number, commits: boolean): Promise<void> =>
@@ -140,9 +145,15 @@ async function work(client: Client): Promise<number> {
   expect(ids).toEqual(expect.arrayContaining(acknowledged));
   expect(ids.filter((id) => id < 0 || rolledBack.includes(id))).toEqual([]);
   // sql-sagas/step-once
-  const refused = { status: "aborted", effects: "released reserved" };
-  const shipped = { status: "completed", effects: "charged reserved shipped" };
+  const refused = { status: "aborted", effects: "packed released reserved unpacked" };
+  const shipped = { status: "completed", effects: "billed charged packed reserved shipped" };
   expect(rows).toEqual(ids.map((id) => ({ id, ...(isRefused(id) ? refused : shipped) })));
+  // saga-sql/entries-with-step, saga-batch/same-row
+  const journals = await ask(client, (sql) => sql.query<{ paths: string }>(JOURNALS));
+  const paths = "reserve pack paid charge";
+  expect(journals).toEqual(
+    ids.map((id) => ({ paths: isRefused(id) ? paths : `${paths} ship forward/mark forward/bill` })),
+  );
   return rows.length;
 }
 

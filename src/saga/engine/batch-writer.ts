@@ -6,12 +6,15 @@
  *
  * saga-batch/in-order. The entries of a run are written in order, and none is durable without the earlier ones.
  * saga-batch/event-atomic. All changes caused by one event are written in one transaction.
+ * saga-batch/same-row. Entries that are lent to a SQL step (saga-sql/entries-with-step) are recalled before any later
+ *     change of their run is written. They then form a row of their own, because the step may still commit that row.
  */
 import { hasCode } from "../../base/errors.ts";
-import { sleep } from "../../ports/clock.ts";
+import { sleep, type Timer } from "../../ports/clock.ts";
 import { joinEntries } from "../entry.ts";
 import type { JournalChange, RunHeader } from "../journal.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
+import type { LentEntries } from "../run/cluster-sql-step.ts";
 import type { LiveRun, RunChange } from "../run/live-run.ts";
 import type { StoredUpdate } from "../updates.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
@@ -19,6 +22,8 @@ import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./e
 /** Size limits of one row and of one write, in characters. A single change may be larger. */
 const ROW_CHARS = 100_000;
 const WRITE_CHARS = 1_000_000;
+/** Entries are recalled from a step that takes longer, so that the journal shows it. */
+const LOAN_MS = 1_000;
 
 export interface RunBeginning {
   readonly header: RunHeader;
@@ -31,6 +36,13 @@ interface Pending {
   readonly beginning: RunBeginning | undefined;
   /** The number of its first entry. */
   readonly from: number;
+  /** saga-batch/same-row */
+  readonly wasLent?: true;
+}
+
+interface Loan {
+  readonly row: Pending;
+  readonly timer: Timer;
 }
 
 export interface BatchWriterHost {
@@ -55,6 +67,10 @@ export class BatchWriter {
   readonly #host: BatchWriterHost;
   #pending: Pending[] = [];
   #inFlight: readonly Pending[] = [];
+  /** By run id: the number of its changes in `#pending` and `#inFlight`. */
+  readonly #unwritten = new Map<string, number>();
+  /** By run id. */
+  readonly #loans = new Map<string, Loan>();
   #isWriting = false;
   #isClosed = false;
 
@@ -70,10 +86,68 @@ export class BatchWriter {
     // A status replaces the whole state
     const { attributes } = run;
     const change = given.status && attributes ? { ...given, status: { ...given.status, attributes } } : given;
-    this.#pending.push({ change, run, beginning, from: run.recorded - change.entries.length });
+    this.#recall(run.run); // saga-batch/same-row
+    this.#enqueue({ change, run, beginning, from: run.recorded - change.entries.length });
+  }
+
+  #enqueue(pending: Pending): void {
+    this.#pending.push(pending);
+    this.#count(pending.run.run, 1);
     if (this.#isWriting) return;
     this.#isWriting = true;
     this.#ports.clock.afterIteration(() => void this.#writeAll());
+  }
+
+  #count(id: string, change: number): void {
+    const count = (this.#unwritten.get(id) ?? 0) + change;
+    if (count > 0) this.#unwritten.set(id, count);
+    else this.#unwritten.delete(id);
+  }
+
+  /** As `RunHost.lend`. */
+  lend(run: LiveRun): LentEntries | undefined {
+    const id = run.run;
+    const count = this.#unwritten.get(id) ?? 0;
+    const places: number[] = [];
+    let entries: readonly string[] = [];
+    for (let at = this.#pending.length - 1; at >= 0 && places.length < count; at--) {
+      const pending = this.#pending[at];
+      if (pending?.run !== run) continue;
+      if (pending.change.isLendable !== true) return undefined;
+      places.push(at);
+      entries = [...pending.change.entries, ...entries];
+    }
+    const text = joinEntries(entries);
+    // saga-batch/in-order: the missing ones are in flight, or precede a checkpoint
+    if (count === 0 || places.length < count || text.length > ROW_CHARS) return undefined;
+    for (const at of places) this.#pending.splice(at, 1);
+    this.#unwritten.delete(id);
+    const from = run.recorded - entries.length;
+    const row: Pending = { change: { entries, received: [] }, run, beginning: undefined, from, wasLent: true };
+    const loan = { row, timer: this.#ports.clock.timer(LOAN_MS, () => this.#recall(id)) };
+    this.#loans.set(id, loan);
+    const committed = (): void => {
+      if (this.#loans.get(id) !== loan) return;
+      this.#endLoan(id);
+      this.#host.written(run, from + entries.length);
+    };
+    return { from, entries: text, committed };
+  }
+
+  recallAll(): void {
+    for (const id of this.#loans.keys()) this.#recall(id);
+  }
+
+  #recall(id: string): void {
+    const row = this.#endLoan(id);
+    if (row !== undefined) this.#enqueue(row);
+  }
+
+  #endLoan(id: string): Pending | undefined {
+    const loan = this.#loans.get(id);
+    this.#loans.delete(id);
+    loan?.timer.cancel();
+    return loan?.row;
   }
 
   get isIdle(): boolean {
@@ -90,6 +164,7 @@ export class BatchWriter {
   close(): void {
     this.#isClosed = true;
     this.#pending = [];
+    for (const id of this.#loans.keys()) this.#endLoan(id);
   }
 
   async #writeAll(): Promise<void> {
@@ -104,13 +179,17 @@ export class BatchWriter {
       this.#inFlight = [];
       if (this.#isClosed) return;
       const last = new Map<LiveRun, number>();
-      for (const { run, from, change } of batch) last.set(run, from + change.entries.length);
+      for (const { run, from, change } of batch) {
+        last.set(run, from + change.entries.length);
+        this.#count(run.run, -1);
+      }
       for (const [run, entries] of last) {
         if (rejected.has(run.run)) this.#host.rejected(run);
         else this.#host.written(run, entries);
       }
       for (const { change } of batch) change.written?.();
       if (rejected.size > 0) this.#pending = this.#pending.filter(({ run }) => !rejected.has(run.run));
+      for (const id of rejected) this.#unwritten.delete(id);
       // Runs whose write was just acknowledged continue in this event-loop iteration, and their next entries belong in
       // the next write. Otherwise the runs would split into two groups that alternate and wait for each other.
       await new Promise<void>((resolve) => this.#ports.clock.afterIteration(resolve));
@@ -171,7 +250,7 @@ interface Group {
 function changesOf(batch: readonly Pending[], nowMs: number, expiresMs: number | undefined): readonly JournalChange[] {
   const ofRun = new Map<LiveRun, Group>();
   const groups: Group[] = [];
-  for (const { run, from, beginning, change } of batch) {
+  for (const { run, from, beginning, change, wasLent } of batch) {
     const size = change.entries.reduce((sum, entry) => sum + entry.length, 0);
     let group = ofRun.get(run);
     if (group === undefined || group.chars + size > ROW_CHARS) {
@@ -186,6 +265,7 @@ function changesOf(batch: readonly Pending[], nowMs: number, expiresMs: number |
     group.beginning ??= beginning;
     group.status = change.status ?? group.status;
     if ((change.writes ?? change.eviction) !== undefined) group.leaving = change;
+    if (wasLent === true) ofRun.delete(run); // saga-batch/same-row
   }
   return groups.map(({ id, from, leaving, entries, received, beginning, status, updates }) => ({
     id,

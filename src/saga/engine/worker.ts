@@ -38,6 +38,7 @@ import type { ClaimedRun, InboxMessage, RunHeader, Served, WorkerView } from "..
 import { HomeUnavailable } from "../journals/home-outages.ts";
 import { isSuspended } from "../journals/journal-rules.ts";
 import type { ChildRuns } from "../run/child-runs.ts";
+import type { LentEntries } from "../run/cluster-sql-step.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
@@ -280,6 +281,7 @@ export class Worker implements RunHost {
   /** saga-worker/graceful-shutdown. Resolves after `shutdownTimeoutMs` at the latest. */
   async drain(): Promise<void> {
     this.#isDraining = true;
+    this.#writer.recallAll();
     this.#evictor.close();
     const endMs = this.clock.monotonicMs() + (this.#settings.shutdownTimeoutMs ?? SHUTDOWN_TIMEOUT_MS);
     await new Promise<void>((resolve) => afterMicrotasks(this.clock, resolve)); // attempts that were just admitted
@@ -346,6 +348,10 @@ export class Worker implements RunHost {
       reason,
       ...(stack !== undefined && { stack }),
     });
+  }
+
+  lend(run: LiveRun): LentEntries | undefined {
+    return this.#isDraining ? undefined : this.#writer.lend(run);
   }
 
   async once(

@@ -40,7 +40,7 @@ import type { StoredUpdate } from "../updates.ts";
 import { lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { type ChildRuns, childTimesOf } from "./child-runs.ts";
-import type { SqlTarget } from "./cluster-sql-step.ts";
+import { commitsEntries, type LentEntries, type SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { FailureStacks } from "./failure-stacks.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -66,6 +66,8 @@ export interface RunChange {
   readonly update?: StoredUpdate;
   readonly writes?: readonly RowWrite[];
   readonly eviction?: Eviction;
+  /** saga-sql/entries-with-step: nothing is lost if it becomes durable only with the commit of the next SQL step. */
+  readonly isLendable?: boolean;
   /** Called when the change is durable. */
   readonly written?: () => void;
 }
@@ -81,6 +83,8 @@ export interface RunHost extends AttemptHost {
   readonly restoredMs?: number | undefined;
   /** Accepts the change synchronously, and calls `written` when it is durable. */
   append(run: LiveRun, change: RunChange): void;
+  /** Hands over the changes that are not durable yet, if they are all lendable. */
+  lend?(run: LiveRun): LentEntries | undefined;
   once(
     run: string,
     path: string,
@@ -119,6 +123,9 @@ interface PendingCall {
   readonly work: StepWork | undefined;
   /** The caller waits synchronously, as for `ctx.now()`. */
   readonly isImmediate?: boolean;
+  readonly isSql?: boolean;
+  /** For its first attempt. */
+  lent?: LentEntries | undefined;
 }
 
 /** A replay without a call for this long has diverged. The long limit applies unless it waits for the engine. */
@@ -364,10 +371,19 @@ export class LiveRun implements ProgramHost {
         else if (this.#last.status !== "completed" && !this.isReplaced)
           reject(errorOf(outcome.failure, this.saga.errors));
       };
-      this.#calls.set(path, { settle, work });
+      const pending: PendingCall = { settle, work, isSql: call.type === "step" && call.role === "sql" };
+      this.#calls.set(path, pending);
       this.dispatch({ type: "call", path, call });
+      if (pending.isSql === true) this.#borrow(path, pending);
       this.#watchReplay();
     });
+  }
+
+  /** saga-sql/entries-with-step. Not for the suspect of a crash, whose journal has to name the step that executes. */
+  #borrow(path: string, pending: PendingCall): void {
+    if (this.#isDropped || this.activity.holds > 0 || !this.#machine.awaitsOnlyJournal(path)) return;
+    if (commitsEntries(this.#host.services.cluster?.sql)) pending.lent = this.#host.lend?.(this);
+    if (pending.lent !== undefined) this.dispatch({ type: "lent", path });
   }
 
   rejected(error: unknown): void {
@@ -472,6 +488,13 @@ export class LiveRun implements ProgramHost {
     return this.#machine.record.operations.get(path)?.mayHaveBegun === false;
   }
 
+  takeLent(path: string): LentEntries | undefined {
+    const call = this.#calls.get(path);
+    const lent = call?.lent;
+    if (call !== undefined) call.lent = undefined;
+    return lent;
+  }
+
   stored(value: unknown): JsonValue {
     return this.#json("its result", value);
   }
@@ -569,9 +592,18 @@ export class LiveRun implements ProgramHost {
     if (entries.length > 0 || received.length > 0 || status !== undefined) {
       this.#recorded += entries.length;
       const changed = status && { status, stack: this.#stacks?.current };
-      this.#host.append(this, { entries, received, ...changed, ...(update && { update }) });
+      const isLendable = effects.every((effect) => this.#isLendable(effect));
+      this.#host.append(this, { entries, received, isLendable, ...changed, ...(update && { update }) });
     }
     for (const effect of effects) this.#act(effect);
+  }
+
+  /** The result of a SQL step is durable in its record. Only the next step can act on a value. */
+  #isLendable(effect: RunEffect): boolean {
+    if (effect.type !== "write") return effect.type === "settle";
+    const { entry } = effect;
+    if (entry.type !== "step" && entry.type !== "done") return entry.type === "value";
+    return this.#calls.get(entry.path)?.isSql === true;
   }
 
   #completed(entry: Entry): Entry {

@@ -204,7 +204,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       checkCompensation(name, compensate);
       const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
       const step = clusterSqlStep(this.#host, work, { timeoutMs, compensate, isolation });
-      return this.#step(name, step.action, { ...rest, compensate: step.compensate });
+      return this.#step(name, step.action, { ...rest, compensate: step.compensate }, "sql");
     });
   }
 

@@ -28,7 +28,7 @@ export interface StatusChange {
   readonly attributes?: Attributes | undefined;
 }
 
-export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic";
+export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic" | "sql";
 
 export type RequestType = Extract<StepRole, "child" | "job" | "lock">;
 
@@ -105,6 +105,8 @@ export type RunEvent =
   | { readonly type: "failed"; readonly failure: Failure; readonly stack?: string | undefined }
   /** The program is being replayed and has made no call for a while. */
   | { readonly type: "stalled" }
+  /** saga-sql/entries-with-step: the first attempt of this step commits the entries that are not durable yet. */
+  | { readonly type: "lent"; readonly path: string }
   /** This many entries of the run are durable, those of the replay included. */
   | { readonly type: "written"; readonly entries: number };
 

@@ -5,7 +5,7 @@
  * Source  Garcia-Molina & Salem 1987 (Sagas): T1 … Tj, Cj … C1. Mohan et al. 1992 (ARIES), section 5.1, for undo.
  *
  * saga/write-ahead. An attempt starts only after the entry that announces it is durable. So anything that may have
- *     happened is in the journal.
+ *     happened is in the journal. A SQL step may start before, if it commits that entry (saga-sql/entries-with-step).
  * saga/replay-outcome. An operation that has an outcome is not executed again: a replay gets the recorded outcome.
  * saga/durable-decision. Compensation starts when no attempt is running and the decision is durable. From then on no
  *     step starts.
@@ -130,6 +130,12 @@ export class RunMachine {
     return this.#record;
   }
 
+  /** Whether this new step is the only open operation, and waits for nothing but the journal. */
+  awaitsOnlyJournal(path: string): boolean {
+    const operation = this.#record.operations.get(path);
+    return this.#record.open.size === 1 && operation?.work.type === "ready" && !operation.mayHaveBegun;
+  }
+
   /** Names of the branches of `path` with recorded operations that the replay has not requested yet. */
   unreplayed(path: string): ReadonlySet<string> {
     const below = [...this.#uncalled].filter((other) => other.startsWith(`${path}/`));
@@ -161,6 +167,8 @@ export class RunMachine {
         return this.#attempted(event.path, { type: "done", data: event.data });
       case "threw":
         return this.#attempted(event.path, { type: "failed", failure: event.failure }, event.notStarted);
+      case "lent":
+        return this.#lent(event.path);
       case "withdrawn":
         return this.#withdrawn(event.path, event.outcome);
       case "due":
@@ -303,6 +311,12 @@ export class RunMachine {
   #enqueue(operation: RunOperation): void {
     operation.work = { type: "ready", after: this.#ledger.recorded };
     this.#ready.push(operation);
+  }
+
+  #lent(path: string): void {
+    const operation = this.#record.operations.get(path);
+    assert(operation?.work.type === "ready", "saga/write-ahead: entries are lent to a step that waits", { path });
+    operation.work = { type: "ready", after: this.#ledger.durable };
   }
 
   #startReady(): void {

@@ -14,7 +14,7 @@ export interface SqlSagas {
   send(call: SagaCall, request: MessageRequest): Promise<string | undefined>;
   /** Resolves with the record of a step that has committed. Otherwise `endStep` has to precede the commit. */
   beginStep(call: SagaCall, step: StepRequest): Promise<string | undefined>;
-  endStep(call: SagaCall, step: StepRequest, record: string): void;
+  endStep(call: SagaCall, step: StepRequest, record: string, row?: EntryRow): void;
   /** For one statement. */
   views(client: SagaClient, reads: Pick<StatementReads, "get" | "scan">, warn: (message: string) => void): RunViews;
 }
@@ -38,8 +38,8 @@ export interface SagaCall extends SagaClient {
   read(keys: readonly Uint8Array[]): Promise<StoredValues>;
   /** Waits for transactions that write these keys, and reads them. They stay locked if none has a value. */
   reserve(keys: readonly Uint8Array[]): Promise<StoredValues>;
-  /** Locks the keys for update, existing or not, and reads their newest values. */
-  lock(keys: readonly Uint8Array[]): Promise<StoredValues>;
+  /** Locks the keys for update, existing or not, and reads their newest values. `onTrust`: as in `CommitRows.lock`. */
+  lock(keys: readonly Uint8Array[], onTrust?: boolean): Promise<StoredValues>;
   /** A write that `defer` has added, unless it was rolled back. */
   deferred(name: string): DeferredWrite | undefined;
   defer(write: DeferredWrite): void;
@@ -58,7 +58,8 @@ export interface DeferredWrite {
 
 /** The rows of a transaction that is about to commit. Reads return the newest values, including its own writes. */
 export interface CommitRows {
-  lock(keys: readonly Uint8Array[], strength: "update" | "share"): Promise<StoredValues>;
+  /** `onTrust`: only the commit confirms the values. They may decide what is written, but must cause no error. */
+  lock(keys: readonly Uint8Array[], strength: "update" | "share", onTrust?: boolean): Promise<StoredValues>;
   scan(range: KeyRange, isReversed: boolean, limit: number): AsyncIterable<readonly StoredRow[]>;
   /** `isShared`: other transactions may write the key too, so it is locked first. */
   write(key: Uint8Array, value: Uint8Array | undefined, isShared: boolean): void;
@@ -101,6 +102,12 @@ export interface StepRequest extends InNamespace {
   readonly worker: string;
   readonly run: string;
   readonly path: string;
+}
+
+/** Journal entries that commit with a step. `from`: the number of the first. */
+export interface EntryRow {
+  readonly from: number;
+  readonly entries: string;
 }
 
 /** By column name. A `jsonb` column has JSON, and a `timestamptz` column has milliseconds since 1970. */

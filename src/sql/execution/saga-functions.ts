@@ -108,8 +108,10 @@ export const sagaFunctions: readonly SessionFunction[] = [
     block.origin = (textOf(args["origin"]) ?? stepOf(args).run).slice(0, ORIGIN_CHARS_MAX);
     return record ?? null;
   }),
-  engineFunction(`end_step(${STEP}, record text) void`, async (sagas, call, args) => {
-    sagas.endStep(call, stepOf(args), textOf(args["record"]) ?? "");
+  engineFunction(`end_step(${STEP}, record text, first_entry? int8, entries? text) void`, async (sagas, call, args) => {
+    const { record, first_entry: from, entries } = args;
+    const row = typeof entries === "string" ? { from: from === null ? Number.NaN : Number(from), entries } : undefined;
+    sagas.endStep(call, stepOf(args), textOf(record) ?? "", row);
     return "";
   }),
 ];

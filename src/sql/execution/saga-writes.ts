@@ -67,7 +67,7 @@ export function sagaCallOf({ owner, block }: SessionExecution): SagaCall {
     origin: block.origin,
     read: (keys) => transaction.statement(true).getNewest(keys),
     reserve: (keys) => transaction.statement(true).reserve(keys),
-    lock: (keys) => transaction.statement(true).useLocalSteps().getLocked(keys, "update"),
+    lock: (keys, onTrust) => transaction.statement(true).useLocalSteps(onTrust).getLocked(keys, "update"),
     deferred: (name) => block.state.sagaWrites?.get(name),
     defer: (write) => {
       assert(block.state.sagaWrites?.get(write.name) === undefined, "sql-sagas/with-commit: each write is made once");
@@ -114,10 +114,10 @@ class TransactionRows implements CommitRows {
     this.#transaction = transaction;
   }
 
-  async lock(keys: readonly Uint8Array[], strength: "update" | "share"): Promise<StoredValues> {
+  async lock(keys: readonly Uint8Array[], strength: "update" | "share", onTrust = false): Promise<StoredValues> {
     const missing = keys.filter((key) => !this.#known.has(keyName(key)));
-    const values = await this.#transaction.statement(true).useLocalSteps().getLocked(missing, strength);
-    const found = strength === "update" ? this.#known : new Map<string, Uint8Array | undefined>();
+    const values = await this.#transaction.statement(true).useLocalSteps(onTrust).getLocked(missing, strength);
+    const found = strength === "update" && !onTrust ? this.#known : new Map<string, Uint8Array | undefined>();
     for (const [i, key] of missing.entries()) found.set(keyName(key), values[i]);
     return keys.map((key) => this.#known.get(keyName(key)) ?? found.get(keyName(key)));
   }
@@ -139,7 +139,7 @@ class TransactionRows implements CommitRows {
   }
 
   async flush(): Promise<void> {
-    const statement = this.#transaction.statement(true).useLocalSteps();
+    const statement = this.#transaction.statement(true).useLocalSteps(true); // it uses no value
     const writes = [...this.#writes.values()];
     this.#writes.clear();
     this.#known.clear();

@@ -22,7 +22,7 @@ export interface LocalOwner {
 const KEYS_MAX = 64;
 const BYTES_MAX = 128 * 1024;
 
-/** Locks the keys, and returns their newest values. Unless `usesValues`, the caller must not rely on those. */
+/** Locks the keys, and returns their newest values. Unless `usesValues`, only the commit confirms those. */
 export function lockLocally(
   owner: LocalOwner,
   keys: readonly Uint8Array[],

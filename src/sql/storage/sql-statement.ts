@@ -86,19 +86,25 @@ export class SqlStatement implements StatementWrites {
   /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
   #usesLocalSteps = false;
+  #isOnTrust = false;
 
   constructor(context: StatementContext) {
     this.#context = context;
   }
 
-  /** Makes locks of keys and small writes try `local-steps.ts` first. Call it before the first write. */
-  useLocalSteps(): this {
+  /**
+   * Makes locks of keys and small writes try `local-steps.ts` first. Call it before the first write. `onTrust`: the
+   * caller shows no value of a locked key, so the commit may confirm them (local-txn/confirmed-before-visible).
+   */
+  useLocalSteps(onTrust = false): this {
+    this.#isOnTrust = onTrust;
     this.#usesLocalSteps = this.#context.isReadCommitted; // at the other levels they would take the snapshot
     return this;
   }
 
   #lockLocally(keys: readonly Uint8Array[], strength: LockStrength, usesValues = true): ReturnType<typeof lockLocally> {
-    return this.#usesLocalSteps ? lockLocally(this.#context.locks, keys, strength, usesValues) : undefined;
+    if (!this.#usesLocalSteps) return undefined;
+    return lockLocally(this.#context.locks, keys, strength, usesValues && !this.#isOnTrust);
   }
 
   /** True if this node knows at once that the key has a value, which no other transaction has locked for a change. */
