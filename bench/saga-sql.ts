@@ -15,7 +15,7 @@ import { median } from "./lib/stats.ts";
 const systems = ["embedded", "nodes", "dbos"] as const;
 const parts = ["steps", "starts"] as const;
 const concurrencies = [1, 64] as const;
-const STEP_ROWS = ["SQL steps", "floor: their transactions without a saga"];
+const STEP_ROWS = ["SQL steps", "floor: their transactions without a saga", "floor: also with records and entries"];
 const START = "select althing.start('order', jsonb_build_object('order', $1::int), namespace => 'idle'";
 /** The statement between INSERT and COMMIT. */
 const starts: Readonly<Record<string, string | undefined>> = {
@@ -96,7 +96,8 @@ const cell = ({ perSecond, cpuMs }: Rate, size = 1): string =>
   `${Math.round(perSecond * size).toLocaleString("en-US")}/s, ${(cpuMs / size).toFixed(2)} ms CPU`;
 
 async function measureSteps(system: StepSystem | AlthingSystem, options: Options, column: Column): Promise<void> {
-  const loads = [() => system.run(), ...("floor" in system ? [() => system.floor()] : [])];
+  const floors = "floor" in system ? [() => system.floor(false), () => system.floor(true)] : [];
+  const loads = [() => system.run(), ...floors];
   await warmUp(system, loads.slice(0, 1), options);
   for (const atOnce of concurrencies) {
     for (const [i, rate] of (await ratesOf(system, loads, atOnce, options)).entries())

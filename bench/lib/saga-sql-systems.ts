@@ -1,9 +1,15 @@
 /** The systems of `npm run bench saga-sql`. The sagas run in the process of the benchmark. */
+import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { start } from "../../src/althing.ts";
 import { connect } from "../../src/client.ts";
-import { LATE_BEGIN, type PipelineOptions } from "../../src/database/sql-pipeline.ts";
+import {
+  LATE_BEGIN,
+  type PipelinedSql,
+  type PipelineOptions,
+  SEND_WITH_NEXT,
+} from "../../src/database/sql-pipeline.ts";
 import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
 import { openEngine, saga } from "../../src/saga.ts";
 import { installPackages } from "./npm-packages.ts";
@@ -16,6 +22,10 @@ export const STEPS = 5;
 const TABLE = "create table orders (id int primary key, item text)";
 const INSERT = "insert into orders values ($1, $2)";
 const ITEM = "chaise à bras";
+const RECORDS = "create table records (key text primary key, value text)";
+const RECORD = "insert into records values ($1, $2)";
+/** As long as the entries that a step commits. */
+const ENTRY = STEP.repeat(18);
 const CONNECTIONS = 64;
 
 export interface StepSystem {
@@ -28,8 +38,11 @@ export interface StepSystem {
 }
 
 export interface AlthingSystem extends StepSystem {
-  /** The transactions of one run, in as many round trips, without its journal, records and fence. */
-  floor(): Promise<void>;
+  /**
+   * The transactions of one run, in as many round trips, without a saga. `isRecorded`: each also inserts a record
+   * and an entry into a table, and two more commits stand for the start and the end of the run.
+   */
+  floor(isRecorded: boolean): Promise<void>;
   /** A transaction that inserts a row, and then runs `statement` with the row's id. */
   order(statement: string | undefined): Promise<void>;
   /** The time from the response to a commit with a start until the run's first step begins. */
@@ -44,7 +57,7 @@ export async function openAlthing(
   const nodes = kind === "nodes" ? await althingOnNodes(folder, profiles) : undefined;
   const source =
     nodes === undefined ? await start({ dir: join(folder, "embedded"), listen: false }) : await connect(nodes.url);
-  await source.sql.exec(TABLE);
+  await source.sql.exec(`${TABLE}; ${RECORDS}`);
   let ids = 0;
   let stepped = Promise.withResolvers<number>();
   const steps = saga("steps", async (ctx) => {
@@ -62,9 +75,18 @@ export async function openAlthing(
     name: nodes?.name ?? "Althing, one embedded node",
     servers: () => nodes?.servers() ?? [],
     run: async () => await (await engine.start(steps, undefined)).result(),
-    floor: async () => {
+    floor: async (isRecorded) => {
       const options: PipelineOptions = { [LATE_BEGIN]: true };
-      for (let i = 0; i < STEPS; i++) await source.sql.transaction((sql) => sql.query(INSERT, [++ids, ITEM]), options);
+      const run = randomUUID();
+      if (isRecorded) await source.sql.query(RECORD, [`${run} start`, ENTRY]);
+      for (let i = 0; i < STEPS; i++) {
+        await source.sql.transaction(async (sql: PipelinedSql) => {
+          if (isRecorded) sql[SEND_WITH_NEXT]?.(RECORD, [`${run} record ${i}`, "1"]);
+          await sql.query(INSERT, [++ids, ITEM]);
+          if (isRecorded) sql[SEND_WITH_NEXT]?.(RECORD, [`${run} entry ${i}`, ENTRY]);
+        }, options);
+      }
+      if (isRecorded) await source.sql.query(RECORD, [`${run} end`, ENTRY]);
     },
     order,
     firstStepMs: async () => {
