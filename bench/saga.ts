@@ -270,9 +270,9 @@ async function measureTimers(
   { scale }: Options,
 ): Promise<readonly number[]> {
   const runs = Math.ceil(TIMERS * scale);
-  const startsPerSecond = rates.get(FILLING)?.at(-1)?.stepsPerSecond ?? 500;
-  // Twice what they need to begin, and long enough for all of them to be evicted
-  const inMs = 22_000 + (2_000 * runs) / startsPerSecond;
+  const startsPerSecond = rates.get(FILLING)?.at(-1)?.stepsPerSecond ?? 1_000;
+  // Long enough for all of them to begin, to be idle for 10 s, and to be evicted 30 s before their timers
+  const inMs = 42_000 + (1_000 * runs) / Math.min(startsPerSecond, 1_000);
   const { lateMs } = await process.do({ type: "sleep", runs, inMs, withinMs: 1_000 });
   say(`${system.name}: ${runs} timers in one second: ${Math.round(percentile(lateMs, 0.99))} ms late (p99)`);
   return lateMs;

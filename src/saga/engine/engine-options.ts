@@ -140,9 +140,9 @@ export interface EngineSettings {
   /** The maximum number of runs in memory. Further runs wait in the journal. Default 10,000. */
   readonly maxRuns: number;
   /**
-   * A run that has only waited for this many milliseconds leaves memory, unless its next timer is due within the same
-   * time, and it returns that much before its timer, at most ten seconds. When half of `maxRuns` is in use, runs leave
-   * sooner. `Infinity` keeps all runs in memory. Default 10,000.
+   * A run that has only waited for this many milliseconds leaves memory, and returns 30 s before its timer, or this
+   * much before it if that is less than the default. It stays if its timer is due within either time. When half of
+   * `maxRuns` is in use, runs leave sooner. `Infinity` keeps all runs in memory. Default 10,000.
    */
   readonly evictAfterMs?: number;
   /** How long the runs that this process ends are retained, in milliseconds. Default: one week. */
@@ -196,8 +196,12 @@ export const sizesOf = ({ sizes = batchSizes }: EnginePorts): BatchSizes => size
 
 export const SHUTDOWN_TIMEOUT_MS = 10_000;
 export const EVICT_AFTER_MS = 10_000;
+/** Twice the time in which a slow machine claims and replays the default `maxRuns`. */
+const LEAD_MS = 30_000;
+/** How long before its timer an evicted run returns. */
+export const leadMsOf = (evictAfterMs: number): number => (evictAfterMs < EVICT_AFTER_MS ? evictAfterMs : LEAD_MS);
 /** A run that is due within this time belongs in memory even in a crowded worker. */
-export const IMMINENT_MS = 2_000;
+export const IMMINENT_MS = 4_000;
 export const RETENTION_MS: number = 7 * 86_400_000;
 /** The delay after a failed journal call. */
 export const FAILURE_PAUSE_MS = 200;

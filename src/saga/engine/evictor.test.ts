@@ -285,10 +285,10 @@ it("saga-lock/wake-next: a waiter that is too busy to be evicted wakes the victi
 describe("runs return before their timers", () => {
   function sleepers(kind?: (typeof journalKinds)[number]) {
     const rig = new SagaRig(kind);
-    const untilMs = rig.clock.wallMs() + 30_000;
+    const untilMs = rig.clock.wallMs() + 60_000;
     const [replays, lateMs] = [[] as number[], [] as number[]];
     const sleeper = saga("sleeper", async (ctx, spreadMs: number) => {
-      if (rig.clock.wallMs() > untilMs - 15_000) replays.push(untilMs - rig.clock.wallMs());
+      if (rig.clock.wallMs() > untilMs - 35_000) replays.push(untilMs - rig.clock.wallMs());
       await ctx.sleep(untilMs + spreadMs - ctx.now());
       lateMs.push(rig.clock.wallMs() - untilMs - spreadMs);
     });
@@ -307,8 +307,8 @@ describe("runs return before their timers", () => {
   it.each(journalKinds)("saga-evict/short-waits: so a slow claim delays no timer (%s)", async (kind) => {
     const { rig, sleeper, replays, lateMs, slowClaims, fill } = sleepers(kind);
     await fill(await rig.engine([sleeper], { maxRuns: 10 }, slowClaims), 9);
-    await rig.when(() => lateMs.length === 9, 40_000);
-    expect([replays.length, Math.min(...replays) > 5_000]).toEqual([9, true]);
+    await rig.when(() => lateMs.length === 9, 70_000);
+    expect([replays.length, Math.min(...replays) > 25_000]).toEqual([9, true]);
     expect([Math.min(...lateMs) >= 0, Math.max(...lateMs) < 100]).toEqual([true, true]);
   });
 
@@ -317,19 +317,19 @@ describe("runs return before their timers", () => {
     const short = saga("short", (ctx) => ctx.step("work", () => 1));
     const engine = await rig.engine([sleeper, short], { maxRuns: 10 });
     await fill(engine, 30);
-    await rig.when(() => replays.length >= 9, 40_000);
+    await rig.when(() => replays.length >= 9, 70_000);
     await rig.clock.advance(1_000);
     expect(replays.length).toBe(9);
     expect(await rig.until((await rig.until(engine.start(short, undefined))).result(), 500)).toBe(1);
-    await rig.when(() => lateMs.length === 30, 20_000);
+    await rig.when(() => lateMs.length === 30, 40_000);
     expect(Math.min(...lateMs)).toBeGreaterThanOrEqual(0);
   });
 
   it("saga-early/spare-room: imminent timers take all but a hundredth of the slots, and are on time", async () => {
     const { rig, sleeper, replays, lateMs, slowClaims, fill } = sleepers("memory");
     await fill(await rig.engine([sleeper], { maxRuns: 100 }, slowClaims), 99);
-    await rig.when(() => lateMs.length === 99, 40_000);
-    expect([replays.length, replays.filter((aheadMs) => aheadMs > 2_000).length]).toEqual([99, 90]);
+    await rig.when(() => lateMs.length === 99, 70_000);
+    expect([replays.length, replays.filter((aheadMs) => aheadMs > 4_000).length]).toEqual([99, 90]);
     expect([Math.min(...lateMs) >= 0, Math.max(...lateMs) < 100]).toEqual([true, true]);
   });
 
@@ -337,7 +337,7 @@ describe("runs return before their timers", () => {
     const { rig, sleeper, replays, lateMs, fill } = sleepers();
     await rig.engine([child]);
     await fill(await rig.engine([sleeper], { maxRuns: 2 }), 6);
-    await rig.when(() => lateMs.length === 6, 40_000);
+    await rig.when(() => lateMs.length === 6, 70_000);
     expect(replays.length).toBeLessThanOrEqual(3 * 6);
   });
 });

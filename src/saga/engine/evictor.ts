@@ -27,7 +27,7 @@ import { storedTime } from "../admission/due-list.ts";
 import { pagesOf } from "../journals/journal-rows.ts";
 import type { LiveRun } from "../run/live-run.ts";
 import type { AnySaga } from "../saga.ts";
-import { EVICT_AFTER_MS, IMMINENT_MS } from "./engine-options.ts";
+import { IMMINENT_MS, leadMsOf } from "./engine-options.ts";
 
 const SWEEP_MS = 1_000;
 /** When half of `maxRuns` is in use, a run is evicted after this time without an event. */
@@ -124,7 +124,8 @@ export class Evictor {
     const nowMs = clock.wallMs();
     const quiet = [...runs.values()].filter(({ activity }) => Math.abs(nowMs - activity.atMs) >= afterMs);
     const unknown = quiet.filter(({ activity }) => activity.untilMs < nowMs);
-    await this.#evictAll(unknown, this.#isCrowded ? Math.min(evictAfterMs, EVICT_AFTER_MS) : evictAfterMs);
+    const leadMs = leadMsOf(evictAfterMs);
+    await this.#evictAll(unknown, this.#isCrowded ? leadMs : Math.max(evictAfterMs, leadMs));
     const excess = -this.spareSlots - (this.spareSlots < 0 ? quiet.filter((run) => this.#isLeaving(run)).length : 0);
     if (excess > 0) {
       // saga-evict/short-waits

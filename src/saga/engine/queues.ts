@@ -18,6 +18,7 @@ import {
   type EngineSettings,
   EVICT_AFTER_MS,
   type Limits,
+  leadMsOf,
   type QueueOptions,
 } from "./engine-options.ts";
 
@@ -64,7 +65,7 @@ export class Queues {
 
   constructor(ports: EnginePorts, settings: EngineSettings, host: QueuesHost) {
     const { queues = {}, sagas, onEvent: emit, evictAfterMs = EVICT_AFTER_MS } = settings;
-    this.#leadMs = Math.min(evictAfterMs, EVICT_AFTER_MS);
+    this.#leadMs = leadMsOf(evictAfterMs);
     const roundsOf = (queue: string | undefined, options: QueueOptions): Rounds => {
       const limits = { ...finite(options), ...(options.perKey && { perKey: finite(options.perKey) }) };
       const operation = queue === undefined ? "serve timers and keys" : `serve the queue ${queue}`;
