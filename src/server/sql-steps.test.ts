@@ -183,27 +183,6 @@ describe("ctx.sql", () => {
     await resultOf(slow, "slow");
   });
 
-  test("with a node of 0.1.0, the worker writes the entries, and no attempt is used up", async () => {
-    let rejections = 0;
-    const old = Object.assign(client.sql.with({}), {
-      transaction: <T>(work: (sql: Sql) => Promise<T>): Promise<T> =>
-        client.sql.transaction((sql) => {
-          const query = (text: string, parameters: readonly string[]) => {
-            if (!text.includes("$7")) return sql.query(text, parameters);
-            rejections++;
-            return sql.query(text.replace("$7", "$7, 1, 2"), parameters);
-          };
-          return work(Object.assign(sql.with({}), { query }));
-        }),
-    });
-    const upgraded = saga("upgraded", async (ctx) => {
-      for (const n of [1, 2, 3]) await ctx.sql("step", (sql) => log(sql, ctx.run, n), { retry: { maxAttempts: 1 } });
-    });
-    await using engine = await openEngine({ db: client.db, sql: old }, { sagas: [upgraded] });
-    await (await engine.start(upgraded, undefined, { id: "upgraded" })).result();
-    expect([rejections, await logOf("upgraded")]).toEqual([1, [1, 2, 3]]);
-  });
-
   test("end_step rejects entries without a valid number", async () => {
     for (const from of [null, -1]) {
       const step = client.sql.transaction(async (sql) => {

@@ -21,7 +21,7 @@ import { type IsolationOption, isolationLevelOf } from "../../database/isolation
 import type { Sql, SqlParameter } from "../../database/sql-api.ts";
 import { LATE_BEGIN, type PipelinedSql, type PipelineOptions, SEND_WITH_NEXT } from "../../database/sql-pipeline.ts";
 import type { Attempt, ClusterSqlOptions } from "../context.ts";
-import { RetryLater, SagaAbort, UsageError } from "../failure.ts";
+import { SagaAbort, UsageError } from "../failure.ts";
 import { parseStored } from "../stored-data.ts";
 import { recordedStep, type TxHost, type TxStep } from "./tx-step.ts";
 
@@ -68,12 +68,6 @@ const TRANSACTION_ENDED = "2D000";
 /** How many causes of an error are searched for a final state. */
 export const CAUSES_MAX = 8;
 
-/** The clients that have reached a node of 0.1.0, whose `end_step` takes no entries. */
-const withOldNodes = new WeakSet<Sql>();
-
-export const commitsEntries = (cluster: Sql | undefined): boolean =>
-  cluster !== undefined && !withOldNodes.has(cluster);
-
 /** Throws AlthingError REQUEST_INVALID for an invalid isolation level. */
 export function clusterSqlStep<T, I>(
   host: SqlStepHost,
@@ -111,9 +105,7 @@ export function clusterSqlStep<T, I>(
       lent?.committed();
       return result;
     } catch (error) {
-      if (lent === undefined || !isUnknownEnd(error)) throw finalError(error) ?? error;
-      withOldNodes.add(cluster);
-      throw new RetryLater("the node is of an earlier release, and commits no journal entries with a step", 0);
+      throw finalError(error) ?? error;
     }
   };
   return recordedStep<T, I, Sql>(host, once, work, compensate && ((sql, undo) => compensate(sql, undo)));
@@ -123,9 +115,6 @@ export function clusterSqlStep<T, I>(
 function sendWithNext(sql: PipelinedSql, text: string, parameters: readonly SqlParameter[]): unknown {
   return sql[SEND_WITH_NEXT] === undefined ? sql.query(text, parameters) : sql[SEND_WITH_NEXT](text, parameters);
 }
-
-const isUnknownEnd = (error: unknown): boolean =>
-  error instanceof Error && "sqlState" in error && error.sqlState === "42883" && error.message.includes("end_step");
 
 /** Undefined: the error is not a final one of SQL. Drizzle wraps the errors of its driver. */
 function finalError(thrown: unknown): Error | undefined {

@@ -40,7 +40,7 @@ import type { StoredUpdate } from "../updates.ts";
 import { lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { type ChildRuns, childTimesOf } from "./child-runs.ts";
-import { commitsEntries, type LentEntries, type SqlTarget } from "./cluster-sql-step.ts";
+import type { LentEntries, SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { FailureStacks } from "./failure-stacks.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -382,7 +382,7 @@ export class LiveRun implements ProgramHost {
   /** saga-sql/entries-with-step. Not for the suspect of a crash, whose journal has to name the step that executes. */
   #borrow(path: string, pending: PendingCall): void {
     if (this.#isDropped || this.activity.holds > 0 || !this.#machine.awaitsOnlyJournal(path)) return;
-    if (commitsEntries(this.#host.services.cluster?.sql)) pending.lent = this.#host.lend?.(this);
+    if (this.#host.services.cluster?.sql !== undefined) pending.lent = this.#host.lend?.(this);
     if (pending.lent !== undefined) this.dispatch({ type: "lent", path });
   }
 
