@@ -45,26 +45,36 @@ const long: readonly string[] = [
 
 /**
  * In a tier only with ALTHING_LONG=1, which keeps CI within its time limit; `vitest run FILE` runs them without it. Each
- * takes 15 s or more. Most inject one kind of fault, which the simulator and `torture.test.ts` cover in every run.
+ * takes 15 s or more. Most use large or random inputs, or one kind of fault that other simulations also inject.
  * `npm run check` runs those of `src/` when their module changes.
  */
 const extended: readonly string[] = [
-  "src/cli/commands/{saga,tx-in-doubt}.test.ts",
-  "src/embedded/node-thread.test.ts",
-  "src/jobs/{cluster-jobs,sql-jobs}.test.ts",
-  "src/protocols/{http2/floods,pg/random-schemas,tiny-chunks}.test.ts",
-  "src/server/events.test.ts",
-  "src/sql/{budget/budget,functions/random-calls,query/plan/row-spans,query/run/spilling}.test.ts",
-  "src/sql/session/{leased-scripts,waiting-writers}.test.ts",
-  "test/conformance/{core-fuzz,paxos-storm}.test.ts",
-  "test/e2e/browser/{console,console-work,lab}.test.ts",
+  "lab/{links,tours}.test.ts",
+  "src/backup/{recovered-node,restored-keyspace}.test.ts",
+  "src/cli/{commands/fs,commands/saga,commands/tx-in-doubt,simulation/kv-scenario}.test.ts",
+  "src/database/remote/response-limits.test.ts",
+  "src/embedded/{branches,node-thread,takeover}.test.ts",
+  "src/jobs/{cluster-jobs,s3-storage,sql-jobs}.test.ts",
+  "src/keyspace/tablet-store.test.ts",
+  "src/mapreduce/untyped-jobs.test.ts",
+  "src/protocols/{http2/floods,tiny-chunks}.test.ts",
+  "src/protocols/pg/{hostile-sessions,lazy-evaluation,long-messages,random-migrations,random-schemas}.test.ts",
+  "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
+  "src/server/{access-limits,events,monitoring/monitoring,user-shares}.test.ts",
+  "src/sql/{budget/budget,diff/database-diff,functions/random-calls,schema-change/online-change}.test.ts",
+  "src/sql/dml/{batch-boundaries,large-rows,large-writes}.test.ts",
+  "src/sql/query/{loops/loops-differential,plan/row-spans,pushed-filters,run/spilling}.test.ts",
+  "src/sql/session/{collation-paths,gin-indexes,leased-scripts,waiting-writers}.test.ts",
+  "test/conformance/{core-fuzz,paxos-fuzz,paxos-quorums,paxos-storm}.test.ts",
+  "test/e2e/browser/{console,console-admin,console-work,lab}.test.ts",
   "test/e2e/cli/cli-{backup,backup-jobs,cluster,demo,dev,keyspace,repair,sim}.test.ts",
   "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member,tls-cluster}.test.ts",
   "test/e2e/etcd/etcdctl-{cluster,streams}.test.ts",
   "test/e2e/faults/{faults-blob-disks,faults-damage,faults-disk-errors,faults-files,faults-network,faults-segments,steady-leader}.test.ts",
   "test/e2e/{mount/mount-faults,package/services,sagas/saga-hazards,two-phase-commit/sql-resources}.test.ts",
-  "test/e2e/sql/sql-{large,rewrite}.test.ts",
+  "test/e2e/sql/sql-{failover,large,migration,rewrite}.test.ts",
   "test/sim/{backup,erasure,full-disk,group-members,group-snapshots,interrupted-snapshots,many-groups,repair,scale,scrub}.test.ts",
+  "test/sim/{branch-files,cut-links,disks,large-work,many-tablets,no-majority,planned-changes,saga-homes,tm-matrix,voters}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */
