@@ -15,6 +15,7 @@ import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
 import type { Database } from "../../src/database/database.ts";
+import { errorOf } from "../../src/database/database-errors.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { HOLD_TTL_MS, holdRows, newSnapshot } from "../../src/database/held-snapshot.ts";
 import { newSessionId } from "../../src/database/liveness.ts";
@@ -348,7 +349,9 @@ describe.each(["raft", "paxos"] as const)("disks that other programs fill, on %s
           writer.put(key, 0, key.length, utf8("1"), 0, 1, rowRule({ strength: "update" }));
           const transaction = keyspace?.service.begin({ level: "read-committed" });
           await transaction?.run([], { type: "ingest", batch: writer.finish() });
-          expect(await transaction?.commit([])).toMatchObject({ type: "committed" });
+          // Until the gateway knows of the alarm, the tablet's leader rejects the load.
+          const end = (await transaction?.commit([])) ?? expect.unreachable();
+          if (end.type !== "committed") throw errorOf(end);
         });
       expect([await load("a"), await load("z")]).toEqual(["done", "full"]);
     }));
