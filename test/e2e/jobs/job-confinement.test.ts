@@ -114,9 +114,9 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
     await expect(run("probe", { network: true })).rejects.toMatchObject({ code: "ACCESS_DENIED" });
     const online = { network: true, queue: "online" };
     await expect(run("probe", online), "job-access/no-guest-task").rejects.toThrow("auth enable");
-    await administer("users", { name: "root", admin: true });
-    const rootToken = (await administer("users/root/tokens", {}))["token"] ?? "";
-    expect(await findings({ ...online, token: rootToken })).toMatchObject({
+    await administer("users", { name: "operator", admin: true });
+    const adminToken = (await administer("users/operator/tokens", {}))["token"] ?? "";
+    expect(await findings({ ...online, token: adminToken })).toMatchObject({
       "connect to the port": "done",
       "read the data directory": "ENOENT",
       "signal the node": "ESRCH",
