@@ -11,4 +11,6 @@ export const bundledPackages: readonly string[] = [
   "@opentelemetry/api",
   "@noble/hashes",
   "mrmime",
+  "pgsql-deparser",
+  "@pgsql/quotes",
 ];

@@ -214,6 +214,7 @@ function computeOwners(
   before?: Uint16Array,
 ): Uint16Array {
   const { slots, replicas, seed } = settings;
+  if (nodes.length === 1) return new Uint16Array(slots); // it owns every slot, and each embedded node starts like this
   const bounds = [...fairQuotas(nodes, { slots, replicas, minZones })].map(quotaBounds);
   // If every node has its own zone, a single zone for all gives the same rule.
   const isApart = countZones(nodes).size === nodes.length;
