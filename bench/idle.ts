@@ -1,4 +1,7 @@
 /** `npm run bench idle`: the CPU time and the wake-ups of three nodes without clients. See `README.md`. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { connect } from "../src/client.ts";
@@ -33,8 +36,12 @@ export async function benchIdle(args: readonly string[]): Promise<void> {
     if (spec !== etcdSpec) await createTable(cluster);
     clusters.push(cluster);
   }
+  const floor = await startFloor(stack);
   await sleep(1_000 * rest);
-  const rows = await Promise.all(clusters.map((cluster) => measure(cluster, seconds)));
+  const rows = await Promise.all([
+    ...clusters.map((cluster) => measureCluster(cluster, seconds)),
+    measure("floor: one frame per peer and beat", floor, seconds),
+  ]);
   const head = ["| Three idle nodes | % of a core | Rounds | Wake-ups per second |", "|---|--:|--:|--:|"];
   process.stdout.write(`${[...head, ...rows].join("\n")}\n`);
 }
@@ -48,21 +55,39 @@ async function createTable(cluster: Cluster): Promise<void> {
   }
 }
 
-async function measure(cluster: Cluster, seconds: number): Promise<string> {
+/** Returns the ids of its processes. */
+async function startFloor(stack: AsyncDisposableStack): Promise<number[]> {
+  const [ports, pids] = [[] as string[], [] as number[]];
+  for (const port of await freePorts(NODES)) {
+    ports.unshift(String(port));
+    const program = join(import.meta.dirname, "lib/idle-floor.ts");
+    const child = stack.use(spawn(process.execPath, [program, ...ports], { stdio: ["pipe", "pipe", "inherit"] }));
+    await once(child.stdout, "data");
+    pids.push(child.pid ?? 0);
+  }
+  return pids;
+}
+
+async function measureCluster(cluster: Cluster, seconds: number): Promise<string> {
   const termOf = async (): Promise<bigint | undefined> => (await cluster.node(1).status(5_000))?.raftTerm;
   const term = await termOf();
+  const pids = cluster.nodes.map(({ process: { pid } }) => pid);
+  const row = await measure(cluster.name, pids, seconds);
+  if ((await termOf()) !== term) throw new Error(`Cannot use the run: ${cluster.name} has changed its term`);
+  return row;
+}
+
+async function measure(name: string, pids: readonly (number | undefined)[], seconds: number): Promise<string> {
+  const total = (): Activity => sumOf(pids.map((pid) => activityOf(pid)));
   const rounds: Activity[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const before = total(cluster);
+    const before = total();
     await sleep(1_000 * seconds);
-    const after = total(cluster);
+    const after = total();
     rounds.push({ cpuMs: after.cpuMs - before.cpuMs, wakeUps: after.wakeUps - before.wakeUps });
   }
-  if ((await termOf()) !== term) throw new Error(`Cannot use the run: ${cluster.name} has changed its term`);
   const percents = rounds.map(({ cpuMs }) => cpuMs / seconds / 10);
   const wakeUps = median(rounds.map((one) => one.wakeUps / seconds));
   const each = percents.map((percent) => percent.toFixed(2)).join(", ");
-  return `| ${cluster.name} | ${median(percents).toFixed(2)} | ${each} | ${wakeUps.toFixed(0)} |`;
+  return `| ${name} | ${median(percents).toFixed(2)} | ${each} | ${wakeUps.toFixed(0)} |`;
 }
-
-const total = ({ nodes }: Cluster): Activity => sumOf(nodes.map(({ process: { pid } }) => activityOf(pid)));
