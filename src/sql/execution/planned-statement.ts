@@ -33,6 +33,10 @@ export function intoOf(select: SelectStmt): IntoClause | undefined {
   return first.intoClause;
 }
 
+/** Negative versions denote one transaction's uncommitted changes, and are not unique across transactions. */
+const draftIds = new WeakMap<object, number>();
+let lastDraftId = 0;
+
 /**
  * Sessions with the same catalog version, statistics and name resolution share plans. `index`: the index in the SQL
  * text.
@@ -56,10 +60,10 @@ export function planStatement(
     const plan = planChange(statement, context);
     return { plan: { type: "change", plan }, isReusable: reuse.isPossible };
   };
-  // Negative versions denote one transaction's uncommitted changes, and are not unique across transactions.
-  if (catalog.version < 0 || variables !== undefined || !cache.mayCache(text)) return build().plan;
+  if (variables !== undefined || !cache.mayCache(text)) return build().plan;
   const where = [
-    catalog.version,
+    catalog.version < 0 ? draftIds.getOrInsertComputed(catalog, () => --lastDraftId) : catalog.version,
+    given.unscannableIndexes?.values().toArray(),
     catalog.overlay,
     catalog.privilegesVersion,
     given.statistics?.version,
@@ -71,7 +75,7 @@ export function planStatement(
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");
-  const origin = { databaseOid, version: catalog.version };
+  const origin = { databaseOid, version: catalog.baseVersion };
   return cache.get(`${where}\u0000${statement.inner ?? index}\u0000${text}`, build, origin);
 }
 

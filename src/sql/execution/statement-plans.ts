@@ -76,7 +76,8 @@ export class StatementPlans {
 
   set(statement: ParsedStatement, plan: Omit<StatementPlan, "authority" | "path" | "statistics">): void {
     const { roles } = this.#session;
-    if (plan.catalog.overlay !== 0) return; // it would displace the plan that all other sessions use
+    // It would displace the plan that all other sessions use.
+    if (plan.catalog.overlay !== 0 || plan.catalog.version < 0) return;
     const known = { ...plan, authority: roles.authority.key, path: roles.path, statistics: this.statistics };
     plans.set(statement, known);
     if (statement.shared !== undefined) plans.set(statement.shared, known);

@@ -56,6 +56,24 @@ describe("a short statement in a transaction", () => {
     ]);
   });
 
+  it("shares a plan after uncommitted DDL, but not with other DDL or another transaction", async () => {
+    const { client, counts } = await open(ACCOUNTS);
+    const insert = async (n: number) => (await client.run(`INSERT INTO seeds VALUES (${n}) RETURNING *`))[0];
+    for (const fixed of [7, 8]) {
+      await client.run(`BEGIN; CREATE TABLE seeds (id int, fixed int DEFAULT ${fixed})`);
+      await insert(1);
+      const before = counts.fromTemplate;
+      expect([await insert(fixed + 10), counts.fromTemplate]).toEqual([`${fixed + 10}|${fixed}`, before + 1]);
+      await client.run("SAVEPOINT s; ALTER TABLE seeds ALTER fixed SET DEFAULT 9");
+      expect(await insert(3)).toBe("3|9");
+      await client.run("ROLLBACK TO s; ALTER TABLE seeds ALTER fixed SET DEFAULT 10");
+      expect(await insert(3)).toBe("3|10");
+      await client.run("ROLLBACK TO s");
+      expect(await insert(3)).toBe(`3|${fixed}`);
+      await client.run("ROLLBACK");
+    }
+  });
+
   it("is always suspended on the general path of tests", async () => {
     const { client, counts } = await open(ACCOUNTS, "general");
     for (const text of ["BEGIN", ...transfer(1), ...transfer(2), "COMMIT"]) await client.run(text);

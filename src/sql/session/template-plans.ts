@@ -58,10 +58,9 @@ export class TemplatePlans {
   }
 
   #plan(template: StatementTemplate, block: TransactionBlock, catalog: CatalogVersion): PlannedStatement | undefined {
-    // A negative version has uncommitted DDL, and its plans are not cached.
     const { statistics } = this.#plans;
     const known = unusable.get(template);
-    if (catalog.version < 0 || (known?.[0] === catalog && known[1] === statistics)) return undefined;
+    if (known?.[0] === catalog && known[1] === statistics) return undefined;
     const { statement, parameterTypes } = template;
     const { plans } = this.#session.services;
     try {
