@@ -21,6 +21,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSteadiness } = await import("./steadiness.ts");
     await benchSteadiness(args);
   },
+  interfaces: async (args) => {
+    const { benchInterfaces } = await import("./interfaces.ts");
+    await benchInterfaces(args);
+  },
   idle: async (args) => {
     const { benchIdle } = await import("./idle.ts");
     await benchIdle(args);

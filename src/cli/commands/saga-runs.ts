@@ -3,6 +3,7 @@
 import { Console } from "node:console";
 import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { Readable } from "node:stream";
 import { pathToFileURL } from "node:url";
 import path from "node:path";
 import { hasCode, messageOf } from "../../base/errors.ts";
@@ -123,6 +124,9 @@ export async function fork(context: CommandContext, run: string | undefined, opt
   });
 }
 
+/** Each run takes several round trips. The output keeps its order. */
+const READ_AHEAD = { concurrency: 16 };
+
 /** Prints one JSON object per line, with or without `--json`. */
 export async function exportRuns(
   context: CommandContext,
@@ -130,10 +134,13 @@ export async function exportRuns(
   options: ClientOptions & RunFilter,
 ): Promise<void> {
   await withSagas(context, options, async (engine) => {
-    for await (const { id: run } of selectRuns(engine, id, options)) {
+    const read = async ({ id: run }: RunView): Promise<ExportedRun> => {
       const { saga, version, input, seed, createdMs } = await engine.run(run).status();
       const entries = await engine.run(run).entries();
-      const exported: ExportedRun = { run, saga, version, input, seed, createdMs, entries };
+      return { run, saga, version, input, seed, createdMs, entries };
+    };
+    const runs: AsyncIterable<ExportedRun> = Readable.from(selectRuns(engine, id, options)).map(read, READ_AHEAD);
+    for await (const exported of runs) {
       if (context.output.json) context.output.record(exported);
       else context.output.line(JSON.stringify(exported));
     }
