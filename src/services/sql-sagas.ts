@@ -252,7 +252,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
 type Lock = sql.SagaCall["lock"];
 
 /** Locks a row and reads it. The commit confirms the `expected` value, so only another one costs a round trip. */
-async function lockExpecting(
+export async function lockExpecting(
   expected: string | undefined,
   namespace: string,
   row: Key,

@@ -72,6 +72,11 @@ export const sqlSagaMutants: readonly Mutant[] = [
     "a SQL step takes effect, and the journal has no entry by which to compensate it",
   ),
   mutant(
+    ["sql-step-trusts-its-record", "sql-sagas/step-once", "src/services/sql-sagas.test.ts"],
+    [bridge, "expected : await read(false);", "expected : await read(true);"],
+    "a SQL step is skipped for a record that never commits",
+  ),
+  mutant(
     ["plain-outcome-waits-for-a-sql-step", "saga-sql/entries-with-step", steps],
     ["src/saga/run/live-run.ts", "return this.#calls.get(entry.path)?.isSql === true;", "return true;"],
     "a step begins before the outcome of the step before it is durable",
