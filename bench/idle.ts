@@ -1,8 +1,8 @@
 /** `npm run bench idle`: the CPU time and the wake-ups of three nodes without clients. See `README.md`. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { connect } from "../src/client.ts";
 import { althingSpec } from "../test/e2e/lib/althing-spec.ts";
@@ -60,7 +60,7 @@ async function startFloor(stack: AsyncDisposableStack): Promise<number[]> {
   const [ports, pids] = [[] as string[], [] as number[]];
   for (const port of await freePorts(NODES)) {
     ports.unshift(String(port));
-    const program = join(import.meta.dirname, "lib/idle-floor.ts");
+    const program = fileURLToPath(new URL("./lib/idle-floor.ts", import.meta.url));
     const child = stack.use(spawn(process.execPath, [program, ...ports], { stdio: ["pipe", "pipe", "inherit"] }));
     await once(child.stdout, "data");
     pids.push(child.pid ?? 0);

@@ -27,8 +27,7 @@ export async function benchCloneStart(runs: number): Promise<void> {
     for (let run = 0; run < runs; run++) {
       const folder = mkdtempSync(join(tmpdir(), "althing-start-"));
       try {
-        for (const [cache, measured] of Object.entries(times))
-          measured.push(await untilReady(command, folder, cache));
+        for (const [cache, measured] of Object.entries(times)) measured.push(await untilReady(command, folder, cache));
       } finally {
         rmSync(folder, { recursive: true, force: true });
       }
