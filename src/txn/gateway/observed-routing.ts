@@ -29,6 +29,7 @@ export class ObservedRouting implements Routing {
 
   observe({ key, request }: KeyedRequest, { type }: TabletResponse): void {
     if (type === "unavailable" || type === "unknown") this.#unresponsive.add(this.at(key).tablet);
-    else if (request.type === "stage" && this.#unresponsive.size > 0) this.#unresponsive.delete(this.at(key).tablet);
+    else if (this.#unresponsive.size > 0 && (request.type === "stage" || request.type === "prepare"))
+      this.#unresponsive.delete(this.at(key).tablet);
   }
 }

@@ -146,6 +146,22 @@ describe("a commit over local tablets", () => {
     },
   );
 
+  test("commit/contained-outage: commits are local again once a tablet that has failed has prepared", async () => {
+    const { link, begin, entries, add } = await rig("a", "m");
+    const send = link.send.bind(link);
+    link.send = (_key, _request, _timeoutMs, done) => {
+      link.send = send;
+      queueMicrotask(() => done({ type: "unavailable", why: "no leader" }));
+      return () => undefined;
+    };
+    link.commitsLocally = false;
+    await link.until(begin().commit([{ key: utf8("m"), value: utf8("0") }]));
+    link.commitsLocally = true;
+    expect([await link.until(add("a", "m")), entries]).toEqual(["committed", []]);
+    await link.clock.advance(50);
+    expect([await link.until(add("a", "m")), entries]).toEqual(["committed", ["prepare", "prepare"]]);
+  });
+
   test("local-coordinator/follows-voted: it waits for a predecessor that may still fail", async () => {
     const { link, begin, inject, add, read } = await rig("a", "b", "m");
     const outcome = Promise.withResolvers<LocalFault>();
