@@ -211,6 +211,8 @@ export interface PlainTransactionOptions {
   readonly lockMs?: number;
   /** How long the commit waits for unresponsive tablets before it may be `unknown`. A remote gateway ignores it. */
   readonly commitMs?: number;
+  /** It shares no commit (`local/shared-commits.ts`). A remote gateway ignores it. */
+  readonly hasOwnTimestamp?: boolean;
   /** For a serializable transaction whose only call is its commit: it counts as having read these keys. */
   readonly readBefore?: GuessedReads;
 }

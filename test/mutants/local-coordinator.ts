@@ -10,6 +10,11 @@ const mutant = (name: string, invariant: string, [file, find, replace]: readonly
   why,
 });
 
+const shared = (...parts: Parameters<typeof mutant>): Mutant => ({
+  ...mutant(...parts),
+  test: "src/txn/local/shared-commits.test.ts",
+});
+
 export const localCoordinatorMutants: readonly Mutant[] = [
   mutant(
     "local-commit-ignores-votes",
@@ -74,5 +79,53 @@ export const localCoordinatorMutants: readonly Mutant[] = [
     "proposals/deferred-first",
     ["tablet/tablet-proposals.ts", "if (this.#deferred.length > 0) this.flush();", ""],
     "a follower's entry precedes the decision that it depends on",
+  ),
+  shared(
+    "shared-member-unchecked",
+    "shared-commit/each-checked",
+    ["local/shared-commits.ts", "part.check(at) &&", "(part.check(at) || true) &&"],
+    "a transaction commits although what it has read has changed",
+  ),
+  shared(
+    "shared-member-with-locks",
+    "shared-commit/each-checked",
+    ["local/shared-commits.ts", "machine.state.locks.count + work.locks.length > 0 ||", ""],
+    "the locks of a member outlive its commit",
+  ),
+  shared(
+    "shared-members-write-one-key",
+    "shared-commit/independent",
+    ["local/local-participant.ts", "if (writes.some(({ name }) => this.#writes.has(name))) return false;", ""],
+    "two transactions write a key at the same timestamp",
+  ),
+  shared(
+    "shared-member-misses-a-write",
+    "shared-commit/independent",
+    ["local/local-participant.ts", "return !work.reads.some((range) => this.#hasWriteIn(range));", "return true;"],
+    "a transaction commits at a timestamp at which its read is outdated",
+  ),
+  shared(
+    "shared-member-overwrites-a-read",
+    "shared-commit/independent",
+    ["local/local-participant.ts", "part.recordReads(at);", ""],
+    "a key is written at the timestamp up to which another transaction has read it",
+  ),
+  shared(
+    "carrier-tries-again",
+    "shared-commit/one-attempt",
+    ["local/local-coordinator.ts", "at, mayRetry: false }", "at, mayRetry: true }"],
+    "members commit at a later timestamp, without a validation of their reads",
+  ),
+  shared(
+    "unknown-carrier-counts-as-failed",
+    "shared-commit/one-attempt",
+    ["local/shared-commits.ts", "else owner.fail(end);", 'else owner.fail({ type: "retry", why: "unavailable" });'],
+    "a transaction that has committed is run again",
+  ),
+  shared(
+    "shared-across-other-tablets",
+    "shared-commit/same-tablets",
+    ["local/shared-commits.ts", "isSame(each.tablets, tablets)", "each.tablets.length === tablets.length"],
+    "a write is prepared in a tablet that does not have its key",
   ),
 ];

@@ -148,7 +148,7 @@ const sentCall = c.struct<SentCall>({
   options: c.struct({
     level: c.oneOf(["serializable", "repeatable-read", "read-committed"]),
     lockMs: waitMs,
-    ...c.unsent("isSingleRead", "commitMs", "readBefore"),
+    ...c.unsent("isSingleRead", "commitMs", "hasOwnTimestamp", "readBefore"),
   }),
   action: c.union({
     run: { writes, step },

@@ -91,6 +91,7 @@ const optionsOf = (level: IsolationLevel): PlainTransactionOptions => ({
   level,
   lockMs: NO_LIMIT_MS,
   commitMs: COMMIT_MS,
+  hasOwnTimestamp: true, // the position of a transaction in a replication slot
 });
 /** The service caches what it derives from each of these objects. */
 const PLAIN_OPTIONS: Readonly<Record<IsolationLevel, PlainTransactionOptions>> = {

@@ -93,6 +93,8 @@ const BLIND_WRITES_MAX = 64;
 const ORACLE_PAUSE_MS = 100;
 
 export class GatewayTransaction implements PlainTransaction, LocalOwner {
+  /** It has no client, and commits the writes of other transactions (`../local/shared-commits.ts`). */
+  isCarrier = false;
   readonly #gateway: GatewayContext;
   readonly #options: TransactionOptions;
   readonly #account: Account | undefined;
@@ -213,6 +215,14 @@ export class GatewayTransaction implements PlainTransaction, LocalOwner {
     this.#enqueue({ type: "commit", writes: NO_WRITES, resolve: ended, reject: ended });
     this.#closedBecause ??= "ended";
     isCalling = false;
+  }
+
+  /** Makes a new transaction a carrier. The caller starts its coordinator. */
+  carry(start: Timestamp, done: (end: TransactionOutcome | AlthingError) => void): Transaction {
+    this.isCarrier = true;
+    this.#call = { type: "commit", writes: NO_WRITES, resolve: done, reject: done };
+    this.#closedBecause = "ended";
+    return this.register(start);
   }
 
   commitAgain(): void {

@@ -28,6 +28,7 @@ import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
 import type { LocalLink, LocalTablet } from "../local/local-tablet.ts";
+import { SharedCommits } from "../local/shared-commits.ts";
 import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";
@@ -170,6 +171,13 @@ export class Gateway implements TransactionService {
     this.#gateway = {
       nowMs: () => clock.monotonicMs(),
       routing: this.#routing,
+      sharedCommits: new SharedCommits({
+        clock,
+        carrier: (start, done) => {
+          const owner = new GatewayTransaction(this.#gateway, this.#defaults.serializable);
+          return { machine: owner.carry(start, done), owner, gateway: this.#gateway };
+        },
+      }),
       takeTimestamps: (transaction, count, request) => this.#takeTimestamps(transaction, count, request),
       recentTimestamp: () => (clock.monotonicMs() - this.#respondedMs < RECENT_MS ? this.#newest : undefined),
       register: (transaction, start, options) => this.#register(transaction, start, options),
@@ -226,8 +234,9 @@ export class Gateway implements TransactionService {
     return new GatewayTransaction(this.#gateway, this.#lastOptions.all, account);
   }
 
-  #optionsOf({ level, lockMs, commitMs, readBefore }: PlainTransactionOptions): TransactionOptions {
+  #optionsOf({ level, lockMs, commitMs, readBefore, hasOwnTimestamp }: PlainTransactionOptions): TransactionOptions {
     let options = this.#defaults[level];
+    if (hasOwnTimestamp === true) options = { ...options, hasOwnTimestamp };
     if (lockMs !== undefined) options = { ...options, lockMs, excludesLockWait: lockMs > options.statementMs };
     if (commitMs !== undefined) options = { ...options, commit: { ...options.commit, commitMs } };
     if (level === "read-committed" && options.excludesLockWait === true)
@@ -434,8 +443,8 @@ export class Gateway implements TransactionService {
   }
 
   #ended(transaction: TransactionId): void {
-    const outcome = this.#transactions.get(transaction)?.outcome;
-    if (outcome !== undefined) this.outcomes[outcome.type]++;
+    const ended = this.#transactions.get(transaction);
+    if (ended?.outcome !== undefined && !ended.isCarrier) this.outcomes[ended.outcome.type]++;
     this.#transactions.delete(transaction);
     this.#detector.step({ type: "ended", transaction });
     this.#checkIdle();

@@ -75,6 +75,8 @@ export interface TransactionOptions extends StatementOptions {
   readonly commit: CoordinatorOptions;
   /** The heartbeat interval for tablets where it holds or requests locks. Several fit into their `lockTtlMs`. */
   readonly heartbeatMs: number;
+  /** As in `PlainTransactionOptions`. */
+  readonly hasOwnTimestamp?: boolean;
 }
 
 export const defaultTransactionOptions: TransactionOptions = {
@@ -138,7 +140,7 @@ type Phase =
   | Running
   /** Only a rollback to a savepoint can recover the transaction. */
   | { readonly type: "failed"; readonly outcome: TransactionOutcome }
-  /** Its local commit is in the log of a tablet. */
+  /** Its local commit is in the log of a tablet, or is part of a shared commit. */
   | { readonly type: "proposed" }
   | { readonly type: "committing"; readonly coordinator: Committer }
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
@@ -512,6 +514,10 @@ export class Transaction implements OwnLocks {
     const coordinator = new Coordinator(state.commitWork(), state.routing, this.#options.commit, state.ids);
     this.#phase = { type: "committing", coordinator };
     return this.coordinated(coordinator.step({ type: "start", nowMs, sent }));
+  }
+
+  get hasOwnTimestamp(): boolean {
+    return this.#options.hasOwnTimestamp === true;
   }
 
   get commitOptions(): CoordinatorOptions {

@@ -16,6 +16,7 @@
  *     log of B   prepare T1 | prepare T2 | resolve T1, …
  * T2 gets the hot row with T1's last vote. T1's `resolve` waits for its durable decision (commit/durable-decision).
  */
+import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type CommitWork, splitWork } from "../gateway/commit-work.ts";
 import { Coordinator, type CoordinatorEffect, type CoordinatorEvent } from "../gateway/coordinator.ts";
@@ -24,11 +25,11 @@ import { UNKNOWN } from "../tablet/leader-responses.ts";
 import type { Decision } from "../tablet-protocol.ts";
 import type { TransactionOutcome } from "../transaction-service.ts";
 import type { Hurried } from "./local-commit.ts";
-import type { LocalParticipant } from "./local-participant.ts";
+import type { LocalParticipant, SharedPart } from "./local-participant.ts";
 import type { LocalTablet } from "./local-tablet.ts";
 import type { UnconfirmedWork } from "./unconfirmed-work.ts";
 
-export interface StagedTransaction {
+export interface CoordinatedTransaction {
   readonly machine: Transaction;
   /** As `LocalOwner` and `LocalGateway` of `local-transaction.ts`. */
   readonly owner: { runEffects(effects: readonly TransactionEffect[]): void };
@@ -37,37 +38,70 @@ export interface StagedTransaction {
     localTablet(key: Uint8Array): LocalTablet | undefined;
     noteTimestamp(at: Timestamp): void;
   };
+}
+
+export interface StagedTransaction extends CoordinatedTransaction {
   readonly unconfirmed: UnconfirmedWork;
+}
+
+/** A part for each tablet, in the order of keys. */
+export interface LocalParts {
+  readonly tablets: readonly LocalTablet[];
+  readonly parts: readonly LocalParticipant[];
+}
+
+interface CheckedParts {
+  readonly parts: readonly LocalParticipant[];
+  readonly anchor: LocalParticipant;
+  readonly at: Timestamp;
+  /** Whether the general coordinator may make a second attempt. */
+  readonly mayRetry: boolean;
 }
 
 const NOTHING: readonly CoordinatorEffect[] = [];
 const ENDED: readonly CoordinatorEffect[] = [{ type: "ended" }];
 
-/** False: nothing was done. */
-export function commitInTablets(transaction: StagedTransaction, work: CommitWork): boolean {
+/** undefined: the transaction needs the general coordinator. */
+export function localParts(transaction: StagedTransaction, work: CommitWork): LocalParts | undefined {
   const { machine, gateway, unconfirmed } = transaction;
   const { routing } = machine.state;
-  if (machine.commitOptions.form !== "staged") return false;
+  if (machine.commitOptions.form !== "staged") return undefined;
   const parts: LocalParticipant[] = [];
   const tablets: LocalTablet[] = [];
-  let anchor: LocalParticipant | undefined;
   for (const { key, work: own } of splitWork(work, routing)) {
     const tablet = own.writes.length > 0 ? gateway.localTablet(key) : undefined; // commit/validate-first
-    if (tablet === undefined || routing.isUnresponsive?.(key) === true) return false; // commit/contained-outage
-    if (tablets.includes(tablet)) return false; // the map is outdated
+    if (tablet === undefined || routing.isUnresponsive?.(key) === true) return undefined; // commit/contained-outage
+    if (tablets.includes(tablet)) return undefined; // the map is outdated
     tablet.noteUse(key);
-    const part = tablet.participant(work.transaction, key, own);
     tablets.push(tablet);
-    parts.push(part);
-    if (anchor === undefined || isBetterAnchor(part, anchor)) anchor = part;
+    parts.push(tablet.participant(work.transaction, key, own));
   }
-  if (anchor === undefined || !unconfirmed.isConfirmedByPrepares(tablets)) return false;
+  return unconfirmed.isConfirmedByPrepares(tablets) ? { tablets, parts } : undefined;
+}
+
+/** False: nothing was done. */
+export function commitInTablets(transaction: StagedTransaction, work: CommitWork): boolean {
+  const found = localParts(transaction, work);
+  if (found === undefined) return false;
+  const { tablets, parts } = found;
+  const anchor = parts.reduce((best, part) => (isBetterAnchor(part, best) ? part : best));
   const at = tablets[parts.indexOf(anchor)]?.proofs.commitTimestamp();
   // commit/within-lease
   if (at === undefined || (work.lease !== undefined && work.lease.check(at) !== "valid")) return false;
   if (!parts.every((part) => part.check(at))) return false; // local-coordinator/all-or-none
-  machine.committing(new LocalCoordinator(transaction, work, parts, anchor, at));
+  const mayRetry = !transaction.unconfirmed.hasTickets;
+  transaction.machine.committing(new LocalCoordinator(transaction, work, { parts, anchor, at, mayRetry }));
   return true;
+}
+
+/** Commits the checked parts of other transactions (`shared-commits.ts`). `at` is from the first tablet. */
+export function commitCarrier(carrier: CoordinatedTransaction, shared: readonly SharedPart[], at: Timestamp): void {
+  const { machine } = carrier;
+  const parts = shared.map((part) => part.participant(machine.id));
+  const [anchor] = parts;
+  assert(anchor !== undefined, "a carrier has members");
+  const work = { ...machine.state.commitWork(), writes: parts.flatMap((part) => part.work.writes) };
+  machine.committing(new LocalCoordinator(carrier, work, { parts, anchor, at, mayRetry: false }));
 }
 
 /** voted/locks-pass-on: the anchor's keys are free one round before the others. */
@@ -77,11 +111,12 @@ function isBetterAnchor(part: LocalParticipant, best: LocalParticipant): boolean
 }
 
 class LocalCoordinator implements Committer, Hurried {
-  readonly #transaction: StagedTransaction;
+  readonly #transaction: CoordinatedTransaction;
   readonly #work: CommitWork;
   readonly #parts: readonly LocalParticipant[];
   readonly #anchor: LocalParticipant;
   readonly #at: Timestamp;
+  readonly #mayRetry: boolean;
   #phase: "preparing" | "deciding" | "resolving" | "ended" = "preparing";
   /** The entries of this phase that have no outcome yet. */
   #left: number;
@@ -90,13 +125,8 @@ class LocalCoordinator implements Committer, Hurried {
   #isUrgent = false;
   #general: Coordinator | undefined;
 
-  constructor(
-    transaction: StagedTransaction,
-    work: CommitWork,
-    parts: readonly LocalParticipant[],
-    anchor: LocalParticipant,
-    at: Timestamp,
-  ) {
+  constructor(transaction: CoordinatedTransaction, work: CommitWork, { parts, anchor, at, mayRetry }: CheckedParts) {
+    this.#mayRetry = mayRetry;
     this.#transaction = transaction;
     this.#work = work;
     this.#parts = parts;
@@ -164,13 +194,13 @@ class LocalCoordinator implements Committer, Hurried {
 
   /** No entry of this coordinator is pending. */
   #handOver(): void {
-    const { machine, gateway, unconfirmed } = this.#transaction;
+    const { machine, gateway } = this.#transaction;
     for (const part of this.#parts) part.leave(this);
     const work = { ...this.#work, anchor: this.#anchor.key };
     const general = new Coordinator(work, machine.state.routing, machine.commitOptions, machine.state.ids);
     this.#general = general;
     const votes = this.#parts.map(({ vote }) => vote ?? UNKNOWN);
-    const staged = { at: this.#at, votes, mayRetry: !unconfirmed.hasTickets, isReported: this.#isReported };
+    const staged = { at: this.#at, votes, mayRetry: this.#mayRetry, isReported: this.#isReported };
     this.#emit(general.takeOver(staged, gateway.nowMs()));
   }
 

@@ -5,7 +5,10 @@
  *         to `../tablet/voted-commits.ts`.
  * Source  Gray & Lamport 2006, section 4.
  */
-import type { Timestamp } from "../../base/timestamp.ts";
+import { assert } from "../../base/assert.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { containsKey, isOneKey, type KeyRange } from "../../keyspace/key-range.ts";
+import { keyName } from "../key-name.ts";
 import type { InFlightWrite } from "../tablet/in-flight-writes.ts";
 import type { ProposalOutcome } from "../tablet/leader-events.ts";
 import { recordReads } from "../tablet/leader-reads.ts";
@@ -37,14 +40,15 @@ export class LocalParticipant {
   /** The keys that it writes, and the first of them. */
   readonly keys: readonly Uint8Array[];
   readonly key: Uint8Array;
+  readonly work: TabletWork;
+  /** Set by `check`. */
+  writes: readonly InFlightWrite[] = NONE;
   /** undefined: the prepare is in flight. */
   vote: TabletResponse | undefined;
   readonly #tablet: CheckingTablet;
   readonly #leader: TabletLeader;
   readonly #driver: LocalDriver;
   readonly #transaction: TransactionId;
-  readonly #work: TabletWork;
-  #writes: readonly InFlightWrite[] = NONE;
   /** The leader knows of the votes, and has not been told `ended`. */
   #isVoted = false;
 
@@ -55,7 +59,7 @@ export class LocalParticipant {
     this.#leader = leader;
     this.#driver = driver;
     this.#transaction = transaction;
-    this.#work = work;
+    this.work = work;
   }
 
   get isServing(): boolean {
@@ -71,11 +75,25 @@ export class LocalParticipant {
   check(at: Timestamp): boolean {
     const leader = this.#leader;
     const { inFlight } = leader.memory;
-    const writes = leader.mayCommitLocally(at) ? this.#tablet.checked(this.#transaction, this.#work, at) : undefined;
+    const writes = leader.mayCommitLocally(at) ? this.#tablet.checked(this.#transaction, this.work, at) : undefined;
     if (writes === undefined) return false;
-    this.#writes = writes;
+    this.writes = writes;
     // local-coordinator/follows-voted
     return writes.every(({ name }) => inFlight.on(name) === undefined || inFlight.on(name)?.local?.voted !== undefined);
+  }
+
+  /** Directly after `check`: no later write of what it has read gets a timestamp up to `at`. */
+  recordReads(at: Timestamp): void {
+    recordReads(this.#leader.memory.timestampCache, this.work, at);
+  }
+
+  /** A part of another transaction in the same tablet, with checked writes in key order. */
+  carrying(transaction: TransactionId, writes: readonly InFlightWrite[]): LocalParticipant {
+    const work = { writes, locks: NONE, absent: NONE, reads: NONE, snapshot: TIMESTAMP_ZERO };
+    const key = writes[0]?.key ?? this.key;
+    const part = new LocalParticipant(this.#tablet, this.#leader, this.#driver, { transaction, key, work });
+    part.writes = writes;
+    return part;
   }
 
   /** Directly after `check`. `staged`: as in the command. `done` is called once, never synchronously. */
@@ -83,9 +101,9 @@ export class LocalParticipant {
     const transaction = this.#transaction;
     const leader = this.#leader;
     const driver = this.#driver;
-    recordReads(leader.memory.timestampCache, this.#work, at);
-    const sequence = leader.acceptPrepare(transaction, this.#writes, at);
-    const work = { writes: this.#work.writes, locks: NONE, absent: NONE, reads: NONE, snapshot: at };
+    this.recordReads(at);
+    const sequence = leader.acceptPrepare(transaction, this.writes, at);
+    const work = { writes: this.work.writes, locks: NONE, absent: NONE, reads: NONE, snapshot: at };
     const { term } = leader;
     const command: Prepare<Write> = { type: "prepare", term, transaction, attempt: 1, at, anchor, staged, work };
     driver.submit(encodeCommand(command), !addsData(command), (outcome) => {
@@ -106,7 +124,7 @@ export class LocalParticipant {
     const { memory } = this.#leader;
     if (!this.#tablet.isServing) return false;
     try {
-      return this.#writes.every(({ key }) => hasIntent(memory, this.#transaction, key));
+      return this.writes.every(({ key }) => hasIntent(memory, this.#transaction, key));
     } catch (error) {
       this.#driver.contain(error);
       return false;
@@ -133,7 +151,7 @@ export class LocalParticipant {
       commit.end(isResolved);
       done(isResolved);
     });
-    driver.step({ type: "ending", transaction: this.#transaction, writes: this.#writes, commit, coordinator });
+    driver.step({ type: "ending", transaction: this.#transaction, writes: this.writes, commit, coordinator });
   }
 
   /** Proposes what the tablet has deferred. */
@@ -146,6 +164,36 @@ export class LocalParticipant {
     if (!this.#isVoted) return;
     this.#isVoted = false;
     this.#driver.step({ type: "ended", transaction: this.#transaction, coordinator });
+  }
+}
+
+/** The parts that the members of a shared commit have in one tablet (`shared-commits.ts`). */
+export class SharedPart {
+  readonly #writes = new Map<string, InFlightWrite>();
+  #last: LocalParticipant | undefined;
+
+  /** shared-commit/independent, after `check`, which has rejected a write of what an earlier member has read. */
+  isIndependent({ writes, work }: LocalParticipant): boolean {
+    if (writes.some(({ name }) => this.#writes.has(name))) return false;
+    for (const key of work.absent) if (this.#writes.has(keyName(key))) return false;
+    return !work.reads.some((range) => this.#hasWriteIn(range));
+  }
+
+  #hasWriteIn(range: KeyRange): boolean {
+    if (isOneKey(range)) return this.#writes.has(keyName(range.from));
+    return this.#writes.values().some(({ key }) => containsKey(range, key));
+  }
+
+  add(part: LocalParticipant, at: Timestamp): void {
+    part.recordReads(at);
+    for (const write of part.writes) this.#writes.set(write.name, write);
+    this.#last = part;
+  }
+
+  participant(carrier: TransactionId): LocalParticipant {
+    assert(this.#last !== undefined, "shared-commit/same-tablets: each member has a part in each tablet");
+    const writes = [...this.#writes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+    return this.#last.carrying(carrier, writes);
   }
 }
 

@@ -38,10 +38,12 @@ import type { LocalCommit } from "./local-commit.ts";
 import { commitInTablets } from "./local-coordinator.ts";
 import { coveredRange } from "./local-scan.ts";
 import type { LocalTablet, LockRule } from "./local-tablet.ts";
+import type { SharedCommits } from "./shared-commits.ts";
 import { UnconfirmedWork } from "./unconfirmed-work.ts";
 
 /** What a local transaction needs of its gateway. */
 export interface LocalGateway {
+  readonly sharedCommits: SharedCommits;
   nowMs(): number;
   /** The leader of the key's tablet, if it is in this process and serving. Without a key: any such leader. */
   localTablet(key?: Uint8Array): LocalTablet | undefined;
@@ -84,6 +86,8 @@ export class LocalTransaction implements LocalCalls {
   #tablet: LocalTablet | undefined;
   /** Set once, because a second local attempt would fail for the same reason. */
   #commit: LocalCommit | undefined;
+  /** After an attempt to share a commit, it commits alone. */
+  #wasOffered = false;
   /** Waits for `finish`. */
   #resume: Resume | undefined;
 
@@ -439,8 +443,12 @@ export class LocalTransaction implements LocalCalls {
     const tablet = key && this.#tabletOf(key);
     if (tablet === undefined) return false;
     const [work, unconfirmed] = [state.commitWork(), this.#unconfirmed];
-    if (work.writes.length > 1 && !work.writes.every((write) => tablet.has(write.key)))
-      return commitInTablets({ machine, owner: this.#owner, gateway: this.#gateway, unconfirmed }, work);
+    if (work.writes.length > 1 && !work.writes.every((write) => tablet.has(write.key))) {
+      const transaction = { machine, owner: this.#owner, gateway: this.#gateway, unconfirmed };
+      const isFirst = !this.#wasOffered;
+      this.#wasOffered = true;
+      return (isFirst && this.#gateway.sharedCommits.offer(transaction, work)) || commitInTablets(transaction, work);
+    }
     const predecessors = unconfirmed.namedIn(tablet);
     if (predecessors === undefined) return false;
     this.#commit = tablet.commit(work, predecessors, (commit, outcome) =>
