@@ -18,12 +18,13 @@ import { frame } from "../test/e2e/lib/grpc-connection.ts";
 import { until } from "../test/e2e/lib/until.ts";
 import { runH2load } from "./lib/h2load.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
+import { cpuMsOf } from "./lib/process-cost.ts";
 import { median } from "./lib/stats.ts";
 import type { TxnJob, TxnMeasure, TxnRequest } from "./lib/txn-jobs.ts";
 
 const TABLETS = 5;
 const KEYS = 1_000;
-const SETTLE_SECONDS = 20;
+const SETTLE_SECONDS = 45;
 const here = dirname(fileURLToPath(import.meta.url));
 
 interface Load {
@@ -53,12 +54,15 @@ export async function benchTxn(args: readonly string[]): Promise<void> {
       rounds: { type: "string", default: "3" },
       seconds: { type: "string", default: "4" },
       quick: { type: "boolean", default: false },
+      only: { type: "string", default: "" },
       dir: { type: "string", default: tmpdir() },
     },
   });
   const rounds = values.quick ? 1 : Number(values.rounds);
   const seconds = values.quick ? 1 : Number(values.seconds);
   if (!(rounds >= 1 && seconds > 0)) throw new Error("Cannot use --rounds or --seconds: numbers above 0");
+  const chosen = loads.filter(({ name }) => name.includes(values.only));
+  if (chosen.length === 0) throw new Error(`Cannot use --only ${values.only}: no workload has that in its name`);
   if (isInMemory(resolve(values.dir))) throw new Error(`Cannot measure in ${values.dir}: it is in memory`);
   const folder = mkdtempSync(join(resolve(values.dir), "althing-bench-"));
   const etcdFolder = join(folder, "etcd");
@@ -69,24 +73,27 @@ export async function benchTxn(args: readonly string[]): Promise<void> {
     const tablets = await nodes.call({ type: "prepare", tablets: TABLETS });
     if (tablets !== TABLETS) throw new Error(`Cannot measure: there are ${String(tablets)} tablets, not ${TABLETS}`);
     await settleLeaders(nodes);
-    const rows = loads.map((load) => ({ load, ours: [] as TxnMeasure[], etcd: [] as number[] }));
+    const rows = chosen.map((load) => ({ load, ours: [] as TxnMeasure[], etcd: [] as number[] }));
     let counted = 0;
     for (let round = 0; round <= rounds; round++) {
       for (const row of rows) {
         const { load } = row;
+        const beforeMs = nodes.cpuMs();
         const ours = (await nodes.call({ ...load.job, seconds, keys: KEYS })) as TxnMeasure; // from txn-node.ts
+        const costs = nodes.cpuMs().map((ms, i) => Math.round((1_000 * (ms - (beforeMs[i] ?? 0))) / ours.count));
         if (load.job.type.endsWith("counter")) counted += ours.count;
         const theirs = load.etcdPuts === undefined ? undefined : await loadEtcd(etcd, load.etcdPuts, load.job.clients);
         if (round === 0) continue; // a warm-up, because code is still being compiled
         row.ours.push(ours);
         if (theirs !== undefined) row.etcd.push(theirs);
-        say(`round ${round}: ${load.name}: ${Math.round(ours.perSecond)}/s, etcd ${Math.round(theirs ?? 0)}/s`);
+        const rates = `${Math.round(ours.perSecond)}/s, etcd ${Math.round(theirs ?? 0)}/s`;
+        say(`round ${round}: ${load.name}: ${rates}; CPU time on each node: ${costs.join(", ")} µs`);
       }
     }
     const count = Number(await nodes.call({ type: "count" }));
     if (count !== counted) throw new Error(`Cannot use the run: ${counted} increments, and the counter says ${count}`);
     const leaders = (await nodes.call({ type: "leaders" })) as readonly number[]; // from txn-node.ts
-    publish(folder, rounds, rows, leaders, values.quick);
+    publish(folder, rounds, rows, leaders, values.quick || chosen.length < loads.length);
   } finally {
     await nodes.close();
     await etcd.close();
@@ -116,7 +123,7 @@ async function loadEtcd(etcd: Cluster, puts: number, clients: number): Promise<n
     body: frame(EtcdTxnRequest.encode({ success })),
     clients: Math.min(8, clients),
     streams: clients === 1 ? 1 : clients / 8,
-    requests: clients === 1 ? 2_000 : 20_000,
+    requests: clients === 1 ? 2_000 : 8_000,
   });
   return report.requestsPerSecond;
 }
@@ -153,6 +160,10 @@ class TxnNodes {
     return await answer;
   }
 
+  cpuMs(): readonly number[] {
+    return this.#children.map(({ pid = 0 }) => cpuMsOf(pid));
+  }
+
   async close(): Promise<void> {
     await Promise.all(
       this.#children.map(async (child) => {
@@ -182,7 +193,7 @@ function publish(
   rounds: number,
   rows: readonly { readonly load: Load; readonly ours: readonly TxnMeasure[]; readonly etcd: readonly number[] }[],
   leaders: readonly number[],
-  isQuick: boolean,
+  isPartial: boolean,
 ): void {
   const date = new Date().toISOString().slice(0, 10);
   const { cpu, cores, memoryGiB, kernel, disk, node } = hardware(folder);
@@ -200,7 +211,7 @@ function publish(
   const [alone, together] = ["one client", "64 clients"].map((clients) =>
     (p50(`two tablets, ${clients}`) / p50(`one tablet, ${clients}`)).toFixed(2),
   );
-  const page = `# Transactions
+  const table = `# Transactions
 
 Measured on ${date}.
 ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
@@ -211,12 +222,14 @@ rounds. etcd ${etcdSpec.version()} in the same run: a transaction of as many put
 | | Transactions per second | p50 | p99 | etcd, per second |
 |---|--:|--:|--:|--:|
 ${lines.join("\n")}
-
+`;
+  const page = `${table}
 A commit over two tablets takes ${alone} times as long as a single-tablet commit with one client (p50; target: at most 1.7), and ${together} times as long with
 64, where the CPU is the bottleneck.
 `;
-  process.stdout.write(page);
-  if (isQuick) return say("Not written to bench/results: a quick run is no measurement");
+  process.stdout.write(rows.length < loads.length ? table : page);
+  if (isPartial) return say("Not written to bench/results: the run was quick or partial");
+  mkdirSync(join(here, "results"), { recursive: true });
   writeFileSync(join(here, "results", "txn.md"), page);
   say("Written to bench/results/txn.md");
 }

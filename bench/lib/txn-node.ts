@@ -2,10 +2,16 @@
  * One process of `npm run bench tx`: a node embedded in an application, with clients in the same process. It gets
  * requests from its parent, and responds to each.
  */
-import { start } from "../../src/althing.ts";
+import { existsSync } from "node:fs";
 import type { InitialMember } from "../../src/config/node-config.ts";
 import { encodeKey, type Key } from "../../src/database/database-key.ts";
 import type { TxnJob, TxnMeasure, TxnRequest } from "./txn-jobs.ts";
+
+/** The package's bundle if it is built, because that is what applications run. */
+const built = new URL("../../dist/bundle/althing.js", import.meta.url);
+const { start } = (await import(
+  existsSync(built) ? built.href : "../../src/althing.ts"
+)) as typeof import("../../src/althing.ts");
 
 const KEY_BYTES_MAX = 1_024;
 const VALUE = "é".repeat(127); // 256 bytes with its quotes
