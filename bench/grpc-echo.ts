@@ -12,13 +12,8 @@
 
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Ledger } from "../src/base/ledger.ts";
-import { NodeClock } from "../src/host/node-clock.ts";
-import { noopObserver } from "../src/ports/observer.ts";
-import { GrpcServer } from "../src/protocols/grpc/grpc-server.ts";
-import { Listener } from "../src/protocols/listener.ts";
-import { testBudget } from "../src/protocols/testing/test-budget.ts";
-import { FRAME_HEADROOM, frameMessage } from "../src/wire/grpc.ts";
+import { frameMessage } from "../src/wire/grpc.ts";
+import { servePuts } from "./lib/put-server.ts";
 
 const { values } = parseArgs({ options: { port: { type: "string", default: "7411" }, put: { type: "string" } } });
 
@@ -31,22 +26,5 @@ if (values.put !== undefined) {
   );
 }
 
-/** A PutResponse as a cluster sends it: a header with cluster id, member id, revision and term. */
-const answer = Buffer.concat([Buffer.alloc(FRAME_HEADROOM), Buffer.alloc(22, 0x08)]);
-
-const server = new GrpcServer({
-  services: { "etcdserverpb.KV": { Put: { type: "unary", handle: (_, call) => call.replyFramed(answer) } } },
-  observer: noopObserver,
-  messageBytesMax: 2_097_152,
-  streamsPerConnectionMax: 1_000,
-  ...testBudget(),
-});
-await Listener.open({
-  address: `127.0.0.1:${values.port}`,
-  connectionsMax: 1_000,
-  ledger: new Ledger(new NodeClock()),
-  observer: noopObserver,
-  http1: (socket) => socket.destroy(),
-  http2: (socket) => server.take(socket),
-});
+await servePuts(Number(values.port), (_, reply) => reply());
 process.on("SIGTERM", () => process.exit(0));

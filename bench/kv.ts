@@ -14,6 +14,7 @@ import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { type Disturbance, disturbances, fill, measureSteadiness } from "../test/e2e/lib/steadiness.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
 import { coldVariant, runVariant, type Variant, variants } from "./lib/kv-load.ts";
+import { comparePuts } from "./lib/kv-puts.ts";
 import { type KvResult, renderReport, type SystemResult } from "./lib/kv-report.ts";
 import { killLeaders } from "./lib/leader-kills.ts";
 import { memoryWithKeys, residentBytes } from "./lib/memory.ts";
@@ -33,6 +34,7 @@ interface Options {
   readonly kills: number;
   readonly keys: number;
   readonly quick: boolean;
+  readonly puts: boolean;
   readonly specs: readonly ClusterSpec[];
   readonly folder: string;
 }
@@ -57,6 +59,10 @@ export async function benchKv(args: readonly string[]): Promise<void> {
   const contestants: Contestant[] = [];
   try {
     for (const spec of options.specs) contestants.push(await enter(spec, folder));
+    if (options.puts) {
+      const clusters = contestants.map(({ cluster }) => cluster);
+      return void process.stdout.write(await comparePuts(clusters, options.rounds, folder));
+    }
     for (const contestant of contestants) {
       say(`${contestant.spec.name}: writing ${options.keys} keys`);
       contestant.memoryWithKeys = await memoryWithKeys(contestant.cluster, options.keys);
@@ -163,6 +169,7 @@ function parse(args: readonly string[]): Options {
       kills: { type: "string" },
       keys: { type: "string" },
       quick: { type: "boolean", default: false },
+      puts: { type: "boolean", default: false },
       only: { type: "string" },
       dir: { type: "string" },
     },
@@ -176,6 +183,7 @@ function parse(args: readonly string[]): Options {
     kills: count("kills", values.kills, quick ? 3 : 50, 0),
     keys: count("keys", values.keys, quick ? 10_000 : 100_000, 1_000),
     quick,
+    puts: values.puts,
     specs,
     folder: resolve(values.dir ?? tmpdir()),
   };
