@@ -18,6 +18,8 @@ const SLAB_BYTES = 32 * 1024;
 const TWO_28 = 0x1000_0000;
 const TWO_56 = TWO_28 * TWO_28;
 
+/** Splits a bigint without creating others. */
+const halves = new DataView(new ArrayBuffer(8));
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Writes backwards, towards lower addresses. Encoding is synchronous, so one instance serves all messages. */
@@ -74,8 +76,9 @@ export class BackWriter {
   /** Any 64-bit integer, modulo 2^64. */
   varint64(value: bigint): void {
     // Uses two 32-bit numbers: bigint arithmetic for each byte would be ten times slower.
-    let low = Number(BigInt.asUintN(32, value));
-    let high = Number(BigInt.asUintN(32, value >> 32n));
+    halves.setBigUint64(0, value, true);
+    let low = halves.getUint32(0, true);
+    let high = halves.getUint32(4, true);
     if (high === 0) return this.varint32(low);
     this.#reserve(10);
     const bits = 64 - Math.clz32(high);
