@@ -4,7 +4,7 @@
  * Source  group commit: DeWitt et al. 1984, section 5.2.
  *
  * rounds/flush-last. No group of a round flushes before all have proposed. The first flush starts a sync, and later
- *     entries would have to wait for another one.
+ *     entries would have to wait for another one. The entries leave for the followers first, whose path is longer.
  * rounds/shared-pace. While an entry of a thrifty group is being synced, the small commands of the others wait too
  *     (entry-builder/paced). They could not be synced earlier, and begin the next round together.
  * rounds/one-sync. That wait ends with the sync, or earlier if the entry's followers commit it or its group closes. So
@@ -20,13 +20,13 @@ export interface RoundMember {
 }
 
 export class BatchRounds {
-  readonly #clock: Pick<Clock, "afterIteration">;
+  readonly #clock: Pick<Clock, "afterIteration" | "afterSends">;
   #due: RoundMember[] = [];
   /** rounds/shared-pace: the group whose entry is being synced, and those that wait for it. */
   #pacer: RoundMember | undefined;
   readonly #paced = new Set<RoundMember>();
 
-  constructor(clock: Pick<Clock, "afterIteration">) {
+  constructor(clock: Pick<Clock, "afterIteration" | "afterSends">) {
     this.#clock = clock;
   }
 
@@ -39,7 +39,11 @@ export class BatchRounds {
     const due = this.#due;
     this.#due = [];
     for (const member of due) member.runBatch();
-    for (const member of due) member.endBatch(); // rounds/flush-last
+    const end = (): void => {
+      for (const member of due) member.endBatch(); // rounds/flush-last
+    };
+    if (this.#clock.afterSends === undefined) end();
+    else this.#clock.afterSends(end);
   };
 
   /** The member's new entry is being synced. It calls `release` later. */

@@ -10,6 +10,8 @@ export class EventLoopIteration {
   #callbacks: (() => void)[] = [];
   #endCallbacks: (() => void)[] = [];
   #scheduled = false;
+  /** The `after` callbacks are running, and the end of this iteration follows. */
+  #isEnding = false;
 
   /** `stallDetector` reports iterations that take too long. */
   constructor(stallDetector?: StallDetector) {
@@ -30,7 +32,7 @@ export class EventLoopIteration {
   /** Calls back once after the `after` callbacks of this iteration. */
   atEnd(callback: () => void): void {
     this.#endCallbacks.push(callback);
-    this.#schedule();
+    if (!this.#isEnding) this.#schedule();
   }
 
   #schedule(): void {
@@ -43,7 +45,9 @@ export class EventLoopIteration {
     this.#scheduled = false;
     const callbacks = this.#callbacks;
     this.#callbacks = [];
+    this.#isEnding = true;
     for (const callback of callbacks) callback(); // one that throws is a bug, and stops the process
+    this.#isEnding = false;
     const ends = this.#endCallbacks;
     this.#endCallbacks = [];
     for (const end of ends) end();

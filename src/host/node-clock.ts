@@ -38,6 +38,10 @@ export class NodeClock implements Clock {
     this.#iteration.after(callback);
   }
 
+  afterSends(callback: () => void): void {
+    this.#iteration.atEnd(callback);
+  }
+
   /** Node.js runs a tick that a microtask has queued only after all other microtasks. All callbacks share one tick. */
   afterMicrotasks(callback: () => void): void {
     if (this.#afterMicrotasks.push(callback) > 1) return;

@@ -42,6 +42,20 @@ test("nodeKernels.hmacSha256() equals the simulator's", () => {
 });
 
 describe("EventLoopIteration", () => {
+  test("afterSends follows the sockets' writes, and precedes the next iteration", async () => {
+    const iteration = new EventLoopIteration();
+    const clock = new NodeClock({ iteration });
+    const ran: string[] = [];
+    await new Promise<void>((resolve) => {
+      clock.afterIteration(() => {
+        iteration.atEnd(() => ran.push("write"));
+        clock.afterSends(() => ran.push("sync"));
+        clock.afterIteration(resolve);
+      });
+    });
+    expect(ran).toEqual(["write", "sync"]);
+  });
+
   test("runs the after() callbacks in order, then those of atEnd(); one that is added meanwhile waits for the next iteration", async () => {
     const iteration = new EventLoopIteration();
     const ran: string[] = [];

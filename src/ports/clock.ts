@@ -15,6 +15,11 @@ export interface Clock {
   /** Calls back once, after the I/O of this event-loop iteration. For work that is batched per iteration. */
   afterIteration(callback: () => void): void;
   /**
+   * For a callback of `afterIteration`: calls back once in the same iteration, when the frames that were sent so far
+   * have left. Absent: they leave immediately.
+   */
+  afterSends?(callback: () => void): void;
+  /**
    * Calls back once, as soon as the microtask queue is empty: every promise chain that waits for neither a timer nor
    * I/O has run to its end. Absent: `afterIteration` guarantees that.
    */
