@@ -4,6 +4,8 @@
  * their literals share a template (`syntax/statement-template.ts`).
  */
 import { assert } from "../../base/assert.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { ParsedText } from "../syntax/packed-statements.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import { type Literal, type StatementShape, statementShape } from "../syntax/statement-shape.ts";
 import { matchesTemplate, type StatementTemplate, statementTemplate } from "../syntax/statement-template.ts";
@@ -20,12 +22,15 @@ export interface StatementCacheLimits {
 }
 
 const DEFAULT_LIMITS: StatementCacheLimits = { textMax: 8 * 1024, totalTextMax: 128 * 1024 };
+const SCRIPT_MISSES_MAX = 32;
 
 /** A SQL string that has not been parsed, and the template that it is an instance of. */
 export interface TemplateMatch {
   readonly text: string;
   readonly template: StatementTemplate;
   readonly literals: readonly Literal[];
+  /** For a statement of a script: its own tree, whose positions refer to the whole script. */
+  readonly inScript?: () => ParsedStatement;
 }
 
 export class StatementCache {
@@ -59,7 +64,8 @@ export class StatementCache {
   }
 
   /** Parses a statement whose template cannot be used. */
-  parse({ text }: TemplateMatch): ParsedStatement {
+  parse({ text, inScript }: TemplateMatch): ParsedStatement {
+    if (inScript !== undefined) return inScript();
     const [statement, ...others] = parseStatements(text);
     assert(statement !== undefined && others.length === 0, "statement-shape/same-tokens");
     this.#statements.set(text, statement);
@@ -76,6 +82,28 @@ export class StatementCache {
     const key = this.#keyOf(shape);
     const template = this.#templates.get(key) === undefined ? statementTemplate(statement, shape.literals) : undefined;
     if (template !== undefined) this.#templates.set(key, template, key.length + text.length);
+  }
+
+  /**
+   * Matches the INSERTs of a large script, such as a seed file, and adds the templates that it lacks. That parses a
+   * statement again, so it stops while they rarely match.
+   */
+  matcherOf(script: ParsedText): (index: number) => TemplateMatch | undefined {
+    let credit = SCRIPT_MISSES_MAX;
+    return (index) => {
+      const text = script.insertAt(index);
+      if (text === "" || text.length > this.#limits.textMax) return undefined;
+      const match = this.match(text);
+      if (match !== undefined) {
+        credit++;
+        return { ...match, inScript: () => script.at(index) };
+      }
+      if (credit === 0) return undefined;
+      credit--;
+      // A copy, because a slice would keep the script in memory.
+      for (const statement of parseStatements(fromUtf8(utf8(text)))) this.add(statement);
+      return undefined;
+    };
   }
 
   #keyOf({ key, literals }: StatementShape): string {

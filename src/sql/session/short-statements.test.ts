@@ -2,6 +2,7 @@
 import { assert, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
+import { packStatements } from "../syntax/packed-statements.ts";
 import { loadParser, parseStatements } from "../syntax/parse-statement.ts";
 import type { ExecutionPath } from "./testing/execution-paths.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
@@ -107,6 +108,39 @@ describe("a short statement in a transaction", () => {
     expect((await client.run("UPDATE accounts SET balance = -1 WHERE id = 1"))[0]).toMatch(/^23514/);
     expect((await client.run("SELECT name FROM accounts WHERE id = 1"))[0]).toMatch(/^25P02/);
     expect(await client.run("COMMIT")).toEqual(["ROLLBACK"]);
+  });
+});
+
+describe("the INSERTs of a large script", () => {
+  const name = (n: number): string => `ñ東😀; '' ${n}`;
+  const rows = Array.from({ length: 400 }, (_, n) => `/* 😀 */ INSERT INTO seeds VALUES (${n}, '${name(n)}', -${n}.5)`);
+  const script = (last: string): string =>
+    `CREATE TABLE seeds (id int PRIMARY KEY, name text, price numeric); ${rows.join(";\n")}; ${last}`;
+
+  async function run(text: string, path?: ExecutionPath) {
+    const memory = new MemoryServer();
+    const counts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
+    const parser = { parse: async (large: string) => packStatements(large) };
+    const client = await memory.connect(memory.newServer(2, { counts, parser }, path));
+    const failure = await memory.until(Array.fromAsync(client.session.query(text))).then(
+      () => undefined,
+      ({ sqlState, message, fields }) => ({ sqlState, message, position: fields.position }),
+    );
+    return { outcome: { failure, rows: await client.run("SELECT * FROM seeds ORDER BY id") }, counts };
+  }
+
+  it.each([
+    ["INSERT INTO seeds VALUES (400, 'last', -1.5)", undefined],
+    ["ALTER TABLE seeds ALTER price TYPE int; INSERT INTO seeds VALUES (400, 'last', -1.5) -- end", undefined],
+    ["INSERT INTO seeds VALUES (7, 'twice', -1.5)", "23505"],
+    ["ALTER TABLE seeds ALTER name TYPE int USING 1; INSERT INTO seeds VALUES (400, 'text', -1.5)", "22P02"],
+    ["DROP TABLE seeds; INSERT INTO seeds VALUES (400, 'gone', -1.5)", "42P01"],
+  ])("share a template, with the results and error positions of the general path: %s", async (last, sqlState) => {
+    const [short, general] = [await run(script(last)), await run(script(last), "general")];
+    expect(short.outcome).toEqual(general.outcome);
+    expect(short.outcome.failure?.sqlState).toBe(sqlState);
+    expect(short.counts.fromTemplate).toBeGreaterThan(390);
+    expect(general.counts.fromTemplate).toBe(0);
   });
 });
 

@@ -60,14 +60,17 @@ export class SimpleQueries {
         await this.#commitImplicit();
         yield { type: "empty" };
       }
+      const matchAt = session.services.statements.matcherOf(statements);
       for (let index = 0; index < count; index++) {
         if ((index + 1) % PAUSE_STATEMENTS === 0) await session.services.pause?.();
         if (index > 0) this.#calls.nextStatement();
-        const statement = statements.at(index);
         const run = await session.guarded(() => {
+          const match = matchAt(index);
+          const statement = match?.template.statement ?? statements.at(index);
           session.checkNotFailed(statement);
-          if (text.length >= LARGE_TEXT) heldBytes = holdTree(session.budget, statement, heldBytes);
-          return this.#runStatement(statement, index);
+          if (text.length >= LARGE_TEXT && match === undefined)
+            heldBytes = holdTree(session.budget, statement, heldBytes);
+          return this.#runStatement(statement, index, match);
         });
         yield* this.#deliver(run, index === count - 1);
       }
@@ -140,7 +143,7 @@ export class SimpleQueries {
       formats: NONE,
       skipsPoint: this.#calls.short.takeMiss(),
     };
-    return this.#session.activity.run(statement, options, this.isInScript);
+    return this.#session.activity.run(statement, options, this.isInScript && match === undefined);
   }
 
   async *#deliver(run: StatementRun, isLast: boolean): AsyncGenerator<SqlResult> {

@@ -22,6 +22,8 @@ export interface RawStatement {
   readonly stmt?: Node;
   /** In bytes. */
   readonly stmt_location?: number;
+  /** In bytes. Missing if the statement ends with the text. */
+  readonly stmt_len?: number;
 }
 
 /** Each clause costs one more parse of the whole text. */

@@ -16,7 +16,7 @@
 import type { Node } from "@pgsql/types";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { as } from "./node-tag.ts";
-import { type MoreRows, type ParsedStatement, parseStatements, treeTooLarge } from "./parse-statement.ts";
+import { type MoreRows, type ParsedStatement, parseWithSpans, treeTooLarge } from "./parse-statement.ts";
 
 /** All chunks of all statements, as JSON. */
 export interface PackedStatements {
@@ -25,6 +25,8 @@ export interface PackedStatements {
   readonly ends: Float64Array<ArrayBuffer>;
   /** The number of the first chunk of each statement. */
   readonly firstChunks: Uint32Array<ArrayBuffer>;
+  /** Where each statement starts and ends in the text, in UTF-16 code units. Empty unless it is an INSERT. */
+  readonly spans: Uint32Array<ArrayBuffer>;
 }
 
 /** The statements of one SQL text, deserialized on demand. */
@@ -32,6 +34,8 @@ export interface ParsedText {
   readonly count: number;
   /** `index` is zero-based and less than `count`. */
   at(index: number): ParsedStatement;
+  /** The own text of an INSERT in a large script, and otherwise "". */
+  insertAt(index: number): string;
 }
 
 /** Parses large SQL text off the event loop. */
@@ -58,7 +62,12 @@ export function packStatements(
 ): PackedStatements {
   const chunks: Uint8Array[] = [];
   const firstChunks: number[] = [];
-  for (const { node } of parseStatements(text)) {
+  const spans: number[] = [];
+  const offsetOf = codeUnitOffsets(utf8(text));
+  for (const { stmt: node, stmt_location: start = 0, stmt_len: length = 0 } of parseWithSpans(text)) {
+    if (node === undefined) continue;
+    if ("InsertStmt" in node) spans.push(offsetOf(start), length === 0 ? text.length : offsetOf(start + length));
+    else spans.push(0, 0);
     firstChunks.push(chunks.length);
     for (const chunk of chunksOf(node, chunkValues)) {
       const json = JSON.stringify(chunk);
@@ -68,10 +77,23 @@ export function packStatements(
   }
   let end = 0;
   const ends = Float64Array.from(chunks, ({ length }) => (end += length));
-  return { bytes: concatBytes(chunks) as Uint8Array<ArrayBuffer>, ends, firstChunks: Uint32Array.from(firstChunks) };
+  const bytes = concatBytes(chunks) as Uint8Array<ArrayBuffer>;
+  return { bytes, ends, firstChunks: Uint32Array.from(firstChunks), spans: Uint32Array.from(spans) };
 }
 
-export function openStatements({ bytes, ends, firstChunks }: PackedStatements, text: string): ParsedText {
+/** Converts ascending offsets in UTF-8 bytes. */
+function codeUnitOffsets(bytes: Uint8Array): (offset: number) => number {
+  let [at, units] = [0, 0];
+  return (offset) => {
+    for (; at < offset; at++) {
+      const byte = bytes[at] ?? 0;
+      if ((byte & 0xc0) !== 0x80) units += byte >= 0xf0 ? 2 : 1;
+    }
+    return units;
+  };
+}
+
+export function openStatements({ bytes, ends, firstChunks, spans }: PackedStatements, text: string): ParsedText {
   const chunk = (number: number): unknown =>
     JSON.parse(fromUtf8(bytes.subarray(number === 0 ? 0 : ends[number - 1], ends[number])));
   return {
@@ -84,12 +106,14 @@ export function openStatements({ bytes, ends, firstChunks }: PackedStatements, t
       const more: MoreRows = { count, lists: (i) => chunk(first + 1 + i) as readonly Node[] };
       return { node, text, more };
     },
+    insertAt: (index) => text.slice(spans[2 * index], spans[2 * index + 1]),
   };
 }
 
 export const parsedText = (statements: readonly ParsedStatement[]): ParsedText => ({
   count: statements.length,
   at: (index) => statements[index] as ParsedStatement, // guaranteed by the contract
+  insertAt: () => "",
 });
 
 /** Yields the statement, and then the remaining chunks of its VALUES. */

@@ -54,13 +54,17 @@ export async function loadParser(): Promise<void> {
 }
 
 /** Returns no statement for an empty text or only comments. Fails with 42601, or 54001 for excessive nesting. */
-export function parseStatements(text: string): readonly ParsedStatement[] {
+export const parseStatements = (text: string): readonly ParsedStatement[] =>
+  parseWithSpans(text).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
+
+/** Like `parseStatements`, with the place of each statement in the text. */
+export function parseWithSpans(text: string): readonly RawStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   checkStatementLength(text);
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
   const parse = (part: string): readonly RawStatement[] =>
     parseWithJsonCopy(part, (rest) => parseWithOlderNames(rest, parseRaw));
-  return parseWithAsOf(text, parse).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
+  return parseWithAsOf(text, parse);
 }
 
 function parseRaw(text: string): readonly RawStatement[] {
