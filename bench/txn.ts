@@ -40,6 +40,11 @@ const loads: readonly Load[] = [
   { name: "two tablets, one client", job: { type: "write", tablets: 2, clients: 1 }, etcdPuts: 2 },
   { name: "two tablets, 64 clients", job: { type: "write", tablets: 2, clients: 64 }, etcdPuts: 2 },
   { name: "five tablets, 64 clients", job: { type: "write", tablets: 5, clients: 64 }, etcdPuts: 5 },
+  {
+    name: "five keys in one tablet, 64 clients",
+    job: { type: "adjacent", tablets: 5, clients: 64 },
+    etcdPuts: undefined,
+  },
   { name: "snapshot of ten keys, 64 clients", job: { type: "snapshot", tablets: 5, clients: 64 }, etcdPuts: undefined },
   { name: "one counter, 64 clients", job: { type: "counter", tablets: 1, clients: 64 }, etcdPuts: undefined },
   { name: "the same, with a lock", job: { type: "locked-counter", tablets: 1, clients: 64 }, etcdPuts: undefined },

@@ -3,12 +3,13 @@
 export interface TxnJob {
   /**
    * - `write`: writes one key in each of `tablets` tablets in one transaction;
+   * - `adjacent`: writes as many keys in one tablet, which needs no two-phase commit;
    * - `snapshot`: reads ten keys in different tablets from one snapshot;
    * - `counter`: all clients read and increase the same number;
    * - `locked-counter`: they lock it first;
    * - `updated-counter`: they call `db.update`.
    */
-  readonly type: "write" | "snapshot" | "counter" | "locked-counter" | "updated-counter";
+  readonly type: "write" | "adjacent" | "snapshot" | "counter" | "locked-counter" | "updated-counter";
   readonly tablets: number;
   readonly clients: number;
   readonly seconds: number;

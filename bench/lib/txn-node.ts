@@ -35,6 +35,11 @@ function transactionOf(job: TxnJob): (i: number) => Promise<unknown> {
         db.transaction((tx) => {
           for (const tablet of tablets) tx.put(key(tablet, i), VALUE);
         });
+    case "adjacent":
+      return (i) =>
+        db.transaction((tx) => {
+          for (const k of tablets) tx.put([firstPart(0), k, i % job.keys], VALUE);
+        });
     case "snapshot":
       return (i) => {
         const keys = Array.from({ length: 10 }, (_, k) => key(k % job.tablets, i * 10 + k));
@@ -98,6 +103,7 @@ async function handle(request: TxnRequest): Promise<unknown> {
     case "stop":
       return await node.close();
     case "write":
+    case "adjacent":
     case "snapshot":
     case "counter":
     case "locked-counter":
