@@ -175,13 +175,24 @@ function flipFloat(bytes: Uint8Array, isNegative: boolean): void {
   else for (let i = 0; i < bytes.length; i++) bytes[i] = 0xff - (bytes[i] ?? 0);
 }
 
+const FIRST_SURROGATE = 0xd800;
+/** The last six bits as a further byte of a character in UTF-8. */
+const continuation = (bits: number): number => 0x80 | (bits & 0x3f);
+
 function encodeText(out: ByteWriter, text: string): void {
   out.u8(TEXT);
   let at = 0;
+  // Most strings need no intermediate buffer, which costs more than a short one's whole encoding.
   for (; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code === END || code >= 0x80) break;
-    out.u8(code); // most strings are ASCII, and need no intermediate buffer
+    if (code === END || code >= FIRST_SURROGATE) break;
+    if (code < 0x80) out.u8(code);
+    else if (code < 0x800) out.u8(0xc0 | (code >> 6)).u8(continuation(code));
+    else
+      out
+        .u8(0xe0 | (code >> 12))
+        .u8(continuation(code >> 6))
+        .u8(continuation(code));
   }
   if (at === text.length) return void out.u8(END);
   if (!text.isWellFormed()) throw new RangeError("Cannot encode a string: it contains a lone surrogate");

@@ -198,17 +198,25 @@ export class Segment {
     const { bytes, blocks } = index;
     const separatorsAt = 4 + ENTRY_BYTES * blocks;
     let low = 0;
+    // The bytes that the key shares with both bounds are also those of every separator between them.
+    let sharedBelow = 0;
+    let sharedAbove = 0;
     for (let high = blocks - 1; low < high;) {
       const middle = (low + high + 1) >>> 1;
       const end = separatorsAt + field(index, middle, SEPARATOR_END);
-      let at = separatorsAt + field(index, middle - 1, SEPARATOR_END);
-      let i = 0;
+      let i = Math.min(sharedBelow, sharedAbove);
+      let at = separatorsAt + field(index, middle - 1, SEPARATOR_END) + i;
       while (at < end && i < key.length && bytes[at] === key[i]) {
         at++;
         i++;
       }
-      if (at === end || (i < key.length && (bytes[at] as number) < (key[i] as number))) low = middle;
-      else high = middle - 1;
+      if (at === end || (i < key.length && (bytes[at] as number) < (key[i] as number))) {
+        low = middle;
+        sharedBelow = i;
+      } else {
+        high = middle - 1;
+        sharedAbove = i;
+      }
     }
     return index.continuations?.first[low] ?? low;
   }
