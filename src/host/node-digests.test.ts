@@ -1,6 +1,6 @@
 import { createHash, createHmac } from "node:crypto";
 import { expect, test } from "vitest";
-import { hmacSha256, NodeDigest } from "./node-digests.ts";
+import { encodedHmacSha256, hmacSha256, NodeDigest } from "./node-digests.ts";
 
 const bytes = (length: number): Uint8Array => Uint8Array.from({ length }, (_, i) => i * 31 + length);
 /** Around the size of a block, and around the longest message that is kept. */
@@ -11,6 +11,14 @@ test("hmacSha256() equals Node's for keys and messages of every kind of length",
     for (const message of lengths.map(bytes)) {
       expect(hmacSha256(key, message)).toEqual(new Uint8Array(createHmac("sha256", key).update(message).digest()));
     }
+  }
+});
+
+test("encodedHmacSha256() signs a text as UTF-8, whatever was signed before", () => {
+  const key = bytes(32);
+  for (const character of ["a", "é", "€", "😀"]) {
+    for (const text of [0, 1, 1, 120, 1_365, 1_366, 4_097].map((count) => character.repeat(count)))
+      expect(encodedHmacSha256(key, text, "hex")).toBe(createHmac("sha256", key).update(text).digest("hex"));
   }
 });
 

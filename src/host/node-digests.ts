@@ -14,29 +14,37 @@ const SHORT_BYTES_MAX = 4 * 1024;
 const BLOCK_BYTES = 64;
 const SHA256_BYTES = 32;
 /** One block derived from the key, followed by the message. */
-const inner = new Uint8Array(BLOCK_BYTES + SHORT_BYTES_MAX);
+const inner = Buffer.alloc(BLOCK_BYTES + SHORT_BYTES_MAX);
 /** One block derived from the key, followed by the inner digest. */
-const outer = new Uint8Array(BLOCK_BYTES + SHA256_BYTES);
+const outer = Buffer.alloc(BLOCK_BYTES + SHA256_BYTES);
+/** The used part of `inner`. Most messages are as long as the last one. */
+let filled = inner;
 
 type Algorithm = `sha${1 | 224 | 256 | 384 | 512}` | "md5";
 
-/** Both buffers are consumed synchronously, so all calls can share them. */
 export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {
-  if (key.length > BLOCK_BYTES || message.length > SHORT_BYTES_MAX) {
-    return new Uint8Array(createHmac("sha256", key).update(message).digest());
-  }
+  return bytesOf(encodedHmacSha256(key, message, "binary"));
+}
+
+/** A text is signed as UTF-8. Both buffers are consumed synchronously, so all calls can share them. */
+export function encodedHmacSha256(key: Uint8Array, message: Uint8Array | string, encoding: "binary" | "hex"): string {
+  const isText = typeof message === "string";
+  if (key.length > BLOCK_BYTES || (isText ? 3 : 1) * message.length > SHORT_BYTES_MAX)
+    return createHmac("sha256", key).update(message).digest(encoding);
   for (let i = 0; i < BLOCK_BYTES; i++) {
-    const byte = key[i] ?? 0;
+    const byte = i < key.length ? (key[i] as number) : 0; // in bounds
     inner[i] = byte ^ 0x36;
     outer[i] = byte ^ 0x5c;
   }
-  inner.set(message, BLOCK_BYTES);
-  outer.set(digestOf("sha256", inner.subarray(0, BLOCK_BYTES + message.length)), BLOCK_BYTES);
-  return digestOf("sha256", outer);
+  if (!isText) inner.set(message, BLOCK_BYTES);
+  const length = BLOCK_BYTES + (isText ? inner.write(message, BLOCK_BYTES) : message.length);
+  if (filled.length !== length) filled = inner.subarray(0, length);
+  const digest = hash("sha256", filled, "binary");
+  for (let i = 0; i < SHA256_BYTES; i++) outer[BLOCK_BYTES + i] = digest.charCodeAt(i);
+  return hash("sha256", outer, encoding);
 }
 
-function digestOf(algorithm: Algorithm, message: Uint8Array): Uint8Array {
-  const text = hash(algorithm, message, "binary");
+function bytesOf(text: string): Uint8Array {
   const digest = new Uint8Array(text.length);
   for (let i = 0; i < digest.length; i++) digest[i] = text.charCodeAt(i);
   return digest;
@@ -65,6 +73,6 @@ export class NodeDigest implements Digest {
 
   digest(): Uint8Array {
     if (this.#object !== undefined) return new Uint8Array(this.#object.digest());
-    return digestOf(this.#algorithm, this.#short ?? new Uint8Array(0));
+    return bytesOf(hash(this.#algorithm, this.#short ?? "", "binary"));
   }
 }

@@ -49,7 +49,7 @@ const usualFields: ReadonlyMap<string, string> = new Map(
   ).flatMap(([name, lower]) => [[name, lower] as const, [lower, lower] as const]),
 );
 /** Fields that change how the body is sent, or what happens to the connection. */
-const unsupportedFields = /\n(?:transfer-encoding|expect|upgrade|trailer|te|proxy-connection):/i;
+const unsupportedField = /^(?:transfer-encoding|expect|upgrade|trailer|te|proxy-connection)$/;
 const HEAD_END = Buffer.from("\r\n\r\n");
 const NO_BODY = new Uint8Array(0);
 
@@ -61,7 +61,7 @@ export function readShortRequest(bytes: Buffer): ShortRequest | "incomplete" | "
   const line = requestLine.exec(text);
   if (line === null) return "other";
   const headers = fieldsIn(text, line[0].length);
-  if (headers?.["host"] === undefined || unsupportedFields.test(text)) return "other";
+  if (headers?.["host"] === undefined) return "other";
   const { connection, "content-length": declared } = headers;
   if (connection !== undefined && connection.toLowerCase() !== "keep-alive") return "other";
   if (declared !== undefined && !/^\d{1,5}$/.test(declared)) return "other";
@@ -73,7 +73,7 @@ export function readShortRequest(bytes: Buffer): ShortRequest | "incomplete" | "
   return { method: line[1] ?? "", url: line[2] ?? "", headers, body, byteCount };
 }
 
-/** Undefined: a field is duplicated or malformed. */
+/** Undefined: a field is duplicated, malformed or unsupported. */
 function fieldsIn(text: string, from: number): Record<string, string | undefined> | undefined {
   const headers: Record<string, string | undefined> = {};
   for (let at = from; at < text.length; at = fieldLine.lastIndex) {
@@ -81,7 +81,9 @@ function fieldsIn(text: string, from: number): Record<string, string | undefined
     if (!fieldLine.test(text)) return undefined;
     const colon = text.indexOf(":", at);
     const name = text.slice(at, colon);
-    const lower = usualFields.get(name) ?? name.toLowerCase();
+    const usual = usualFields.get(name);
+    const lower = usual ?? name.toLowerCase();
+    if (usual === undefined && unsupportedField.test(lower)) return undefined;
     if (headers[lower] !== undefined) return undefined; // also names that every object has, such as `constructor`
     headers[lower] = withoutSpace(text, colon + 1, fieldLine.lastIndex - 2);
   }

@@ -16,6 +16,7 @@
 import { hash } from "node:crypto";
 import { BoundedMap } from "../../base/bounded-map.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { encodedHmacSha256 } from "../../host/node-digests.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "./s3-error.ts";
 
@@ -169,7 +170,7 @@ export class SignatureVerifier {
       last = { ...scope, secret, key: this.#keyOf(scope, secret) };
       this.#last = last;
     }
-    return this.#kernels.hmacSha256(last.key, Buffer.from(text)).toHex();
+    return encodedHmacSha256(last.key, text, "hex");
   }
 
   #keyOf(scope: Scope, secret: string): Uint8Array {
