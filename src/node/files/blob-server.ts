@@ -9,6 +9,7 @@
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
 import type { BlobNodes } from "../../fs/contents/blob-nodes.ts";
 import { PagedBody } from "../../fs/contents/body-buffers.ts";
 import type { ShardNodes } from "../../fs/erasure/shard-nodes.ts";
@@ -28,6 +29,8 @@ export interface BlobServerOptions {
   readonly nodes: BlobNodes & UpkeepNodes & ShardNodes;
   readonly fail: (error: unknown) => void;
 }
+
+const REPORT_BYTES: number = STREAM_WINDOW_BYTES / 4;
 
 export function serveBlobs(options: BlobServerOptions): void {
   const { calls, nodes, local } = options;
@@ -107,7 +110,8 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
   const resume = (): void => {
     if (!hasMemory) return; // blob-server/memory-reserved
     const usable = Math.min(receivedBytes, bodyBytes - 1);
-    if (usable > usedBytes) {
+    // Each report is a message. The sender's window has room for the bytes that are not reported yet.
+    if (usable > usedBytes && (usable - usedBytes >= REPORT_BYTES || receivedBytes === bodyBytes)) {
       const count = usable - usedBytes;
       usedBytes = usable;
       reader.used(count);
