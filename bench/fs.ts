@@ -10,25 +10,26 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { fuse } from "../test/e2e/lib/faults/machine.ts";
+import { type BareSystem, startBareSystem } from "./lib/bare-system.ts";
 import { type ErasureResult, measureErasure, renderErasure } from "./lib/erasure-bench.ts";
 import {
   type Ceilings,
   type FsResult,
-  type MountResult,
+  type MountResults,
   type NamesResult,
   renderFsReport,
   type StreamResult,
   type SystemResult,
 } from "./lib/fs-report.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
-import { measureMounts } from "./lib/mount-bench.ts";
+import { type MountedSystems, measureMounts } from "./lib/mount-bench.ts";
 import { S3Generator } from "./lib/s3-generator.ts";
-import { block, type S3Measure } from "./lib/s3-jobs.ts";
+import { block, type S3Measure, SMALL_OBJECT_BYTES } from "./lib/s3-jobs.ts";
 import { type AlthingSystem, cpuMs, lostTerms, type S3System, startAlthing } from "./lib/s3-system.ts";
-import { type SeaweedSystem, seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
+import { seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
 
 const BUCKET = "bench";
-const SMALL = { bytes: 1024, connections: 64, prefix: "süß/", folderObjects: 1_000 };
+const SMALL = { bytes: SMALL_OBJECT_BYTES, connections: 64, prefix: "süß/", folderObjects: 1_000 };
 const LARGE_BYTES = 64 * 2 ** 20;
 /** In each round. */
 const LARGE_OBJECTS = 3;
@@ -39,13 +40,14 @@ const FILL_CONNECTIONS = 256;
 const FILL_REQUESTS = 100_000;
 const SAMPLE_MS = 100;
 
-const parts = ["small", "large", "names", "stream", "mount", "erasure"] as const;
+const parts = ["small", "get", "large", "names", "stream", "mount", "unpack", "erasure"] as const;
 type Part = (typeof parts)[number];
 
 interface Options {
   readonly parts: readonly Part[];
   readonly rounds: number;
   readonly puts: number;
+  readonly smallFiles: number;
   readonly keys: number;
   /** How often the short requests about names are repeated. */
   readonly nameRequests: number;
@@ -93,9 +95,12 @@ export async function benchFs(args: readonly string[]): Promise<void> {
     const contestants = systems.map((system): Contestant => ({ system, small: {}, large: {}, largeCpuMs: {} }));
     for (const { system } of contestants) await createBucket(generator, system, BUCKET);
 
+    const bare = await startBareSystem(subfolder(folder, "bare"));
+    systems.push(bare);
+
     const before = own.terms();
-    const ceilings = await runRounds(generator, contestants, options, folder);
-    const mounts = options.parts.includes("mount") ? await runMounts(generator, own, peer, options, folder) : [];
+    const ceilings = await runRounds(generator, contestants, bare, options, folder);
+    const mounts = await runMounts(generator, { own, peer, bare }, options, folder);
     const names = options.parts.includes("names") ? await measureNames(generator, own, options) : undefined;
     const stream = options.parts.includes("stream") ? await measureStream(generator, own, options) : undefined;
     const results = contestants.map(({ system: { name, version: of }, ...measured }) => ({
@@ -112,7 +117,7 @@ export async function benchFs(args: readonly string[]): Promise<void> {
       lostTerms: lostTerms(before, own.terms()),
       repeated: generator.repeated.get(own.endpoints) ?? 0,
     };
-    publish({ ...common, systems: results, ...ceilings, names, stream, mounts }, options);
+    publish({ ...common, systems: results, ...ceilings, names, stream, ...mounts }, options);
   } finally {
     await generator.close();
     for (const system of systems) await system.close();
@@ -123,18 +128,22 @@ export async function benchFs(args: readonly string[]): Promise<void> {
 
 async function runMounts(
   generator: S3Generator,
-  own: S3System,
-  peer: SeaweedSystem | undefined,
-  { rounds, isQuick }: Options,
+  systems: MountedSystems,
+  { parts: measured, rounds, smallFiles, isQuick }: Options,
   folder: string,
-): Promise<readonly MountResult[]> {
+): Promise<MountResults> {
+  const sizes = {
+    fileBytes: measured.includes("mount") ? (isQuick ? 32 : 256) * 2 ** 20 : 0,
+    smallFiles: measured.includes("unpack") ? smallFiles : 0,
+  };
+  const none = { mounts: [], bareFilesPerSecond: [] };
+  if (sizes.fileBytes === 0 && sizes.smallFiles === 0) return none;
   if (!fuse.isMet()) {
     say(`The mount is not measured: it needs ${fuse.name}`);
-    return [];
+    return none;
   }
-  await createBucket(generator, own, "mounted");
-  const sizes = { fileBytes: (isQuick ? 32 : 256) * 2 ** 20, smallFiles: isQuick ? 300 : 10_000 };
-  return await measureMounts(own, peer, {
+  await createBucket(generator, systems.own, "mounted");
+  return await measureMounts(systems, {
     bucket: "mounted",
     folder: subfolder(folder, "mounts"),
     rounds,
@@ -149,23 +158,42 @@ async function createBucket(generator: S3Generator, { endpoints, key }: S3System
 
 /**
  * Round 0 is a warm-up and does not count, because code is still being compiled. In every second round the other system
- * goes first. Returns what limits a large PUT.
+ * goes first. Returns the floors.
  */
 async function runRounds(
   generator: S3Generator,
   contestants: readonly Contestant[],
+  bare: BareSystem,
   options: Options,
   folder: string,
 ): Promise<Ceilings> {
-  const ceilings: Mutable<Ceilings> = { writers: [], newFileWriters: [], digests: [] };
+  const ceilings: Mutable<Omit<Ceilings, "bareGetsPerSecond">> = {
+    writers: [],
+    newFileWriters: [],
+    digests: [],
+    digestingWriters: [],
+  };
+  const floor: Contestant = { system: bare, small: {}, large: {}, largeCpuMs: {} };
+  const writers = { type: "writers", folder, writers: COPIES, bytes: LARGE_BYTES } as const;
   const write = async (name: string): Promise<number> =>
-    megabytes(LARGE_BYTES, await generator.run({ type: "writers", folder, name, writers: COPIES, bytes: LARGE_BYTES }));
+    megabytes(LARGE_BYTES, await generator.run({ ...writers, name, isDigested: false }));
+  /** This process computes the SHA-256, so that each digest has a core. */
+  const writeAndDigest = async (name: string): Promise<number> => {
+    let beganMs = 0;
+    await generator.run({ ...writers, name, isDigested: true }, () => {
+      beganMs = performance.now();
+      setImmediate(() => digestLarge("sha256"));
+    });
+    return LARGE_BYTES / 1e3 / (performance.now() - beganMs);
+  };
   for (let round = 0; round <= options.rounds; round++) {
     const order = round % 2 === 0 ? contestants : contestants.toReversed();
-    if (options.parts.includes("small")) {
-      for (const method of ["PUT", "GET"] as const) {
+    if (options.parts.includes("small") || options.parts.includes("get")) {
+      const writes = round === 0 || options.parts.includes("small");
+      for (const method of writes ? (["PUT", "GET"] as const) : (["GET"] as const)) {
         for (const contestant of order) await measureSmall(generator, contestant, options, round, method);
       }
+      await measureSmall(generator, floor, options, round, "GET");
     }
     if (!options.parts.includes("large")) continue;
     for (let i = 0; i < LARGE_OBJECTS; i++) {
@@ -174,13 +202,14 @@ async function runRounds(
         ceilings.writers.push(replacing);
         ceilings.newFileWriters.push(await write(`plain-${round}-${i}`));
         ceilings.digests.push(digestRate());
+        ceilings.digestingWriters.push(await writeAndDigest(`digested-${round}-${i}`));
       }
       for (const method of ["PUT", "GET"] as const) {
         for (const contestant of order) await measureLarge(generator, contestant, round, method, `groß-${round}-${i}`);
       }
     }
   }
-  return ceilings;
+  return { ...ceilings, bareGetsPerSecond: floor.small["GET"]?.perSecond ?? [] };
 }
 
 function runErasure(generator: S3Generator, { rounds, isQuick }: Options, folder: string): Promise<ErasureResult> {
@@ -188,12 +217,16 @@ function runErasure(generator: S3Generator, { rounds, isQuick }: Options, folder
   return measureErasure(generator, { folder: subfolder(folder, "erasure"), rounds, ...sizes, say });
 }
 
+function digestLarge(algorithm: string): void {
+  const hash = createHash(algorithm);
+  for (let at = 0; at < LARGE_BYTES; at += block.length) hash.update(block);
+}
+
 /** Megabytes in a second of CPU time, for the ETag and the signature of a large PUT. */
 function digestRate(): number {
   const before = process.cpuUsage();
-  for (const hash of [createHash("md5"), createHash("sha256")]) {
-    for (let at = 0; at < LARGE_BYTES; at += block.length) hash.update(block);
-  }
+  digestLarge("md5");
+  digestLarge("sha256");
   const { user, system } = process.cpuUsage(before);
   return LARGE_BYTES / (user + system);
 }
@@ -201,15 +234,16 @@ function digestRate(): number {
 async function measureSmall(
   generator: S3Generator,
   { system, small }: Contestant,
-  { puts }: Options,
+  { puts, parts: measured }: Options,
   round: number,
   method: "PUT" | "GET",
 ): Promise<void> {
   const { endpoints, key } = system;
   const requests = method === "PUT" ? puts : 2 * puts;
+  const first = measured.includes("small") ? round * puts : 0;
   let cpuBefore = 0;
   const measure = await generator.run(
-    { type: "small", method, endpoints, key, bucket: BUCKET, ...SMALL, requests, first: round * puts, objects: puts },
+    { type: "small", method, endpoints, key, bucket: BUCKET, ...SMALL, requests, first, objects: puts },
     () => {
       cpuBefore = cpuMs(system);
     },
@@ -389,6 +423,7 @@ function parse(args: readonly string[]): Options {
       only: { type: "string" },
       rounds: { type: "string" },
       keys: { type: "string" },
+      files: { type: "string" },
       quick: { type: "boolean", default: false },
       dir: { type: "string", default: tmpdir() },
       profile: { type: "string" },
@@ -401,6 +436,7 @@ function parse(args: readonly string[]): Options {
   return {
     parts: parts.filter((name) => part.includes(name)),
     rounds: count("rounds", values.rounds, isQuick ? 1 : 5, 1),
+    smallFiles: count("files", values.files, isQuick ? 300 : 10_000, 100),
     puts: isQuick ? 4_000 : 20_000,
     keys: count("keys", values.keys, isQuick ? 20_000 : 1_000_000, FOLDERS),
     nameRequests: isQuick ? 3 : 21,

@@ -23,7 +23,7 @@ export interface SystemResult {
   readonly largeCpuMs: Readonly<Record<string, readonly number[]>>;
 }
 
-/** What limits a large PUT, in megabytes a second. */
+/** What limits a large PUT, in megabytes a second, and a small GET. */
 export interface Ceilings {
   /**
    * As many plain writers as there are copies, each with all bytes. They replace their files, and so get back the pages
@@ -34,6 +34,10 @@ export interface Ceilings {
   readonly newFileWriters: readonly number[];
   /** MD5 and SHA-256 on one core. */
   readonly digests: readonly number[];
+  /** The writers of new files, while each digest is computed on a thread of its own. */
+  readonly digestingWriters: readonly number[];
+  /** Of `bare-node.ts`. */
+  readonly bareGetsPerSecond: readonly number[];
 }
 
 export interface NamesResult {
@@ -59,13 +63,21 @@ export interface MountResult {
   readonly write: readonly number[];
   readonly read: readonly number[];
   readonly smallFiles: number;
-  readonly filesPerSecond: number;
+  /** One value for each round. */
+  readonly filesPerSecond: readonly number[];
   readonly statsPerSecond: number;
   /** The peak resident memory of a mount process. */
   readonly peakBytes: number;
 }
 
-export interface FsResult extends Ceilings {
+export interface MountResults {
+  /** Althing first. Empty: not measured. */
+  readonly mounts: readonly MountResult[];
+  /** Of `bare-mount.ts`. */
+  readonly bareFilesPerSecond: readonly number[];
+}
+
+export interface FsResult extends Ceilings, MountResults {
   readonly date: string;
   readonly hardware: Hardware;
   readonly rounds: number;
@@ -74,8 +86,6 @@ export interface FsResult extends Ceilings {
   readonly erasure: ErasureResult | undefined;
   readonly names: NamesResult | undefined;
   readonly stream: StreamResult | undefined;
-  /** In the order of `systems`. Empty: not measured. */
-  readonly mounts: readonly MountResult[];
   readonly lostTerms: number;
   /** Requests that were handled with 500 or 503 and sent again. */
   readonly repeated: number;
@@ -109,16 +119,8 @@ export function renderFsReport(result: FsResult): string {
     ...largeRows(result),
     ...mountRows(result.mounts),
   ];
-  if (result.writers.length > 0) {
-    lines.push(
-      "",
-      "| What limits a PUT of 64 MiB | MB/s |",
-      "|---|--:|",
-      `| three raw file writers with fsync that replace their files | ${whole(median(result.writers))} |`,
-      `| the same with new files | ${whole(median(result.newFileWriters))} |`,
-      `| its MD5 and SHA-256 alone, on one core | ${whole(median(result.digests))} |`,
-    );
-  }
+  const floors = floorRows(result);
+  if (floors.length > 0) lines.push("", "| Floor | | Ratio to SeaweedFS |", "|---|--:|--:|", ...floors);
   if (names !== undefined || stream !== undefined) lines.push("", "| Althing alone | | Target |", "|---|--:|--:|");
   if (names !== undefined) {
     const { keys, firstPageMs, foldersMs, keysPerSecond, renamedFiles, renameMs } = names;
@@ -141,6 +143,29 @@ export function renderFsReport(result: FsResult): string {
     `Groups that lost their leader meanwhile: ${result.lostTerms}; requests to Althing that had to be retried: ${result.repeated}; target: none.`,
   );
   return `${lines.join("\n")}\n`;
+}
+
+function floorRows(result: FsResult): readonly string[] {
+  const [, peer] = result.systems;
+  const row = (what: string, values: readonly number[], theirs: readonly number[] = []): readonly string[] => {
+    if (values.length === 0) return [];
+    const ratio = theirs.length === 0 ? "" : (median(values) / median(theirs)).toFixed(2);
+    return [`| ${what} | ${whole(median(values))} | ${ratio} |`];
+  };
+  const put = (what: string, values: readonly number[]): readonly string[] =>
+    row(`PUT of 64 MiB: ${what}, MB/s`, values, peer?.large["PUT"]);
+  return [
+    ...row("GET of 1 KiB: three bare servers, requests/s", result.bareGetsPerSecond, peer?.small["GET"]?.perSecond),
+    ...put("three raw file writers with fsync that replace their files", result.writers),
+    ...put("the same with new files", result.newFileWriters),
+    ...put("its MD5 and SHA-256 alone, on one core", result.digests),
+    ...put("new files and both digests in parallel, without a socket", result.digestingWriters),
+    ...row(
+      "tar x: a bare mount with two syncs for each file, files/s",
+      result.bareFilesPerSecond,
+      result.mounts[1]?.filesPerSecond,
+    ),
+  ];
 }
 
 function smallRows(systems: readonly SystemResult[]): readonly string[] {
@@ -172,11 +197,21 @@ function mountRows(mounts: readonly MountResult[]): readonly string[] {
     return `| mount: ${what} | ${values.map(whole).join(" | ")} | ${b === undefined ? "" : (a / b).toFixed(2)} | ${aim} |`;
   };
   const size = `${own.fileBytes / 2 ** 20} MiB`;
-  return [
+  const large = (): readonly string[] => [
     row(`sequential write of ${size} with fsync, MB/s`, ({ write }) => median(write), "≥ 1"),
     row(`sequential read of ${size}, MB/s`, ({ read }) => median(read), "≥ 1"),
-    row(`tar x of ${whole(own.smallFiles)} small files, files/s`, ({ filesPerSecond }) => filesPerSecond, "≥ 0.7"),
+  ];
+  const small = (): readonly string[] => [
+    row(
+      `tar x of ${whole(own.smallFiles)} small files, files/s`,
+      ({ filesPerSecond }) => median(filesPerSecond),
+      "≥ 0.7",
+    ),
     row("cached stat, calls/s", ({ statsPerSecond }) => statsPerSecond, "≥ 20,000/s"),
+  ];
+  return [
+    ...(own.fileBytes > 0 ? large() : []),
+    ...(own.smallFiles > 0 ? small() : []),
     row("peak memory of the process, MB", ({ peakBytes }) => peakBytes / 1e6, "≤ 300 MB"),
   ];
 }

@@ -13,15 +13,24 @@ import { Mounted } from "../../test/e2e/lib/mount/mounted.ts";
 import { NodeProcess } from "../../test/e2e/lib/node-process.ts";
 import { runTool } from "../../test/e2e/lib/s3/tools.ts";
 import { until } from "../../test/e2e/lib/until.ts";
-import type { MountResult } from "./fs-report.ts";
+import { type BareSystem, startBare } from "./bare-system.ts";
+import type { MountResult, MountResults } from "./fs-report.ts";
 import type { S3System } from "./s3-system.ts";
 import type { SeaweedSystem } from "./seaweed.ts";
+
+export interface MountedSystems {
+  readonly own: S3System;
+  readonly peer: SeaweedSystem | undefined;
+  readonly bare: BareSystem;
+}
 
 export interface MountOptions {
   readonly bucket: string;
   readonly folder: string;
   readonly rounds: number;
+  /** 0: not measured. */
   readonly fileBytes: number;
+  /** They are divided among the rounds. 0: not measured. */
   readonly smallFiles: number;
   readonly say: (line: string) => void;
 }
@@ -35,19 +44,14 @@ interface BenchMount {
 
 const BLOCK_BYTES = 2 ** 20;
 const FILES_PER_ARCHIVE = 100;
-const UNPACK_MS_MAX = 150_000;
 const VERIFIERS = 16;
 const STAT_MS = 2_000;
 const FUSE_SUPER_MAGIC = 0x65735546;
 
 /** One result for each system. Each writes through one mount. A second one, with empty caches, reads and verifies. */
-export async function measureMounts(
-  own: S3System,
-  peer: SeaweedSystem | undefined,
-  options: MountOptions,
-): Promise<readonly MountResult[]> {
+export async function measureMounts({ own, peer, bare }: MountedSystems, options: MountOptions): Promise<MountResults> {
   const { folder, bucket, fileBytes, smallFiles, say } = options;
-  let archives = await makeArchives(folder, smallFiles);
+  const archives = await makeArchives(folder, smallFiles);
   const mounts: BenchMount[] = [];
   try {
     const contestants = [];
@@ -58,10 +62,10 @@ export async function measureMounts(
         mounts.push(mount);
         return mount;
       };
-      const rates = { write: [] as number[], read: [] as number[] };
+      const rates = { write: [] as number[], read: [] as number[], filesPerSecond: [] as number[] };
       contestants.push({ name: system.name, writer: await start("writer"), reader: await start("reader"), rates });
     }
-    for (let round = 0; round <= options.rounds; round++) {
+    for (let round = 0; round <= options.rounds && fileBytes > 0; round++) {
       const block = randomBytes(BLOCK_BYTES);
       for (const { name, writer, reader, rates } of round % 2 === 0 ? contestants : contestants.toReversed()) {
         const file = `large-${round}`;
@@ -74,19 +78,26 @@ export async function measureMounts(
         rates.read.push(read);
       }
     }
-    const results: MountResult[] = [];
-    for (const { name, writer, reader, rates } of contestants) {
-      const { done, ms } = await unpack(archives, writer);
-      archives = done; // the peer unpacks the same files
-      const unpacked = done.length * FILES_PER_ARCHIVE;
-      const filesPerSecond = (unpacked / ms) * 1_000;
-      say(`${name}: mount: unpacked ${unpacked} files, ${filesPerSecond.toFixed(0)} files/s`);
-      await verify(done, reader);
-      const statsPerSecond = await statRate(join(reader.path, "small-0/0"));
-      const peakBytes = Math.max(peakMemory(writer), peakMemory(reader));
-      results.push({ ...rates, fileBytes, smallFiles: unpacked, filesPerSecond, statsPerSecond, peakBytes });
+    const bareMount = await mountBare(bare, join(folder, "bare"));
+    mounts.push(bareMount);
+    const floor = { name: bare.name, writer: bareMount, rates: { filesPerSecond: [] as number[] } };
+    const perRound = Math.ceil(archives.length / options.rounds);
+    for (let round = 0; round * perRound < archives.length; round++) {
+      const some = archives.slice(round * perRound, (round + 1) * perRound);
+      for (const { name, writer, rates } of [...(round % 2 === 0 ? contestants : contestants.toReversed()), floor]) {
+        const rate = ((some.length * FILES_PER_ARCHIVE) / (await timed(() => unpack(some, writer)))) * 1_000;
+        say(`round ${round + 1} ${name}: mount: unpacked ${rate.toFixed(0)} files/s`);
+        rates.filesPerSecond.push(rate);
+      }
     }
-    return results;
+    const results: MountResult[] = [];
+    for (const { writer, reader, rates } of contestants) {
+      await verify(archives, reader);
+      const statsPerSecond = smallFiles === 0 ? 0 : await statRate(join(reader.path, "small-0/0"));
+      const peakBytes = Math.max(peakMemory(writer), peakMemory(reader));
+      results.push({ ...rates, fileBytes, smallFiles: archives.length * FILES_PER_ARCHIVE, statsPerSecond, peakBytes });
+    }
+    return { mounts: results, bareFilesPerSecond: floor.rates.filesPerSecond };
   } catch (cause) {
     const messages = mounts.map((mount) => `${mount.path}:\n${mount.messages()}`).join("\n");
     throw new Error(`Cannot measure the mounts: ${inspect(cause)}\n${messages}`, { cause });
@@ -108,12 +119,7 @@ async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<Ben
   const args = [`-logdir=${cache}`, "mount", ...flags, `-localSocket=${cache}/socket`];
   const process = new NodeProcess({ file: "weed", args, env: { HOME: cache } }, `${path}.log`);
   process.start();
-  const close = (): void => {
-    forget();
-    void process.kill();
-    spawnSync("umount", ["--force", "--lazy", "--no-canonicalize", path]);
-  };
-  const forget = atExit(close);
+  const mount = mountOf(process, path);
   await until(
     "the mount of SeaweedFS",
     60_000,
@@ -131,6 +137,22 @@ async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<Ben
       ),
     500,
   );
+  return mount;
+}
+
+async function mountBare({ node }: BareSystem, path: string): Promise<BenchMount> {
+  mkdirSync(path);
+  const program = new URL("./bare-mount.ts", import.meta.url);
+  return mountOf(await startBare(program, [path, node], `${path}.log`), path);
+}
+
+function mountOf(process: NodeProcess, path: string): BenchMount {
+  const close = (): void => {
+    forget();
+    void process.kill();
+    spawnSync("umount", ["--force", "--lazy", "--no-canonicalize", path]);
+  };
+  const forget = atExit(close);
   return { path, pid: process.pid, messages: () => process.logTail(8), close };
 }
 
@@ -149,19 +171,8 @@ async function makeArchives(folder: string, fileCount: number): Promise<readonly
   return archives;
 }
 
-/** One archive after another, until all are done or the time is up. */
-async function unpack(
-  archives: readonly string[],
-  { path }: BenchMount,
-): Promise<{ readonly done: readonly string[]; readonly ms: number }> {
-  const done: string[] = [];
-  let ms = 0;
-  for (const archive of archives) {
-    ms += await timed(() => runTool("tar", ["-C", path, "-xf", archive]));
-    done.push(archive);
-    if (ms > UNPACK_MS_MAX) break;
-  }
-  return { done, ms };
+async function unpack(archives: readonly string[], { path }: BenchMount): Promise<void> {
+  for (const archive of archives) await runTool("tar", ["-C", path, "-xf", archive]);
 }
 
 /** Compares only the contents, because SeaweedFS does not keep the times that `tar` sets. */

@@ -51,6 +51,8 @@ export interface PlainWriters {
   /** Files with this name are replaced. */
   readonly name: string;
   readonly writers: number;
+  /** The MD5 of the bytes is computed meanwhile. */
+  readonly isDigested: boolean;
   readonly bytes: number;
 }
 
@@ -71,6 +73,10 @@ export type S3Report =
   | { readonly type: "done"; readonly measure: S3Measure; readonly repeated: number }
   | { readonly type: "failed"; readonly message: string };
 
+/** The first byte of a frame between the processes of `bare-system.ts`. */
+export const BareFrame = { read: 0, objects: 1, change: 2, copy: 3, synced: 4 } as const;
+
+export const SMALL_OBJECT_BYTES = 1024;
 const BLOCK_BYTES = 2 ** 20;
 
 /** A mebibyte that no compression makes smaller. Large objects repeat it. */

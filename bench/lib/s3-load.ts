@@ -203,11 +203,17 @@ async function prepareText({ endpoints, bucket, key, method, query }: TextReques
   };
 }
 
-function prepareWriters({ folder, name, writers, bytes }: PlainWriters): () => Promise<S3Measure> {
+function prepareWriters({ folder, name, writers, bytes, isDigested }: PlainWriters): () => Promise<S3Measure> {
   const chunk = Buffer.concat(Array.from({ length: CHUNK_BYTES / block.length }, () => block));
   const write = async (index: number): Promise<void> => {
     await using file = await open(join(folder, `${name}-${index}`), "w");
-    for (let at = 0; at < bytes; at += chunk.length) await file.write(chunk.subarray(0, bytes - at));
+    const md5 = isDigested && index === 0 ? createHash("md5") : undefined;
+    for (let at = 0; at < bytes; at += chunk.length) {
+      const part = chunk.subarray(0, bytes - at);
+      const writing = file.write(part);
+      md5?.update(part);
+      await writing;
+    }
     await file.datasync();
   };
   return async () => {
