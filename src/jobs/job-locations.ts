@@ -101,12 +101,12 @@ export async function outputLocation(
 /** Fails with ALREADY_EXISTS if the output exists, and with REQUEST_INVALID if it could not be published. */
 export async function checkFree(storages: Storages, output: StorageLocation): Promise<void> {
   const storage = await storages.at(output.type);
-  if (await storage.exists(output.path))
+  const [exists, problem] = await Promise.all([storage.exists(output.path), storage.renameProblem?.(output.path)]);
+  if (exists)
     throw new AlthingError(
       "ALREADY_EXISTS",
       `Cannot write ${output.path}: it exists, and a job replaces nothing; remove it, or name another output`,
     );
-  const problem = await storage.renameProblem?.(output.path);
   if (problem !== undefined)
     throw invalid(`Cannot write ${output.path}: ${problem}, so no folder can be renamed to it; name another output`);
 }

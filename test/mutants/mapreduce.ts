@@ -402,6 +402,24 @@ export const mapreduceMutants: readonly Mutant[] = [
     why: "with a disk that loses files, a job runs the same maps again until an operator cancels it",
   },
   {
+    name: "task-without-rows-outlives-its-master",
+    engine: "unit",
+    invariant: "job-master/own-executors",
+    test: "test/sim/jobs.test.ts",
+    edits: [
+      { file: "src/mapreduce/cluster/job-worker.ts", find: "if (!hasEnded) this", replace: "if (hasEnded) this" },
+    ],
+    why: "the next master takes a busy executor for idle, and two tasks run in one process",
+  },
+  {
+    name: "map-before-the-epoch-is-logged",
+    engine: "unit",
+    invariant: "job-stage/log-before-effect",
+    test: "src/mapreduce/master/stage-execution.test.ts",
+    edits: [{ file: "src/mapreduce/master/stage-execution.ts", find: "this.#appending = entries;", replace: "" }],
+    why: "two masters give their attempts the same name",
+  },
+  {
     name: "named-records-of-a-bad-one",
     engine: "unit",
     invariant: "map/bad-record-emits-nothing",

@@ -28,8 +28,9 @@ async function runUntil(
   await world.submit("dead", 1, null, { dies: true });
   await world.submit("a", 1);
   const worker = world.start("1");
-  if (kind === "report") world.start("3"); // the master consumes the reports of its own node immediately
-  world.onOrder = ({ type }) => (kind === "progress" && type === "map" ? 1_000 : undefined);
+  const isOfLongTask = kind === "progress" || kind === "report";
+  if (isOfLongTask) world.start("3"); // the master consumes the reports of its own node immediately
+  world.onOrder = ({ type }) => (isOfLongTask && type === "map" ? 1_000 : undefined);
   const restart = (): void => {
     worker.close();
     world.start("2");

@@ -368,6 +368,27 @@ it("a job fails with the reason if its master cannot write a command", async () 
   expect(world.files.below("out/.althing-job-a")).toEqual([]);
 });
 
+it("job-master/own-executors the next master sends no task to an executor that has one without rows", async () => {
+  const world = new JobNodes(1);
+  world.start("1", 1);
+  world.onOrder = ({ type }) => {
+    if (type !== "map") return undefined;
+    world.onOrder = () => undefined;
+    world.assignError = new AlthingError("DATA_CORRUPT", "Cannot write the command");
+    return "hangs";
+  };
+  // The master ends, but its job and its worker do not.
+  const abort = vi.spyOn(WorkStore.prototype, "abort").mockImplementationOnce(() => {
+    world.assignError = undefined;
+    return Promise.reject(new AlthingError("TIMEOUT", "Cannot end the job"));
+  });
+  await world.submit("a", 1, null, { sorted: -1 });
+  const { state } = await world.ended("a");
+  expect(abort).toHaveBeenCalledOnce();
+  abort.mockRestore();
+  expect([state.status, world.violations]).toEqual(["done", []]);
+});
+
 it("job-worker/log-once a worker forgets the line count of an ended job, and a late line replaces none", async () => {
   const world = new JobNodes(1);
   world.linesOf = () => Array.from({ length: 1_000 }, () => "early"); // the limit

@@ -33,7 +33,7 @@ export interface JobToSubmit {
 type JobSource = Pick<JobClient, "view" | "lines" | "cancel">;
 
 /** The pause between polls is a tenth of the time since the start, within these bounds. */
-const [POLL_MS_MIN, POLL_MS_MAX] = [25, 250];
+const [POLL_MS_MIN, POLL_MS_MAX] = [50, 250];
 /** Workers consider an upload abandoned after an hour. */
 const RENEW_MS = 300_000;
 /** How long the cluster may be unresponsive before the submitter stops polling. The job continues. */

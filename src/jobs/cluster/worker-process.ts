@@ -129,6 +129,7 @@ async function openProcesses(
     close: () => {
       unpublish();
       pool.close();
+      if (process.connected) workspaces.prepare(); // the job's token is revoked only at the next poll
       const removal = pool.exited().then(() => workspace.remove()); // executor/dead-before-cleanup
       removals.add(removal);
       void removal.then(() => removals.delete(removal));

@@ -5,7 +5,7 @@ import type { JobStorage } from "../job-storage.ts";
 import type { TaskCommand } from "../master/task-messages.ts";
 import { JobMaster, type MasterPorts } from "./job-master.ts";
 import { jobTimings } from "./job-timings.ts";
-import type { ClaimedJob, ReportRow, WorkStore } from "./work-store.ts";
+import type { ClaimedJob, ExecutorMessage, WorkStore } from "./work-store.ts";
 
 it("does not replace an executor's command by the retry of its previous one", async () => {
   const clock = new ManualClock();
@@ -26,7 +26,13 @@ it("does not replace an executor's command by the retry of its previous one", as
   };
   // No stage starts while the storage is being opened, so the test sends the commands.
   const storage = Promise.withResolvers<JobStorage>();
-  const ports = { workStore, clock, timings: jobTimings, storages: { at: () => storage.promise }, onAssigned() {} };
+  const ports = {
+    workStore,
+    clock,
+    timings: jobTimings,
+    storages: { at: () => storage.promise },
+    runHere: () => false,
+  };
   const job = { header: { id: "j", output: { type: "local" } }, mastership: { worker: "w" } };
   const master = new JobMaster(ports as unknown as MasterPorts, job as ClaimedJob);
   const send = (attempt: string): void => master.send("e", { type: "map", attempt } as TaskCommand);
@@ -39,33 +45,33 @@ it("does not replace an executor's command by the retry of its previous one", as
   await running;
 });
 
-it("handles a report of its own worker once, whether the worker or a poll delivers it first", async () => {
+it("job-master/own-executors writes the rows of its own executor's task only if that outlasts a poll", async () => {
   const clock = new ManualClock();
-  const rowOf = (number: number): ReportRow =>
-    ({ executor: "w/e", row: ["w", number], message: { type: "done", attempt: `map-${number}` } }) as ReportRow;
-  let rows: readonly ReportRow[] = [];
+  const written: string[] = [];
+  const assign: WorkStore["assign"] = (_, { assigned }) =>
+    Promise.resolve(written.push(...assigned.map(([, { attempt }]) => attempt)) > 0);
   const workStore = {
-    collect: () => Promise.resolve({ executors: [{ executor: "w/e", isLive: true }], reports: rows, progress: [] }),
-    clear: () => Promise.resolve((rows = [])),
+    assign,
+    collect: () => Promise.resolve({ executors: [{ executor: "w/e", isLive: true }], reports: [], progress: [] }),
     summarize: () => Promise.resolve(),
   };
   const storage = Promise.withResolvers<JobStorage>();
-  const ports = { workStore, clock, timings: jobTimings, storages: { at: () => storage.promise } };
+  const ports = { workStore, clock, timings: jobTimings, storages: { at: () => storage.promise }, runHere: () => true };
   const job = { header: { id: "j", output: { type: "local" } }, mastership: { worker: "w" } };
   const master = new JobMaster(ports as unknown as MasterPorts, job as ClaimedJob);
   const handled: unknown[] = [];
   master.use({ executorsNeeded: 9, onJoined() {}, onLost() {}, onReport: (_, report) => handled.push(report) });
   const running = master.run();
   await clock.advance(jobTimings.pollMs);
-  rows = [rowOf(0)];
-  master.onReported(rowOf(0));
-  expect(handled).toHaveLength(1);
-  await clock.advance(2 * jobTimings.pollMs);
-  expect(rows).toEqual([]);
-  rows = [rowOf(1)];
-  await clock.advance(2 * jobTimings.pollMs);
-  master.onReported(rowOf(1));
-  expect(handled).toEqual([rowOf(0).message, rowOf(1).message]);
+  const doneOf = (attempt: string): ExecutorMessage => ({ type: "done", attempt }) as ExecutorMessage;
+  const isTakenAfter = async (attempt: string, ms: number): Promise<boolean> => {
+    master.send("w/e", { type: "map", attempt } as TaskCommand, { task: attempt, revision: 0 });
+    await clock.advance(ms);
+    return master.take("w/e", doneOf(attempt), false);
+  };
+  expect(await isTakenAfter("short", jobTimings.pollMs - 1)).toBe(true);
+  expect(await isTakenAfter("long", 3 * jobTimings.pollMs)).toBe(false);
+  expect([handled, written]).toEqual([[doneOf("short")], ["long"]]);
   master.kill();
   storage.reject(new AlthingError("CLOSED", "Cannot open the storage: the test has ended"));
   await running;

@@ -13,6 +13,8 @@
  * job-master/distinct-attempts. A worker recognizes a new command by its attempt, but the planner's commands of one
  *     type all have the same. So an executor that would get two of them in a row is replaced, and so is one whose
  *     last command may have come from a previous master.
+ * job-master/own-executors. An executor of the master's own worker gets a task at once, and the rows of the task are
+ *     written only if it outlasts a poll. No other master can know a task without rows, so it ends with this one.
  * job-master/one-snapshot. All stages read rows in one snapshot. It is stored in the plans, so the next master holds
  *     the same one, and only a master that has seen the last stage end releases it.
  *
@@ -40,12 +42,13 @@ import {
   withdrawOutput,
 } from "../output-sink.ts";
 import { storeRows, withdrawRows } from "../row-output.ts";
-import type { JobHeader, JobSummary } from "./job-rows.ts";
+import { type JobHeader, type JobSummary, pack } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import { PollPause } from "./poll-pause.ts";
 import { breaksJob } from "./row-schemas.ts";
 import {
   type ClaimedJob,
+  type ExecutorMessage,
   type ExecutorRow,
   finalFailure,
   isReplaced,
@@ -63,13 +66,15 @@ export interface MasterPorts {
   readonly timings: JobTimings;
   /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
-  /** Called when a command has been written. */
-  readonly onAssigned: (executor: string, command: TaskCommand) => void;
+  /** Sends a command to an executor of this worker, unless it has it. False: it is not such an executor. */
+  readonly runHere: (executor: string, command: TaskCommand) => boolean;
   /** Appends a line to the job's log for users. */
   readonly log: (job: string, line: string) => void;
 }
 
 type Stage = Pick<StagePlan, "stage" | "description" | "output">;
+
+type Assignment = readonly [executor: string, task: RunningTask, command: TaskCommand];
 
 interface KnownExecutor {
   readonly node: string;
@@ -79,6 +84,10 @@ interface KnownExecutor {
   progress: number;
   /** The attempt of the last command that this master has sent to it. */
   attempt?: string;
+  /** Whether that command came from the planner. */
+  isPlanning?: boolean;
+  /** job-master/own-executors: its task, until that has ended or its rows are being written. */
+  unwritten?: { readonly assignment: Assignment; readonly sentMs: number } | undefined;
 }
 
 /** Other nodes may still be starting their workers, and too few tasks would leave them without work. */
@@ -87,6 +96,8 @@ const SLOTS_MIN = 3;
 const PLANS_MAX = 10;
 /** The outcome of a stage is one row, and so is the state of the job. */
 const COUNTER_BYTES_MAX = 1_000_000;
+/** A larger report is written as a row, which shows whether it fits into one. */
+const UNWRITTEN_CHARACTERS_MAX = 100_000;
 
 export class JobMaster implements Executors {
   readonly #ports: MasterPorts;
@@ -102,7 +113,7 @@ export class JobMaster implements Executors {
   #inherited: ReadonlySet<string> | undefined;
   #listener: ExecutorListener | undefined;
   #stopped: string[] = [];
-  #assigned: (readonly [string, RunningTask, TaskCommand])[] = [];
+  #assigned: Assignment[] = [];
   #isFlushing = false;
   /** job-worker/three-crashes: no crash of an earlier master counts any more. */
   #hasProgressed: boolean;
@@ -114,8 +125,6 @@ export class JobMaster implements Executors {
   #last: JobSummary | undefined;
   /** Reports that were received but not cleared yet. */
   readonly #received = new Set<string>();
-  /** The highest number of this worker's reports in any poll. A poll may clear one before `onReported` gets it. */
-  #lastOwnReport = -1;
 
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
     const storages = { at: (type: StorageLocation["type"]) => ports.storages.at(type, claimed.header.id) };
@@ -377,14 +386,36 @@ export class JobMaster implements Executors {
     const known = this.#known.get(executor);
     if (known === undefined) return; // it has left, and the `ExecutorListener` is notified
     const mayRepeat = known.attempt === undefined ? this.#inherited?.has(executor) : known.attempt === command.attempt;
-    if ((command.type === "align" || command.type === "sample") && mayRepeat === true) {
+    const isPlanning = command.type === "align" || command.type === "sample";
+    if (isPlanning && mayRepeat === true) {
       this.stop(executor); // job-master/distinct-attempts
       this.#listener?.onLost(executor, undefined);
       return;
     }
+    // The row of a planning command must be replaced, or the worker would take it for a new one.
+    const needsRows = isPlanning || known.isPlanning === true;
     known.attempt = command.attempt;
-    this.#assigned.push([executor, { task: command.taskKey, revision: 0, ...task, attempt: command.attempt }, command]);
+    known.isPlanning = isPlanning;
+    const running = { task: command.taskKey, revision: 0, ...task, attempt: command.attempt };
+    const assignment: Assignment = [executor, running, command];
+    if (!needsRows && this.#ports.runHere(executor, command))
+      known.unwritten = { assignment, sentMs: this.#ports.clock.monotonicMs() };
+    else this.#write(assignment);
+  }
+
+  #write(assignment: Assignment): void {
+    this.#assigned.push(assignment);
     this.#flushLater();
+  }
+
+  /** job-master/own-executors. Users see the rows, and a worker withdraws no executor that has them. */
+  #writeLongTasks(): void {
+    const { clock, timings } = this.#ports;
+    for (const known of this.#known.values()) {
+      if (known.unwritten === undefined || clock.monotonicMs() - known.unwritten.sentMs < timings.pollMs) continue;
+      this.#write(known.unwritten.assignment);
+      known.unwritten = undefined;
+    }
   }
 
   stop(executor: string): void {
@@ -431,12 +462,12 @@ export class JobMaster implements Executors {
     this.#isFlushing = false;
   }
 
-  async #assign(one: readonly [string, RunningTask, TaskCommand]): Promise<void> {
+  async #assign(one: Assignment): Promise<void> {
     const [executor, { attempt }, command] = one;
-    const { workStore, onAssigned } = this.#ports;
+    const { workStore, runHere } = this.#ports;
     try {
       if (await this.#retry(() => workStore.assign(this.#claimed.mastership, { assigned: [one], stopped: [] })))
-        onAssigned(executor, command);
+        runHere(executor, command);
     } catch (error) {
       if (!hasCode(error, "REQUEST_TOO_LARGE") && !hasCode(error, "REQUEST_INVALID")) throw error;
       this.#listener?.onReport(executor, finalFailure(messageOf(error), attempt));
@@ -445,17 +476,25 @@ export class JobMaster implements Executors {
 
   // Reports
 
+  /** Polls now, because an executor of this node has joined or reported. */
+  wake(): void {
+    this.#pause.wake();
+  }
+
   /**
-   * An executor of this node has joined or reported. A finished task is handled without the reads of a poll, which
-   * later clears its row. Anything else needs a poll now, as does the last task: no poll clears rows after its stage.
+   * Is offered each message of an executor of this worker (job-master/own-executors). False: the worker must write it
+   * as a row. `leaves`: the executor takes no further task, which only that row can say.
    */
-  onReported(report?: ReportRow): void {
-    const listener = this.#stop.signal.aborted ? undefined : this.#listener;
-    const isNew = report?.message.type === "done" && report.row[1] > this.#lastOwnReport;
-    const isLast = this.#needed <= 1;
-    if (!isNew || isLast || listener === undefined || !this.#known.has(report.executor)) return this.#pause.wake();
-    this.#received.add(report.row.join());
-    listener.onReport(report.executor, report.message);
+  take(executor: string, message: ExecutorMessage, leaves: boolean): boolean {
+    const [known, listener] = [this.#known.get(executor), this.#listener];
+    if (known?.unwritten === undefined || listener === undefined || this.#stop.signal.aborted) return false;
+    if (message.type !== "progress") {
+      known.unwritten = undefined;
+      if (message.type !== "done" || leaves || pack(message).length > UNWRITTEN_CHARACTERS_MAX) return false;
+    }
+    listener.onReport(executor, message);
+    if (this.#needed === 0) this.wake(); // for the last summary
+    return true;
   }
 
   async #collectAll(): Promise<void> {
@@ -465,6 +504,7 @@ export class JobMaster implements Executors {
     while (!signal.aborted) {
       let pauseMs = timings.pollMs;
       try {
+        this.#writeLongTasks();
         await this.#collect();
         // Workers allocate their slots based on these two numbers.
         const isNew = this.#known.size !== this.#last?.executors || this.#needed !== this.#last.needed;
@@ -501,7 +541,6 @@ export class JobMaster implements Executors {
     }
     for (const { executor, message, row } of fresh) {
       this.#received.add(row.join());
-      if (row[0] === this.mastership.worker) this.#lastOwnReport = Math.max(this.#lastOwnReport, row[1]);
       const isLoadFailure = message.type === "failed" && message.attempt === undefined && message.isFinal;
       // job/publish-winners. Without open tasks the output is being published, and that node is not needed.
       if (isLoadFailure && this.#needed > 0) {

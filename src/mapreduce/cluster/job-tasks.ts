@@ -14,7 +14,7 @@ import type { ExecutorListener, Executors, TaskCommand, TaskReport } from "../ma
 import type { JobHeader } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
-import { type ExecutorMessage, finalFailure, isReplaced, type ReportRow, type WorkStore } from "./work-store.ts";
+import { type ExecutorMessage, finalFailure, isReplaced, type WorkStore } from "./work-store.ts";
 
 /** Processes that run the functions of one job. */
 export interface JobProcesses extends Executors {
@@ -29,8 +29,10 @@ export interface TasksPorts {
   readonly timings: JobTimings;
   readonly storage: JobStorage;
   readonly runs: NodeRuns;
-  /** Called when an offer or a report has been written, and with the report if its executor takes another task. */
-  readonly onReported: (accepted?: ReportRow) => void;
+  /** As `JobMaster.take`. False if the master is not in this process. */
+  readonly take: (executor: string, message: ExecutorMessage, leaves: boolean) => boolean;
+  /** Called when an offer or a report has been written. */
+  readonly onReported: () => void;
   /** job-worker/start-failure. Called when a slot is released for this reason. True: the job must fail. */
   readonly onStartFailed: (reason: string) => boolean;
   /** Called when other workers have taken over this worker's work. */
@@ -58,6 +60,8 @@ export class JobTasks implements ExecutorListener {
   readonly #worker: string;
   readonly #processes: JobProcesses;
   readonly #offered = new Map<string, Offered>();
+  /** The attempts of tasks that were sent. The row of one may be read when its executor already has the next. */
+  readonly #sent = new Set<string>();
   #size = 0;
   /** The number of executors that should leave when they become idle. */
   #surplus = 0;
@@ -108,7 +112,7 @@ export class JobTasks implements ExecutorListener {
         this.#offered.delete(name); // job-tasks/replace-stopped
         this.#processes.stop(name);
         this.#remove(offered);
-      } else if (attempt !== undefined && attempt !== offered.attempt) {
+      } else if (attempt !== undefined && attempt !== offered.attempt && !this.#sent.has(attempt)) {
         const last = offered.attempt;
         const command = await this.#ports.workStore.commandOf(this.#worker, this.header.id, name);
         // Otherwise it was superseded, in its row or through `run`
@@ -117,14 +121,27 @@ export class JobTasks implements ExecutorListener {
     }
   }
 
-  /** Sends a command whose row is written, once. A master in this process calls it, which saves the reads of a poll. */
-  run(name: string, command: TaskCommand): void {
+  /** Sends a command, once. False: the executor has left. A master in this process calls it too. */
+  run(name: string, command: TaskCommand): boolean {
     const offered = this.#offered.get(name);
     const { attempt } = command;
-    if (this.#isClosed || offered === undefined || offered.attempt === attempt) return;
+    if (this.#isClosed || offered === undefined) return false;
+    if (offered.attempt === attempt || this.#sent.has(attempt)) return true;
+    const isTask = command.type === "map" || command.type === "reduce";
+    if (isTask) this.#sent.add(attempt);
     offered.attempt = attempt;
-    offered.folder = command.type === "sample" || command.type === "align" ? "" : `${command.output.path}/${attempt}`;
+    offered.folder = isTask ? `${command.output.path}/${attempt}` : "";
     this.#processes.send(name, command);
+    return true;
+  }
+
+  /** job-master/own-executors. Replaces the busy executors, because the next master may take them for idle. */
+  abandonTasks(): void {
+    for (const [name, { folder }] of [...this.#offered]) {
+      if (folder === undefined || this.#isClosed) continue;
+      this.#processes.stop(name);
+      this.onLost(name, "its master has ended");
+    }
   }
 
   close(): void {
@@ -154,7 +171,8 @@ export class JobTasks implements ExecutorListener {
       void this.#guard(() => this.#report(name, offered, report));
       return;
     }
-    const { clock, timings, workStore } = this.#ports;
+    const { clock, timings, workStore, take } = this.#ports;
+    if (take(`${this.#worker}/${name}`, report, false)) return;
     const nowMs = clock.monotonicMs();
     if (nowMs - offered.progressMs < timings.progressMs) return;
     offered.progressMs = nowMs;
@@ -179,6 +197,7 @@ export class JobTasks implements ExecutorListener {
     offered.folder = undefined;
     const isLost = message.type === "lost";
     const leaves = isLost || this.#surplus > 0;
+    if (this.#ports.take(`${this.#worker}/${name}`, message, leaves)) return;
     if (leaves) this.#offered.delete(name);
     if (leaves && !isLost) this.#release(name);
     const number = this.#number++;
@@ -200,10 +219,7 @@ export class JobTasks implements ExecutorListener {
         mayBeDelivered ||= !(error instanceof AlthingError && error.retry === "safe");
       },
     );
-    const executor = `${this.#worker}/${name}`;
-    this.#ports.onReported(
-      isAccepted && !leaves ? { executor, message: sent, row: [this.#worker, number] } : undefined,
-    );
+    this.#ports.onReported();
     // job-tasks/rejected-output. After a call with an unknown outcome, the master may have received the report and then
     //     stopped the executor. This would then be a winner's output.
     if (sent.type !== "done" || (!isAccepted && !mayBeDelivered)) this.#remove({ folder });

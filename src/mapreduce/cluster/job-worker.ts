@@ -32,15 +32,16 @@ import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liv
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { StorageLocation } from "../job-storage.ts";
+import { SPLIT_BYTES_MIN } from "../master/plan-splits.ts";
 import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
 import type { JobHeader, JobView, TimedLine } from "./job-rows.ts";
 import { ABANDONED_MS, ignoreInvalidRow, type JobStore } from "./job-store.ts";
-import { type JobProcesses, JobTasks } from "./job-tasks.ts";
+import { type JobProcesses, JobTasks, type TasksPorts } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
 import { PollPause } from "./poll-pause.ts";
 import { breaksJob } from "./row-schemas.ts";
-import { finalFailure, isReplaced, type PollResult, type ReportRow, type WorkStore } from "./work-store.ts";
+import { finalFailure, isReplaced, type PollResult, type WorkerView, type WorkStore } from "./work-store.ts";
 
 export interface WorkerPorts {
   readonly workStore: WorkStore;
@@ -109,6 +110,12 @@ const IDLE_POLL_FACTOR = 3;
 const shareOf = ({ executors, priority }: { readonly executors: number; readonly priority: number }, more: number) =>
   (executors + more - 1) / priority;
 
+/** The worker with the fewest masters. Others leave a new job to it for a moment: their claims would conflict. */
+function firstClaimant(open: readonly JobView[], workers: readonly WorkerView[]): string | undefined {
+  const led = Map.groupBy(open, ({ state }) => state.owner);
+  return workers.toSorted((a, b) => (led.get(a.id)?.length ?? 0) - (led.get(b.id)?.length ?? 0))[0]?.id;
+}
+
 /** An error of the operating system, such as ENOSPC. */
 const isSystemError = (error: unknown): boolean => error instanceof Error && "syscall" in error;
 
@@ -128,6 +135,8 @@ export class JobWorker {
   readonly #failed = new Map<string, number>();
   /** When this worker first saw each job. */
   readonly #firstSeenMs = new Map<string, number>();
+  /** When this worker first saw an executor of each new job. */
+  readonly #begunMs = new Map<string, number>();
   /** job-worker/start-failure: when each job was last seen with an executor, or else first seen. */
   readonly #servedMs = new Map<string, number>();
   /** job-worker/map-output-cleanup: the stage at the last sweep. */
@@ -224,7 +233,7 @@ export class JobWorker {
     for (const [job, detail] of broken) await this.#abort(job, detail);
     for (const row of stray) await this.#ports.jobStore.removeInvalid(row);
     const open = this.#ports.authorize === undefined ? found : await this.#authorized(found);
-    const [nowMs, { leaseMs }] = [this.#ports.clock.monotonicMs(), this.#settings.timings];
+    const [nowMs, { leaseMs, pollMs }] = [this.#ports.clock.monotonicMs(), this.#settings.timings];
     if (open.length > 0) this.#busyMs = nowMs;
     // After a long gap the store may have been unavailable, so that no worker could send a heartbeat.
     if (nowMs - this.#polledMs >= leaseMs / 2) this.#expiry.grantGrace(leaseMs);
@@ -234,8 +243,10 @@ export class JobWorker {
     for (const { id, beat } of overdue) if (id !== this.#id) await workStore.end(id, beat);
     this.#slots = workers.reduce((sum, { slots }) => sum + slots, 0);
     const live = new Set(workers.map(({ id }) => id));
+    const claimsFirst = firstClaimant(open, workers) === this.#id;
     for (const { header, state, summary } of open) {
       if ((summary?.executors ?? 0) > 0 || !this.#servedMs.has(header.id)) this.#servedMs.set(header.id, nowMs);
+      if (this.#ageMs(header.id) < pollMs && state.epoch === 0 && !claimsFirst) continue;
       if (state.owner === this.#id ? !this.#masters.has(header.id) : !live.has(state.owner))
         await this.#forJob(header, () => this.#claim(header.id, state.owner));
     }
@@ -282,20 +293,25 @@ export class JobWorker {
 
   /** job-worker/failure-isolation. After an error that may be temporary the job is claimed again. */
   async #runMaster(header: JobHeader, master: JobMaster): Promise<void> {
+    let hasEnded = false;
     try {
       await master.run();
+      hasEnded = true; // the job, or this worker's session
       this.wake(); // its slots are free
     } catch (error) {
       if (error instanceof AlthingError && error.retry !== "never") return;
       await this.#abort(header.id, messageOf(error)).catch(() => undefined); // the next master fails in the same way
       this.#uncleaned.set(header.id, header);
     } finally {
-      if (this.#masters.get(header.id) === master) this.#masters.delete(header.id);
+      if (this.#masters.get(header.id) === master) {
+        this.#masters.delete(header.id);
+        if (!hasEnded) this.#tasks.get(header.id)?.abandonTasks(); // job-master/own-executors
+      }
     }
   }
 
   async #cleanUp(open: ReadonlySet<string>): Promise<void> {
-    for (const seen of [this.#firstSeenMs, this.#servedMs, this.#failed]) {
+    for (const seen of [this.#firstSeenMs, this.#begunMs, this.#servedMs, this.#failed]) {
       for (const id of seen.keys()) if (!open.has(id)) seen.delete(id);
     }
     for (const id of this.#openings.keys()) if (!open.has(id)) this.#discardOpening(id);
@@ -382,14 +398,14 @@ export class JobWorker {
     }
     const slots = (): number => this.#slots;
     const { timings } = this.#settings;
-    const onAssigned: MasterPorts["onAssigned"] = (executor, command) => {
+    const runHere: MasterPorts["runHere"] = (executor, command) => {
       const own = `${this.#id}/`;
       // After its end, its successor may have sent a newer command.
-      if (executor.startsWith(own) && this.#masters.get(job) === master)
-        this.#tasks.get(job)?.run(executor.slice(own.length), command);
+      if (!executor.startsWith(own) || this.#masters.get(job) !== master) return false;
+      return this.#tasks.get(job)?.run(executor.slice(own.length), command) === true;
     };
     const master: JobMaster = new JobMaster(
-      { ...this.#ports, timings, slots, onAssigned, log: (id, line) => this.#log(id, line) },
+      { ...this.#ports, timings, slots, runHere, log: (id, line) => this.#log(id, line) },
       claimed,
     );
     this.#masters.set(job, master);
@@ -399,13 +415,9 @@ export class JobWorker {
   /** job-worker/slot-limit, job-worker/fair-share */
   async #share(open: readonly JobView[], workers: number): Promise<void> {
     const here = (id: string): number => this.#tasks.get(id)?.slots ?? 0;
-    const jobs = open.map(({ header, state, summary }) => ({
+    const jobs = open.map(({ header, summary }) => ({
       header,
-      executors: Math.max(
-        summary?.executors ?? 0,
-        here(header.id),
-        this.#isBegunElsewhere(header.id, state.owner) ? 1 : 0,
-      ),
+      executors: Math.max(summary?.executors ?? 0, here(header.id), this.#leftToMaster(header.id, summary)),
       needed: summary?.needed ?? 1,
       priority: header.priority,
     }));
@@ -433,11 +445,22 @@ export class JobWorker {
       this.#tasks.get(largest.header.id)?.shrink();
   }
 
-  /** The node of a new job's master starts the first executor, or a small job would start a process on every node. */
-  #isBegunElsewhere(job: string, owner: string): boolean {
+  /**
+   * The executors of a new job that its master's node starts: the first, or a small job would start a process on every
+   * node. With little input it briefly gets all, because a task on another node waits for two polls.
+   */
+  #leftToMaster(job: string, summary: JobView["summary"]): number {
+    const [ageMs, { leaseMs, progressMs }] = [this.#ageMs(job), this.#settings.timings];
+    if (this.#masters.has(job) || ageMs >= leaseMs) return 0;
     const nowMs = this.#ports.clock.monotonicMs();
-    const firstSeenMs = this.#firstSeenMs.getOrInsertComputed(job, () => nowMs);
-    return owner !== this.#id && nowMs - firstSeenMs < this.#settings.timings.leaseMs;
+    const ranMs = (summary?.executors ?? 0) === 0 ? 0 : nowMs - this.#begunMs.getOrInsert(job, nowMs);
+    return ranMs < progressMs && (summary?.inputBytes ?? 0) < SPLIT_BYTES_MIN ? Number.POSITIVE_INFINITY : 1;
+  }
+
+  /** The time since this worker first saw the job. */
+  #ageMs(job: string): number {
+    const nowMs = this.#ports.clock.monotonicMs();
+    return nowMs - this.#firstSeenMs.getOrInsert(job, nowMs);
   }
 
   async #grow(job: JobHeader): Promise<void> {
@@ -461,8 +484,9 @@ export class JobWorker {
         processes.close();
         return;
       }
-      const onReported = (accepted?: ReportRow): void => this.#masters.get(job.id)?.onReported(accepted);
-      const ports = { workStore, clock, timings, storage, runs, onReported, onEnded: () => this.#ended() };
+      const onReported = (): void => this.#masters.get(job.id)?.wake();
+      const take: TasksPorts["take"] = (...report) => this.#masters.get(job.id)?.take(...report) === true;
+      const ports = { workStore, clock, timings, storage, runs, take, onReported, onEnded: () => this.#ended() };
       const onStartFailed = (reason: string): boolean => this.#startFailed(job.id, reason);
       tasks = new JobTasks({ ...ports, onStartFailed }, worker, job, processes);
       this.#tasks.set(job.id, tasks);

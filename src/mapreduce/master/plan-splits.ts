@@ -15,7 +15,7 @@ const SPLIT_BYTES_MAX = 128 * MIB;
 /** Input bytes per reduce. An input below a quarter of this gets one reduce. */
 const REDUCE_BYTES = 256 * MIB;
 /** A smaller split would finish before another process has started and warmed up. */
-const SPLIT_BYTES_MIN = 8 * MIB;
+export const SPLIT_BYTES_MIN: number = 8 * MIB;
 /** Tasks that end at different times keep all executors busy until the end. */
 const TASKS_PER_EXECUTOR = 3;
 /** The command for a reduce names the output of every map. */

@@ -38,6 +38,40 @@ async function publish(
   return { ...(await link.until(run.run(entries.length === 0 ? [winner] : []))), isUnknown: run.mayBePublished };
 }
 
+it("job-stage/log-before-effect a map waits for every entry except winners, and a reduce for all", async () => {
+  const { link } = new MemoryCluster();
+  const plan = { stage: 0, splits: [[], []], nodes: [], partitioning: { type: "job", count: 1 }, description: {} };
+  const appends: (() => void)[] = [];
+  const sent: string[] = [];
+  const run = new StageExecution(
+    plan as unknown as StagePlan,
+    {
+      ...{ params: {}, rules: defaultJobRules, runsAt: "node", compress: false, signal: undefined },
+      ...{ onRetry: ignore, onWarning: ignore, discard: ignore },
+      log: { entries: [], append: () => new Promise((resolve) => appends.push(resolve)) },
+    },
+    { use: ignore, stop: ignore, send: (_, { attempt }) => void sent.push(attempt) },
+    { storage: {} as JobStorage, clock: link.clock },
+  );
+  const finishTask = (): Promise<void> => {
+    const output = { runs: [], stored: [], files: [] };
+    run.onReport("e", { type: "done", attempt: sent.at(-1) ?? "", output, counters: {} });
+    return Promise.resolve();
+  };
+  const finishAppend = async (): Promise<void> => {
+    appends.shift()?.();
+    await Promise.resolve();
+  };
+  void run.run();
+  run.onJoined("e", "n1");
+  const counts = [sent.length];
+  for (const step of [finishAppend, finishTask, finishTask, finishAppend, finishAppend]) {
+    await step();
+    counts.push(sent.length);
+  }
+  expect(counts).toEqual([0, 1, 2, 2, 2, 3]);
+});
+
 describe("job-stage/unknown-publish", () => {
   const unknown = { reason: expect.stringMatching(/^Cannot tell whether b\/result was written/), isUnknown: true };
 

@@ -3,7 +3,7 @@
  *
  * job-stage/one-rename. The output is published by one rename of a folder, once all its files are in it.
  * job-stage/log-before-effect. An effect that follows a record happens only when the record is durable. So a new master
- *     knows everything that others may have observed.
+ *     knows everything that others may have observed. Only a map does not wait for winners, since it reads none.
  * job-stage/idempotent-publish. Publishing may be requested twice, even by two masters concurrently: files that were
  *     already moved stay where they are.
  * job-stage/unknown-publish. If publishing fails after the output may have been renamed, or while a rename
@@ -128,6 +128,8 @@ export class StageExecution implements ExecutorListener {
   #hasWarned = false;
   /** job-stage/log-before-effect: pending effects, in order. */
   readonly #effects: JobEffect[] = [];
+  /** The entries that are being written. */
+  #appending: readonly JobEntry[] = [];
   #isActing = false;
   #isAbandoned = false;
   /** A previous master was publishing, and the storage has not shown since that the output is missing. */
@@ -304,11 +306,22 @@ export class StageExecution implements ExecutorListener {
 
   #do(effects: readonly JobEffect[]): void {
     if (this.#isAbandoned) return;
-    this.#effects.push(...effects);
+    for (const effect of effects) {
+      const isMap = effect.type === "start" && effect.task.startsWith("map");
+      if (isMap && this.#awaitsOnlyWinners) this.#act(effect);
+      else this.#effects.push(effect);
+    }
     if (this.#isActing || this.#effects.length === 0) return;
     this.#isActing = true;
     // job-stage/log-before-effect: no effect after a lost record is executed.
     void this.#actAll().catch((error: unknown) => this.abandon(error));
+  }
+
+  get #awaitsOnlyWinners(): boolean {
+    const isWinner = ({ type }: JobEntry): boolean => type === "winner";
+    return (
+      this.#appending.every(isWinner) && this.#effects.every((one) => one.type === "record" && isWinner(one.entry))
+    );
   }
 
   /** job-stage/log-before-effect. Consecutive records are written together. */
@@ -322,7 +335,9 @@ export class StageExecution implements ExecutorListener {
           entries.push(next.entry);
           this.#effects.shift();
         }
+        this.#appending = entries;
         await log.append(entries);
+        this.#appending = [];
       }
     }
     this.#isActing = false;

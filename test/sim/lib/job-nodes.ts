@@ -358,6 +358,8 @@ class MemoryProcesses implements JobProcesses {
   readonly #job: string;
   readonly #print: (line: string) => void;
   readonly #names = new Set<string>();
+  /** Those whose task hangs. */
+  readonly #stuck = new Set<string>();
   #user: ExecutorListener | undefined;
   #count = 0;
   #size = 0;
@@ -408,6 +410,8 @@ class MemoryProcesses implements JobProcesses {
     }
     const how = this.#world.onOrder(order);
     const { attempt, taskKey } = order;
+    if (this.#stuck.has(name)) this.#world.violations.push(`job-master/own-executors: ${attempt} goes to a busy one`);
+    if (how === "hangs") this.#stuck.add(name);
     if (typeof how === "number") {
       const report: TaskReport = { type: "progress", attempt, fraction: 0.5, records: 1, bytes: how };
       this.#later(name, 1, () => this.#user?.onReport(name, report));
