@@ -24,6 +24,7 @@ import type { Counters } from "../mapreduce/engine/task.ts";
 import type { StorageLocation } from "../mapreduce/job-storage.ts";
 import type { JobOutcome } from "../mapreduce/master/job-events.ts";
 import { defaultJobRules } from "../mapreduce/master/job-machine.ts";
+import { type InputFile, planSplits } from "../mapreduce/master/plan-splits.ts";
 import {
   callExecutor,
   InputHold,
@@ -265,11 +266,25 @@ class JobRun {
   /** Loads the job in the first executor. */
   async #start(program: string | StreamingCommands): Promise<PackedJob> {
     this.#pool.resize(1);
+    if (this.#options.engine !== "spark") void this.#startOthers().catch(() => undefined); // planning reports it
     const loaded = await callExecutor({ executors: this.#pool, clock: this.#clock }, undefined, this.#planning);
     if (loaded.type === "lost") throw new AlthingError("JOB_FAILED", `Cannot load the job: ${loaded.reason}`);
     const packed = typeof program === "string" ? this.#pool.packed : packCommands(program);
     assert(packed !== undefined, "the first executor packs the modules of a job");
     return { stages: this.#pool.stages, packed };
+  }
+
+  /** Starts the executors that the caller's local input needs, while the first one loads the job and plans it. */
+  async #startOthers(): Promise<void> {
+    const { executorCount, splitBytes } = this.#planning;
+    const files: InputFile[] = [];
+    for (const named of [this.#options.input ?? []].flat()) {
+      const { type, path } = await this.#storages.locationOf(named);
+      if (type !== "local") return;
+      for (const file of await (await this.#storages.at(type)).list(path)) files.push({ input: 0, type, file });
+    }
+    const tasks = planSplits(files, [{ paths: [], canSplit: true }], executorCount, splitBytes);
+    if (tasks.length > 1) this.#pool.resize(Math.min(executorCount, tasks.length));
   }
 
   /** A job that may run on the nodes needs no executor here, if its file was loaded before. */
