@@ -111,12 +111,10 @@ export const f64: KeyCodec<number> = {
     if (typeof value !== "number") throw wrongType(value, "a number");
     out.reserve(8);
     const at = out.length;
-    float.setFloat64(0, value + 0); // −0 + 0 is 0
     // Set the sign bit of a positive number, and invert all bits of a negative one: the bytes then sort numerically.
-    const mask = value < 0 ? -1 : 0;
-    const isNumber = !Number.isNaN(value);
-    out.view.setInt32(at, isNumber ? float.getInt32(0) ^ (mask | SIGN) : -1);
-    out.view.setInt32(at + 4, isNumber ? float.getInt32(4) ^ mask : -1);
+    out.view.setFloat64(at, -Math.abs(value));
+    if (value < 0) out.view.setBigInt64(at, ~out.view.getBigInt64(at));
+    else if (Number.isNaN(value)) out.bytes.fill(0xff, at, at + 8);
     out.length += 8;
   },
   read(input) {
@@ -332,7 +330,7 @@ function advance(input: ArenaCursor, size: number): number {
 function delimit(out: Arena, from: number): void {
   const to = out.length;
   let zeros = 0;
-  for (let i = from; i < to; i++) if (out.bytes[i] === 0) zeros++;
+  for (let i = from, written = out.bytes; i < to; i++) if (written[i] === 0) zeros++;
   out.reserve(zeros + 2);
   const { bytes: all } = out;
   let target = to + zeros;

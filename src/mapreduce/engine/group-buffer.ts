@@ -1,6 +1,6 @@
 /**
  * A map output buffer for keys that repeat: a hash table groups the records, so each key is stored, partitioned and
- * sorted once. The number of a key in that table is the index of its first record, which names its group.
+ * sorted once. The number of a key in that table is the index of its group.
  *
  * group-buffer/arrival-order. It gives the records in the order of a `RecordBuffer` (shuffle/stable-sort).
  */
@@ -9,6 +9,7 @@ import { Arena, ArenaCursor } from "./arena.ts";
 import { NumberTable } from "./number-table.ts";
 import type { Partitioner } from "./partitioner.ts";
 import type { MapBuffer } from "./record-buffer.ts";
+import type { RunWriter } from "./run-file.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import { toStarts } from "./sort.ts";
 import type { SortedRecords } from "./sorted-records.ts";
@@ -34,6 +35,7 @@ export class GroupBuffer implements MapBuffer {
   #groups: Int32Array = new Int32Array(1024);
   #starts: Int32Array = new Int32Array(1024);
   #count = 0;
+  #groupCount = 0;
   isFull = false;
   /** Whether the first records have shown that keys do not repeat. `isFull` is then true too. */
   isUseless = false;
@@ -43,7 +45,8 @@ export class GroupBuffer implements MapBuffer {
     this.#plan = plan;
     this.#budget = budgetBytes;
     const join = (group: number, record: number): number => (this.#groups[record] = group);
-    this.#keys = new NumberTable({ ...plan, start: undefined }, join, partitioner, budgetBytes);
+    const first = (record: number): number => join(this.#groupCount++, record);
+    this.#keys = new NumberTable({ ...plan, start: undefined }, join, partitioner, budgetBytes, first);
   }
 
   get isEmpty(): boolean {
@@ -61,7 +64,6 @@ export class GroupBuffer implements MapBuffer {
     if (record + 1 === this.#starts.length) this.#grow(); // one more start follows the last record
     values.length = this.#starts[record] as number; // drops the value of a record that has failed
     plan.value.write(values, plan.start === undefined ? value : plan.start(value), true);
-    this.#groups[record] = record;
     const keys = this.#keys;
     keys.add(key, record);
     this.#starts[++this.#count] = values.length;
@@ -82,7 +84,7 @@ export class GroupBuffer implements MapBuffer {
   sorted(): SortedRecords {
     const keys = this.#keys.sorted();
     const groups = this.#groups.subarray(0, this.#count);
-    const ends = new Int32Array(groups.length);
+    const ends = new Int32Array(this.#groupCount);
     count(groups, ends);
     toStarts(ends, 0);
     return new GroupedRecords(keys, this.#values, ends, scatter(groups, this.#starts, ends));
@@ -91,6 +93,7 @@ export class GroupBuffer implements MapBuffer {
   clear(): void {
     this.#keys.clear();
     this.#count = 0;
+    this.#groupCount = 0;
     this.isFull = false;
   }
 
@@ -100,7 +103,7 @@ export class GroupBuffer implements MapBuffer {
   }
 }
 
-// A counting sort. All indexes are in range, because a group is the index of a record.
+// A counting sort. All indexes are in range, because each group has a count.
 
 function count(groups: Int32Array, counts: Int32Array): void {
   for (let i = 0; i < groups.length; i++) (counts[groups[i] as number] as number) += 1;
@@ -118,7 +121,7 @@ function scatter(groups: Int32Array, starts: Int32Array, offsets: Int32Array): I
 }
 
 /** Puts each value of a group after a copy of its key. */
-class GroupedRecords implements SortedRecords {
+export class GroupedRecords implements SortedRecords {
   partition = -1;
   bytes: Uint8Array;
   view: DataView;
@@ -155,6 +158,11 @@ class GroupedRecords implements SortedRecords {
     this.valueEnd = record.length;
     if (this.bytes !== record.bytes) [this.bytes, this.view] = [record.bytes, record.view];
     return true;
+  }
+
+  /** Instead of `next`: writes all records, without a copy of each. */
+  writeTo(writer: RunWriter): void {
+    while (this.#nextGroup()) writer.addGroup(this.#keys, this.#values, this.#ranges, 2 * this.#next, 2 * this.#end);
   }
 
   #nextGroup(): boolean {

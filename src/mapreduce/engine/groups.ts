@@ -21,23 +21,12 @@ interface GroupCodecs {
   readonly groupBy: number | undefined;
 }
 
-export class GroupReader {
+export class GroupReader implements GroupSource {
   readonly #records: SortedRecords;
   readonly #codecs: GroupCodecs;
   /** Whether the keys of a group have further elements, in which they may differ. */
   readonly #isPrefix: boolean;
   readonly #cursor = new ArenaCursor(new Uint8Array(0));
-  readonly #source: GroupSource = {
-    advance: () => this.#advance(),
-    value: () => {
-      const { bytes, keyEnd, valueEnd } = this.#records;
-      return this.#codecs.value.read(this.#cursor.move(bytes, keyEnd, valueEnd), true);
-    },
-    key: () => {
-      const { bytes, keyAt, keyEnd } = this.#records;
-      return this.#codecs.key.read(this.#cursor.move(bytes, keyAt, keyEnd), true);
-    },
-  };
   /** The key of the current group. It is a copy, because the record buffer is reused. */
   #key = new Uint8Array(64);
   #keyView = viewOf(this.#key);
@@ -81,7 +70,7 @@ export class GroupReader {
       this.#keyView = viewOf(this.#key);
     }
     copyWords(this.#keyView, 0, view, keyAt, keyAt + this.#keyLength);
-    this.#group = new GroupValues(this.#source);
+    this.#group = new GroupValues(this);
     return this.#group;
   }
 
@@ -90,7 +79,17 @@ export class GroupReader {
     return this.#failure === undefined ? caught : this.#failure.error;
   }
 
-  #advance(): boolean {
+  value(): unknown {
+    const { bytes, keyEnd, valueEnd } = this.#records;
+    return this.#codecs.value.read(this.#cursor.move(bytes, keyEnd, valueEnd), true);
+  }
+
+  key(): unknown {
+    const { bytes, keyAt, keyEnd } = this.#records;
+    return this.#codecs.key.read(this.#cursor.move(bytes, keyAt, keyEnd), true);
+  }
+
+  advance(): boolean {
     if (this.#failure !== undefined) throw this.#failure.error;
     this.recordCount++;
     try {
@@ -99,8 +98,11 @@ export class GroupReader {
       this.#failure = { error };
       throw error;
     }
-    if (this.#hasRecord && this.#records.isRepeat) return true;
-    if (!this.#hasRecord || this.#records.partition !== this.#partition) return false;
+    return this.#hasRecord && (this.#records.isRepeat || this.#isInGroup());
+  }
+
+  #isInGroup(): boolean {
+    if (this.#records.partition !== this.#partition) return false;
     const { view, keyAt } = this.#records;
     const length = this.#keyLength;
     if (this.#records.keyEnd - keyAt < length) return false;
@@ -153,13 +155,20 @@ class GroupValues implements Values<unknown>, Iterator<unknown> {
   }
 
   next(): IteratorResult<unknown> {
-    if (this.#state === "closed") {
+    const done = !(this.#state === "inside" ? this.#source.advance() || this.#end() : this.#begin());
+    return { done, value: done ? undefined : this.#source.value() }; // V8 allocates no result if there is one literal
+  }
+
+  #begin(): boolean {
+    if (this.#state === "closed")
       throw new RangeError("Cannot read values of a group after reduce has returned: the merge has moved on");
-    }
-    if (this.#state === "inside" && !this.#source.advance()) this.#state = "end";
-    if (this.#state === "end") return { done: true, value: undefined };
-    this.#state = "inside";
-    return { done: false, value: this.#source.value() };
+    if (this.#state === "first") this.#state = "inside";
+    return this.#state === "inside";
+  }
+
+  #end(): false {
+    this.#state = "end";
+    return false;
   }
 
   /** Skips one record without decoding it. Returns false at the end of the group. */

@@ -6,7 +6,7 @@
  *     later record would sort the full buffer again.
  */
 import { Arena } from "./arena.ts";
-import { GroupBuffer } from "./group-buffer.ts";
+import { GroupBuffer, GroupedRecords } from "./group-buffer.ts";
 import { GroupReader } from "./groups.ts";
 import { narrow } from "./merge.ts";
 import { NumberTable } from "./number-table.ts";
@@ -137,6 +137,7 @@ export function fanInFor(runs: readonly Run[], { fanIn, blockBytes, memoryBytes 
 }
 
 function writeAll(records: SortedRecords, writer: RunWriter): void {
+  if (records instanceof GroupedRecords) return records.writeTo(writer);
   while (records.next()) {
     const { partition, bytes, keyAt, keyEnd, valueEnd, view } = records;
     writer.add(partition, bytes, keyAt, keyEnd, valueEnd, view);

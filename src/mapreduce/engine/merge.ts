@@ -33,25 +33,28 @@ export class Merge implements SortedRecords {
   }
 
   next(): boolean {
-    const { length } = this.#cursors;
-    if (length === 0) return false;
-    if (this.#winner === -1) {
-      for (let i = 0; i < length; i++) this.#advance(i);
-      this.#winner = length === 1 ? 0 : this.#play(1);
-    } else {
-      const winner = this.#advance(this.#winner);
-      // shuffle/stable-merge: with the same key, the run wins again.
-      this.isRepeat = winner.isRepeat;
-      if (winner.isRepeat) {
-        this.keyAt = winner.keyAt;
-        this.keyEnd = winner.keyEnd;
-        this.valueEnd = winner.valueEnd;
-        return true;
-      }
-      this.#replay();
-    }
-    const cursor = this.#cursors[this.#winner];
-    if (cursor === undefined || this.#heads[this.#winner] === AT_END) return false;
+    if (this.#winner === -1) return this.#start();
+    const winner = this.#cursors[this.#winner] as RunCursor; // it is a run of the tree
+    const hasRecord = winner.next();
+    this.isRepeat = winner.isRepeat;
+    if (!winner.isRepeat) return this.#replay(hasRecord);
+    // shuffle/stable-merge: with the same key, the run wins again.
+    this.keyAt = winner.keyAt;
+    this.keyEnd = winner.keyEnd;
+    this.valueEnd = winner.valueEnd;
+    return true;
+  }
+
+  #start(): boolean {
+    if (this.#cursors.length === 0) return false;
+    for (const [run, cursor] of this.#cursors.entries()) this.#setHead(run, cursor.next());
+    return this.#choose(this.#play(1));
+  }
+
+  #choose(winner: number): boolean {
+    this.#winner = winner;
+    if (this.#heads[winner] === AT_END) return false;
+    const cursor = this.#cursors[winner] as RunCursor; // it is a run of the tree
     this.partition = cursor.partition;
     this.bytes = cursor.bytes;
     this.view = cursor.view;
@@ -61,10 +64,9 @@ export class Merge implements SortedRecords {
     return true;
   }
 
-  #advance(run: number): RunCursor {
+  #setHead(run: number, hasRecord: boolean): void {
     const cursor = this.#cursors[run] as RunCursor; // it is a run of the tree
-    this.#heads[run] = cursor.next() ? cursor.partition * 2 ** 32 + cursor.prefix : AT_END;
-    return cursor;
+    this.#heads[run] = hasRecord ? cursor.partition * 2 ** 32 + cursor.prefix : AT_END;
   }
 
   /** The first tournament. Returns the winner below `node`. */
@@ -79,7 +81,8 @@ export class Merge implements SortedRecords {
   }
 
   /** Only the path of the last winner has changed. */
-  #replay(): void {
+  #replay(hasRecord: boolean): boolean {
+    this.#setHead(this.#winner, hasRecord);
     const heads = this.#heads;
     const losers = this.#losers;
     let winner = this.#winner;
@@ -93,7 +96,7 @@ export class Merge implements SortedRecords {
       losers[node] = loser ^ change;
       winner ^= change;
     }
-    this.#winner = winner;
+    return this.#choose(winner);
   }
 
   #isBefore(a: number, b: number): boolean {

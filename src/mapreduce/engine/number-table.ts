@@ -4,6 +4,7 @@
  *
  * number-table/one-record-per-key. A key has one record, with all its numbers merged in arrival order.
  */
+import { picked } from "../../formats/text/scanner.ts";
 import { f64, str } from "../codecs.ts";
 import {
   ENTRIES,
@@ -34,6 +35,8 @@ const WORTHWHILE = 1.3;
 const SEEN_MIN = 10_000;
 /** After this many repetitions of a key, its numbers go straight to its row. */
 const REPEATS_MIN = 3;
+/** Only the first keys of a batch are compared with the previous one. Each repeated key starts a batch. */
+const COMPARED_KEYS = 16;
 /** Bytes per row: its space in the table, and what `sorted` needs. */
 const ROW_COST = 120;
 
@@ -43,6 +46,7 @@ export class NumberTable implements MapBuffer, SumOwner {
   readonly #partitioner: Partitioner;
   readonly #budget: number;
   readonly #merge: NumberMerge;
+  readonly #first: ((number: number) => number) | undefined;
   /** Whether the bytes of a slice are its encoded key. */
   readonly #hasSliceKeys: boolean;
   /** Whether `text-words.ts` pre-sums words. That reorders the additions, so it stops at the first non-integer. */
@@ -77,7 +81,15 @@ export class NumberTable implements MapBuffer, SumOwner {
   byteCount = 0;
   isFull = false;
 
-  constructor(plan: ShufflePlan, merge: NumberMerge, partitioner: Partitioner, budgetBytes: number) {
+  /** `first` converts the number of a new key, if `merge` is a function. */
+  constructor(
+    plan: ShufflePlan,
+    merge: NumberMerge,
+    partitioner: Partitioner,
+    budgetBytes: number,
+    first?: (number: number) => number,
+  ) {
+    this.#first = first;
     this.#plan = plan;
     this.#merge = merge;
     this.#hasSliceKeys = plan.key === slice;
@@ -118,10 +130,19 @@ export class NumberTable implements MapBuffer, SumOwner {
       this.#add(key.bytes, key.from, key.to, key, number);
       return;
     }
-    const scratch = this.#scratch;
-    scratch.length = 0;
-    this.#plan.key.write(scratch, key, true);
-    this.#add(scratch.bytes, 0, scratch.length, key, number);
+    const { row } = picked;
+    if (row !== undefined && this.#plan.key === str && typeof key === "string" && row.find(key))
+      this.#addFrom(row.view, row.from, row.to - row.from, key, number);
+    else {
+      const scratch = this.#scratch;
+      scratch.length = 0;
+      this.#plan.key.write(scratch, key, true);
+      this.#addFrom(scratch.view, 0, scratch.length, key, number);
+    }
+    if (this.#waiting <= COMPARED_KEYS) this.#detectRun(key);
+  }
+
+  #detectRun(key: unknown): void {
     this.#repeats = typeof key !== "object" && key === this.#lastKey ? this.#repeats + 1 : 0; // an object may change
     this.#lastKey = key;
     if (this.#repeats < REPEATS_MIN || this.#countedWords > 0 || key === 0) return; // a codec may tell 0 from −0
@@ -231,8 +252,10 @@ export class NumberTable implements MapBuffer, SumOwner {
   /** The key is `bytes[from, to)`. It may change afterwards. */
   #add(bytes: Uint8Array, from: number, to: number, key: unknown, number: number): void {
     const source = this.#viewOf(bytes);
-    const at = this.#seenAt + from;
-    const length = to - from;
+    this.#addFrom(source, this.#seenAt + from, to - from, key, number);
+  }
+
+  #addFrom(source: DataView, at: number, length: number, key: unknown, number: number): void {
     if (length > SHORT_BYTES) this.#storeLong(source, at, length);
     const { view } = this.#keys;
     const entry = (this.#lastEntry = ENTRIES + this.#waiting * ENTRY_BYTES);
@@ -300,9 +323,9 @@ export class NumberTable implements MapBuffer, SumOwner {
     const { ints, floats } = this.#keys;
     for (let at = ENTRIES; at < ENTRIES + count * ENTRY_BYTES; at += ENTRY_BYTES) {
       const row = ints[(at + ROW) / 4] as number; // each entry has one now
-      if (row < 0) continue; // a new row has the number already
-      const address = this.#keys.numberAt(row);
-      floats[address] = merge(floats[address] as number, floats[(at + NUMBER) / 8] as number);
+      const address = this.#keys.numberAt(Math.abs(row));
+      const number = floats[(at + NUMBER) / 8] as number;
+      floats[address] = row < 0 ? (this.#first?.(number) ?? number) : merge(floats[address] as number, number);
     }
   }
 

@@ -85,21 +85,39 @@ export class RunWriter {
 
   /** The key is `bytes[keyAt, keyEnd)`, and the value follows it. `view`: an optional view of the bytes. */
   add(partition: number, bytes: Uint8Array, keyAt: number, keyEnd: number, valueEnd: number, view?: DataView): void {
-    assert(partition >= this.#partition, "shuffle/stable-sort: partitions come in order", {
-      partition,
-      before: this.#partition,
-    });
-    const size = varintSize(keyEnd - keyAt) + varintSize(valueEnd - keyEnd) + valueEnd - keyAt;
-    if (partition !== this.#partition || this.#length + size > this.#block.length) this.#flush();
+    const at = this.#begin(partition, keyEnd - keyAt, valueEnd - keyEnd);
+    if (view === undefined) copyRange(this.#block, at, bytes, keyAt, valueEnd);
+    else copyWords(this.#view, at, view, keyAt, valueEnd);
+  }
+
+  /** Adds the current key of `keys` with each of the values whose start and end in `values` are in `ranges`. */
+  addGroup(keys: SortedRecords, values: DataView, ranges: Int32Array, from: number, to: number): void {
+    const { partition, view, keyAt, keyEnd } = keys;
+    for (let i = from; i < to; i += 2) {
+      const valueAt = ranges[i] as number; // in range, as the caller guarantees
+      const valueEnd = ranges[i + 1] as number;
+      const at = this.#begin(partition, keyEnd - keyAt, valueEnd - valueAt);
+      copyWords(this.#view, at, view, keyAt, keyEnd);
+      copyWords(this.#view, at + keyEnd - keyAt, values, valueAt, valueEnd);
+    }
+  }
+
+  /** Adds a record without its bytes, and returns their place in the block. */
+  #begin(partition: number, keyLength: number, valueLength: number): number {
+    const size = varintSize(keyLength) + varintSize(valueLength) + keyLength + valueLength;
+    if (partition !== this.#partition || this.#length + size > this.#block.length) this.#startBlock(partition, size);
+    const at = putVarint(this.#block, putVarint(this.#block, this.#length, keyLength), valueLength);
+    this.#length += size;
+    this.#recordCount++;
+    return at;
+  }
+
+  #startBlock(partition: number, size: number): void {
+    const before = this.#partition;
+    assert(partition >= before, "shuffle/stable-sort: partitions come in order", { partition, before });
+    this.#flush();
     this.#partition = partition;
     if (this.#length + size > this.#block.length) this.#resize(size); // a record larger than a block
-    const block = this.#block;
-    let at = putVarint(block, this.#length, keyEnd - keyAt);
-    at = putVarint(block, at, valueEnd - keyEnd);
-    if (view === undefined) copyRange(block, at, bytes, keyAt, valueEnd);
-    else copyWords(this.#view, at, view, keyAt, valueEnd);
-    this.#length = at + valueEnd - keyAt;
-    this.#recordCount++;
   }
 
   finish(): Run {
@@ -190,33 +208,22 @@ export class RunCursor implements SortedRecords {
     this.#left--;
     const { bytes } = this;
     let at = this.valueEnd;
-    // Two varints, read in place. The checksum has validated the bytes.
-    let keyLength = bytes[at++] as number;
-    if (keyLength >= 0x80) {
-      keyLength &= 0x7f;
-      for (let scale = 0x80; ; scale *= 0x80) {
-        const byte = bytes[at++] as number;
-        keyLength += (byte & 0x7f) * scale;
-        if (byte < 0x80) break;
-      }
-    }
-    let valueLength = bytes[at++] as number;
-    if (valueLength >= 0x80) {
-      valueLength &= 0x7f;
-      for (let scale = 0x80; ; scale *= 0x80) {
-        const byte = bytes[at++] as number;
-        valueLength += (byte & 0x7f) * scale;
-        if (byte < 0x80) break;
-      }
+    // Two varints, mostly of one byte each. The checksum has validated the bytes.
+    let keyLength = bytes[at] as number;
+    let valueLength = bytes[at + 1] as number;
+    if ((keyLength | valueLength) < 0x80) at += 2;
+    else {
+      keyLength = varintAt(bytes, at);
+      at += varintSize(keyLength);
+      valueLength = varintAt(bytes, at);
+      at += varintSize(valueLength);
     }
     if (!isFirst && keyLength === this.keyEnd - this.keyAt)
       this.isRepeat = commonLength(this.view, this.keyAt, this.view, at, keyLength) === keyLength;
     this.keyAt = at;
     this.keyEnd = at + keyLength;
     this.valueEnd = this.keyEnd + valueLength;
-    assert(this.valueEnd <= this.#blockEnd, "run-file/detects-corruption: a record ends in its block", {
-      run: this.#run.name,
-    });
+    assert(this.valueEnd <= this.#blockEnd, "run-file/detects-corruption: a record ends in its block", this.#run.name);
     if (!this.isRepeat) this.prefix = prefixAt(bytes, at, this.keyEnd);
     return true;
   }
@@ -286,6 +293,15 @@ export class RunCursor implements SortedRecords {
       `Cannot read the run of ${name}: the block at ${offset} of ${file} ${reason}`,
       { details: { file, name, offset }, cause },
     );
+  }
+}
+
+function varintAt(bytes: Uint8Array, from: number): number {
+  let value = 0;
+  for (let at = from, scale = 1; ; at++, scale *= 0x80) {
+    const byte = bytes[at] ?? 0;
+    value += (byte & 0x7f) * scale;
+    if (byte < 0x80) return value;
   }
 }
 
