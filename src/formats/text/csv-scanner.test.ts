@@ -64,10 +64,12 @@ test("a sink may read another file", () => {
 });
 
 test("well-formed lines are skipped up to the first row of another kind", () => {
-  const plain = '1,"é, ""b""",\r\n'.repeat(10_000);
-  for (const other of ['"a\nb"\n', '3" wide\n', "no end"]) {
-    const bytes = utf8(plain + other);
-    expect(wholeRowsEnd(bytes, 0, bytes.length, 44)).toBe(utf8(plain).length);
+  const unquoted = Array.from({ length: 70 }, (_, i) => `${"x".repeat(i)}\n`.repeat(i));
+  for (const plain of ['1,"é, ""b""",\r\n'.repeat(10_000), "1,é\n".repeat(30_000), ...unquoted]) {
+    for (const other of ['"a\nb"\n', '3" wide\n', "no end", `${"x".repeat(200)},"a\nb"\n`]) {
+      const bytes = utf8(plain + other);
+      expect(wholeRowsEnd(bytes, 0, bytes.length, 44)).toBe(utf8(plain).length);
+    }
   }
 });
 

@@ -134,7 +134,23 @@
     (local.set $allQuotes (v128.load8_splat (i32.const 8)))
     (local.set $allNewlines (v128.load8_splat (i32.const 0)))
     (local.set $separators (i8x16.splat (local.get $separator)))
-    (local.set $last (local.tee $at (i32.const 64)))
+    ;; Many files have no quote. All lines before the first one are rows.
+    (local.set $at (i32.const 64))
+    (block $found (loop $plain
+      (br_if $found (i32.gt_u (i32.add (local.get $at) (i32.const 64)) (local.get $end)))
+      (br_if $found (v128.any_true (v128.or
+        (v128.or (i8x16.eq (v128.load (local.get $at)) (local.get $allQuotes))
+          (i8x16.eq (v128.load offset=16 (local.get $at)) (local.get $allQuotes)))
+        (v128.or (i8x16.eq (v128.load offset=32 (local.get $at)) (local.get $allQuotes))
+          (i8x16.eq (v128.load offset=48 (local.get $at)) (local.get $allQuotes))))))
+      (local.set $at (i32.add (local.get $at) (i32.const 64)))
+      (br $plain)))
+    (block $begun (loop $back
+      (br_if $begun (i32.eq (local.get $at) (i32.const 64)))
+      (br_if $begun (i32.eq (i32.load8_u (i32.sub (local.get $at) (i32.const 1))) (i32.const 10)))
+      (local.set $at (i32.sub (local.get $at) (i32.const 1)))
+      (br $back)))
+    (local.set $last (local.get $at))
     (local.set $wasEdge (i64.const 1))
     (block $done (loop $next
       (br_if $done (i32.ge_u (local.get $at) (local.get $end)))
