@@ -15,6 +15,7 @@ import { hardware, isInMemory } from "./lib/hardware.ts";
 import { JobBench, jobBenchParts } from "./lib/job-bench.ts";
 import type { Measurement } from "./lib/job-runner.ts";
 import { SPARK_WHAT } from "./lib/job-spark.ts";
+import { SMALL_WHAT } from "./lib/small-job.ts";
 
 interface Aim {
   readonly text: string;
@@ -32,22 +33,23 @@ export async function benchMapreduce(args: readonly string[]): Promise<void> {
       part: { type: "string", multiple: true, default: [...jobBenchParts] },
       dir: { type: "string", default: tmpdir() },
       seed: { type: "string", default: "1" },
+      runs: { type: "string", default: "1" },
     },
   });
   const parts = jobBenchParts.filter((part) => values.part.includes(part));
   if (parts.length < values.part.length)
     throw new Error(`Cannot measure: --part is one of ${jobBenchParts.join(", ")}`);
   const [megabytes = 0, largeGb = 0, seed = 0] = [values.megabytes, values["large-gb"], values.seed].map(Number);
-  const parquetGb = Number(values["parquet-gb"]);
-  if (!(megabytes >= 1 && largeGb >= 0 && parquetGb >= 0))
-    throw new Error("Cannot measure: --megabytes, --large-gb and --parquet-gb are numbers");
+  const [parquetGb, runs] = [Number(values["parquet-gb"]), Number(values.runs)];
+  if (!(megabytes >= 1 && largeGb >= 0 && parquetGb >= 0 && runs >= 1))
+    throw new Error("Cannot measure: --megabytes, --runs, --large-gb and --parquet-gb are numbers");
   const parent = resolve(values.dir);
   if (isInMemory(parent)) throw new Error(`Cannot measure in ${parent}: it is in memory`);
   const folder = mkdtempSync(join(parent, "althing-bench-mapreduce-"));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   const forget = atExit(remove);
   try {
-    const bench = new JobBench({ folder, megabytes, largeGb, parquetGb, seed, say });
+    const bench = new JobBench({ folder, megabytes, largeGb, parquetGb, seed, runs, say });
     for (const part of parts) await bench.measure(part);
     const page = pageOf(bench.measurements, folder, `npm run bench mapreduce -- ${args.join(" ")}`);
     process.stdout.write(page);
@@ -78,7 +80,7 @@ Measured on ${new Date().toISOString().slice(0, 10)}.
 |---|---|--:|--:|--:|
 ${rows.join("\n")}
 
-"Per core" divides by the CPU time of all processes. It is less sensitive to other load than the elapsed time, so the ratios below compare it too.
+"Per core" divides by the CPU time of all processes. It is less sensitive to other load than the elapsed time, so the ratios of time compare it too. Speeds compare the elapsed time.
 
 | Target | Measured | Met |
 |---|---|---|
@@ -111,21 +113,24 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
   ratio("word count", "Althing, bytes", "DuckDB", 0.5, "word count, bytes: at most 0.5 × the time of DuckDB");
   rate("strings", "Althing, strings", 50);
   ratio("word count", "Althing, strings", "mawk", 0.5, "word count, strings: at most 0.5 × the time of mawk");
-  ratio("sort", "Althing", "GNU sort", 0.7, "sort: at most 0.7 × the time of GNU sort");
   ratio("group by", "Althing", "DuckDB", 1.5, "group by over CSV: at most 1.5 × the time of DuckDB");
   ratio(SPARK_WHAT, "Althing", "Spark SQL", 1 / 3, "word count: at most 1/3 of the time of Spark SQL");
-  for (const what of ["count, lines()", "count, csv()", "count, jsonl()", "join, lines()", "skewed key, lines()"])
-    ratio(what, "Althing", "DuckDB", 2, `${what}: at most 2 × the time of DuckDB`);
-  ratio("sort, lines()", "Althing", "GNU sort", 2, "sort, lines(): at most 2 × the time of GNU sort");
+  /** Our speed is at least so many times theirs. */
+  const speed = (what: string, peer: string, least: number): void => {
+    const [own, other] = [find(what, "Althing"), find(what, peer)];
+    if (own === undefined || other === undefined) return;
+    const times = ({ seconds }: Measurement): string => `${(other.seconds / seconds).toFixed(2)} ×`;
+    const floors = measured.filter((one) => one.what === what && one.who.startsWith("floor"));
+    const found = [times(own), ...floors.map((floor) => `${floor.who}, ${times(floor)}`)].join("; ");
+    add(`${what}: at least ${least} × the speed of ${peer}`, found, other.seconds / own.seconds >= least);
+  };
+  for (const what of ["sort", "sort, lines()"]) speed(what, "GNU sort", 1.5);
+  for (const what of ["count, lines()", "count, csv()", "count, jsonl()"]) speed(what, "DuckDB", 1);
+  for (const what of ["join, lines()", "skewed key, lines()", "sum, parquetBatches()", QUOTED_WHAT])
+    speed(what, "DuckDB", 0.7);
   ratio("sum, parquet()", "Althing", "DuckDB", 4, "sum of a Parquet column: at most 4 × the time of DuckDB");
-  for (const what of ["sum, parquetBatches()", QUOTED_WHAT])
-    ratio(what, "Althing", "DuckDB", 1 / 0.7, `${what}: at least 0.7 × the speed of DuckDB`);
-  for (const { who, seconds } of measured.filter(({ what }) => what === "small job on a cluster"))
-    add(
-      `small job on a cluster, ${who.replace("Althing, ", "")}: at most 0.5 s`,
-      `${seconds.toFixed(2)} s`,
-      seconds <= 0.5,
-    );
+  for (const { who, seconds } of measured.filter(({ what }) => what === SMALL_WHAT))
+    add(`${SMALL_WHAT}, ${who.replace("Althing, ", "")}: at most 0.5 s`, `${seconds.toFixed(2)} s`, seconds <= 0.5);
   const start = find("ten tasks", "Althing");
   if (start !== undefined) {
     add("ten tasks from the command line: at most 1.5 s", `${start.seconds.toFixed(2)} s`, start.seconds <= 1.5);

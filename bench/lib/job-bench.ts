@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, rmSync, unlinkSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
-import { measureLines, measureParquet, measureRows } from "./format-bench.ts";
+import { measureJoin, measureLines, measureParquet, measureQuoted, measureRows, measureSort } from "./format-bench.ts";
 import { writeSales, writeText } from "./job-data.ts";
 import { cli, type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { measureShuffle } from "./job-shuffle.ts";
@@ -17,7 +17,10 @@ export const jobBenchParts = [
   "sort",
   "group",
   "lines",
+  "join",
+  "sort-lines",
   "rows",
+  "quoted",
   "parquet",
   "small",
   "start",
@@ -60,6 +63,12 @@ export class JobBench {
         return await this.#group();
       case "lines":
         return await measureLines(this.#run);
+      case "join":
+        return await measureJoin(this.#run);
+      case "sort-lines":
+        return await measureSort(this.#run);
+      case "quoted":
+        return await measureQuoted(this.#run, this.#options.megabytes);
       case "rows":
         return await measureRows(this.#run);
       case "parquet":
@@ -103,10 +112,14 @@ export class JobBench {
 
   async #sort(): Promise<void> {
     const records = this.#run.input("records.txt", writeRecords);
-    await this.#run.theirs("sort", "GNU sort", "sort -S 2G --parallel=2 records.txt > sorted.txt");
-    const output = await this.#run.ours("sort", "Althing", jobs.sort, records);
-    this.#run.shell(`cat ${output}/* | cmp - sorted.txt`);
-    for (const path of [records, this.#run.path("sorted.txt"), output]) rmSync(path, { recursive: true });
+    await this.#run.repeat(async () => {
+      await this.#run.theirs("sort", "GNU sort", "sort -S 2G --parallel=2 records.txt > sorted.txt");
+      const output = await this.#run.ours("sort", "Althing", jobs.sort, records);
+      this.#run.shell(`cat ${output}/* | cmp - sorted.txt && rm sorted.txt`);
+      await this.#run.copyTwice("sort", records);
+      return output;
+    });
+    unlinkSync(records);
   }
 
   async #group(): Promise<void> {

@@ -1,11 +1,12 @@
 /** Runs jobs and the programs that they are compared with, and records their cost. */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { JobResult, RunJobOptions } from "../../src/jobs/job-options.ts";
 import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
+import { median } from "./stats.ts";
 
 export interface Measurement extends Cost {
   readonly what: string;
@@ -22,6 +23,7 @@ export interface JobBenchOptions {
   readonly largeGb: number;
   readonly parquetGb: number;
   readonly seed: number;
+  readonly runs: number;
   readonly say: (line: string) => void;
 }
 
@@ -37,10 +39,24 @@ const { runJobFile } = (await import(built.href)) as typeof import("../../src/jo
 
 export class JobRunner {
   readonly #options: JobBenchOptions;
-  readonly measurements: Measurement[] = [];
+  readonly #measurements: Measurement[] = [];
 
   constructor(options: JobBenchOptions) {
     this.#options = options;
+  }
+
+  /** Of repeated measurements, the medians. */
+  get measurements(): readonly Measurement[] {
+    return [...Map.groupBy(this.#measurements, ({ what, who }) => `${what}\n${who}`).values()].map((all) => ({
+      ...(all[0] as Measurement), // no group is empty
+      seconds: median(all.map(({ seconds }) => seconds)),
+      cpuSeconds: median(all.map(({ cpuSeconds }) => cpuSeconds)),
+    }));
+  }
+
+  /** `round` runs a job and its peers once, and returns the job's output, which is removed. */
+  async repeat(round: () => Promise<string>): Promise<void> {
+    for (let i = 0; i < this.#options.runs; i++) rmSync(await round(), { recursive: true });
   }
 
   input(name: string, write: (file: { path: string; megabytes: number; seed: number }) => void): string {
@@ -64,9 +80,10 @@ export class JobRunner {
   }
 
   /** As `ours`, with the start of the command. */
-  command(what: string, file: string, input: string, output: string): Promise<void> {
+  command(what: string, file: string, input: string, output: string, megabytes: number): Promise<void> {
     const flags = `--input ${input} --output ${output} --executors 2 --here --quiet`;
-    return this.theirs(what, "Althing", `"${process.execPath}" "${cli}" job run "${this.asUserJob(file)}" ${flags}`);
+    const command = `"${process.execPath}" "${cli}" job run "${this.asUserJob(file)}" ${flags}`;
+    return this.theirs(what, "Althing", command, megabytes);
   }
 
   /** Runs a job of this repository as a user's job, which imports the package. */
@@ -80,16 +97,23 @@ export class JobRunner {
     return copy;
   }
 
-  async theirs(what: string, who: string, command: string): Promise<void> {
+  async theirs(what: string, who: string, command: string, megabytes: number = this.#options.megabytes): Promise<void> {
     const cost = await costOf(() => {
       this.shell(command);
       return undefined;
     });
-    this.note({ what, who, megabytes: this.#options.megabytes, ...cost });
+    this.note({ what, who, megabytes, ...cost });
   }
 
-  duck(what: string, sql: string): Promise<void> {
-    return this.theirs(what, `DuckDB ${duckVersion}`, this.duckCommand(sql));
+  /** The floor of an external sort: it writes the input as runs, and these as durable output. */
+  async copyTwice(what: string, file: string): Promise<void> {
+    const command = `dd bs=1M if=${file} of=runs && dd bs=1M if=runs of=copy conv=fsync`;
+    await this.theirs(what, "floor: two copies and a sync", command);
+    this.shell(`cmp ${file} copy && rm runs copy`);
+  }
+
+  duck(what: string, sql: string, megabytes?: number): Promise<void> {
+    return this.theirs(what, `DuckDB ${duckVersion}`, this.duckCommand(sql), megabytes);
   }
 
   duckCommand(sql: string): string {
@@ -108,13 +132,13 @@ export class JobRunner {
     const middle = ((peaks[0]?.atMs ?? 0) + (peaks.at(-1)?.atMs ?? 0)) / 2;
     const most = (isLate: boolean): number =>
       Math.round(Math.max(0, ...peaks.filter(({ atMs }) => atMs > middle === isLate).map(({ bytes }) => bytes)) / 1e6);
-    const last = this.measurements.pop();
+    const last = this.#measurements.pop();
     if (last !== undefined) this.note({ ...last, megabytes, peaksMb: [most(false), most(true)] });
     return output;
   }
 
   note(measurement: Measurement): void {
-    this.measurements.push(measurement);
+    this.#measurements.push(measurement);
     const { what, who, seconds, cpuSeconds } = measurement;
     this.#options.say(`${what}, ${who}: ${seconds.toFixed(2)} s, ${cpuSeconds.toFixed(2)} s of CPU`);
   }

@@ -1,4 +1,7 @@
 /** The part of `npm run bench mapreduce` about the latency of small jobs on three idle nodes. */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { openHttpFiles } from "../../src/client/http-files.ts";
 import type { JobRunEvent } from "../../src/jobs/job-options.ts";
@@ -6,9 +9,14 @@ import { althingSpec } from "../../test/e2e/lib/althing-spec.ts";
 import { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { freePorts } from "../../test/e2e/lib/free-ports.ts";
 import type { JobRunner } from "./job-runner.ts";
-import { median } from "./stats.ts";
+import type { PlainJob } from "./plain-small-job.ts";
 
-const ROUNDS = 7;
+export const SMALL_WHAT = "ten tasks on a cluster";
+const ROUNDS = 5;
+const MAPS = 9;
+/** Long enough for a worker to start the executor of the next job. */
+const PAUSE_MS = 1_000;
+const PLAIN_JOB = fileURLToPath(new URL("./plain-small-job.ts", import.meta.url));
 const COUNT_LINES = fileURLToPath(new URL("./jobs/count-lines.ts", import.meta.url));
 const INPUT = "a\tZürich\nb\tKöln\n".repeat(5_000);
 
@@ -19,36 +27,48 @@ export async function measureSmallJob(runner: JobRunner): Promise<void> {
   const file = runner.asUserJob(COUNT_LINES);
   const cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
   const files = openHttpFiles(cluster.endpoints.map((endpoint) => `http://${endpoint}`));
+  const { endpoints } = cluster;
+  const [input, bytes] = ["small/files.tsv", Buffer.byteLength(INPUT)];
   let jobs = 0;
-  const secondsOf = async (tasks: number): Promise<number> => {
+  const measure = async (who: string, job: (output: string) => Promise<unknown>): Promise<void> => {
     const output = `small/${jobs++}`;
-    const splitMb = Math.ceil(Buffer.byteLength(INPUT) / (tasks - 1)) / 2 ** 20;
+    const startedMs = performance.now();
+    await job(output);
+    const seconds = (performance.now() - startedMs) / 1_000;
+    runner.mustBe("Köln\t5000\nZürich\t5000\n", await files.text(`${output}/part-00000`), `the counts of ${who}`);
+    runner.note({ what: SMALL_WHAT, who, megabytes: 0, cpuSeconds: 0, seconds });
+  };
+  const ours = async (output: string): Promise<void> => {
+    const splitMb = Math.ceil(bytes / MAPS) / 2 ** 20;
     let planned = 0;
     const onEvent = (event: JobRunEvent): void => {
       if (event.type === "stage") planned = event.maps + event.reduces;
     };
-    const { endpoints } = cluster;
-    const startedMs = performance.now();
-    await run(file, { input: "small/files.tsv", output, endpoints, where: "nodes", splitMb, partitions: 1, onEvent });
-    const seconds = (performance.now() - startedMs) / 1_000;
-    runner.mustBe(String(tasks), String(planned), "the tasks of the small job");
-    runner.mustBe(
-      "Köln\t5000\nZürich\t5000\n",
-      await files.text(`${output}/part-00000`),
-      "the counts of the small job",
-    );
-    return seconds;
+    await run(file, { input, output, endpoints, where: "nodes", splitMb, partitions: 1, onEvent });
+    runner.mustBe(String(MAPS + 1), String(planned), "the tasks of the small job");
   };
-  const note = (who: string, seconds: number): void =>
-    runner.note({ what: "small job on a cluster", who: `Althing, ${who}`, megabytes: 0, cpuSeconds: 0, seconds });
+  const measureFloor = async (): Promise<void> => {
+    const child = fork(PLAIN_JOB, endpoints);
+    const exited = once(child, "exit");
+    const next = (): Promise<unknown> =>
+      Promise.race([once(child, "message"), exited.then(() => Promise.reject(new Error("Cannot run the plain job")))]);
+    await next();
+    await measure("floor: only its requests", (output) => {
+      child.send({ input, output, bytes, maps: MAPS } satisfies PlainJob);
+      return next();
+    });
+    child.kill();
+    await exited;
+  };
   try {
     await files.createBucket("small");
-    await files.write("small/files.tsv", INPUT);
-    note("first job of 10 tasks", await secondsOf(10));
-    for (const tasks of [10, 2]) {
-      const seconds: number[] = [];
-      for (let round = 0; round < ROUNDS; round++) seconds.push(await secondsOf(tasks));
-      note(`later jobs of ${tasks} tasks`, median(seconds));
+    await files.write(input, INPUT);
+    await measure("Althing, first job", ours);
+    for (let round = 0; round < ROUNDS; round++) await measure("Althing, right after another", ours);
+    for (let round = 0; round < ROUNDS; round++) {
+      await sleep(PAUSE_MS);
+      await measureFloor();
+      await measure("Althing, on idle nodes", ours);
     }
   } finally {
     files.close();
