@@ -71,13 +71,13 @@ async function startFloor(stack: AsyncDisposableStack): Promise<number[]> {
 async function measureCluster(cluster: Cluster, seconds: number): Promise<string> {
   const termOf = async (): Promise<bigint | undefined> => (await cluster.node(1).status(5_000))?.raftTerm;
   const term = await termOf();
-  const pids = cluster.nodes.map(({ process: { pid } }) => pid);
+  const pids = cluster.nodes.map(({ process: { pid } }) => pid ?? 0);
   const row = await measure(cluster.name, pids, seconds);
   if ((await termOf()) !== term) throw new Error(`Cannot use the run: ${cluster.name} has changed its term`);
   return row;
 }
 
-async function measure(name: string, pids: readonly (number | undefined)[], seconds: number): Promise<string> {
+async function measure(name: string, pids: readonly number[], seconds: number): Promise<string> {
   const total = (): Activity => sumOf(pids.map((pid) => activityOf(pid)));
   const rounds: Activity[] = [];
   for (let round = 0; round < ROUNDS; round++) {

@@ -7,13 +7,13 @@ import { promisify } from "node:util";
 import { root } from "../../scripts/lib/repository.ts";
 import type * as Library from "../../src/althing.ts";
 
-type Apis = Pick<Library.Althing, "sql" | "files" | "db" | "kv">;
+type Apis = Pick<Library.Client, "sql" | "files" | "db" | "kv">;
 /** Returns what the program prints. */
 type Program = (args: readonly string[], input?: string) => Promise<string>;
 
 export interface Interfaces extends AsyncDisposable {
   readonly directory: string;
-  readonly node: Awaited<ReturnType<typeof Library.start>>;
+  readonly node: Library.EmbeddedNode;
   readonly libraries: readonly (readonly [name: string, apis: Apis])[];
   readonly command: Program;
   readonly psql: Program;
