@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { DiskFile } from "../ports/disk.ts";
+import { AlignedBuffers } from "./aligned-memory.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { type NodeDisk, openNodeDisk } from "./node-disk.ts";
 
@@ -39,6 +40,21 @@ test("direct-io/whole-pages: cold writes of any length and offset are read back,
     return all.equals(readFileSync(join(directory, name)));
   });
   expect(await Promise.all(written)).toEqual([true, true]);
+});
+
+test("direct-io/in-place: a record in aligned memory is read back, wherever it begins in the file and in the memory", async () => {
+  const file = await create("a");
+  const memory = new AlignedBuffers(2 * MIB).take();
+  const cases = [0, 512, 65_024, 65_536, 1_000].flatMap((offset) => [0, 64, 65].map((at) => ({ offset, at })));
+  for (const { offset, at } of cases) {
+    const record = randomBytes(576 + MIB + 70_001);
+    const body = memory.subarray(at, at + record.length - 580);
+    body.set(record.subarray(576, -4));
+    await file.write([record.subarray(0, 576), body, record.subarray(-4)], offset, { isCold: true });
+    const stored = readFileSync(join(directory, "a")).subarray(offset, offset + record.length);
+    expect(record.equals(stored), `${offset} ${at}`).toBe(true);
+  }
+  await file.close();
 });
 
 test("a cold write goes into its own file, also if another one has its name by now", async () => {

@@ -5,15 +5,19 @@
  *
  * direct-io/whole-pages. Only whole pages are written directly. The bytes before the first and after the last one go
  *     through the page cache, so no page is written in both ways.
+ * direct-io/in-place. A large buffer whose sectors in memory coincide with those of the file is written from where it
+ *     is. Others are copied into aligned memory first, as are all if the device needs a stricter alignment.
  * direct-io/permanent-fallback. If the system, the file system or the device rejects direct writes, all writes go
  *     through the page cache from then on.
  */
-import { close, constants, open, write } from "node:fs";
+import { close, constants, open, write, writev } from "node:fs";
 import { promisify } from "node:util";
+import { AlignedBuffers, hasAlignedBuffer } from "./aligned-memory.ts";
 import { errnoOf } from "./disk-error.ts";
 
 /** direct-io/whole-pages: the largest page size of common kernels, and a multiple of all common sector sizes. */
 const PAGE_BYTES: number = 64 * 1024;
+const SECTOR_BYTES = 512;
 /** A smaller write is not worth another descriptor and waiting for the device twice. */
 const BYTES_MIN: number = 1024 * 1024;
 const BUFFER_BYTES: number = 8 * 1024 * 1024;
@@ -21,11 +25,12 @@ const BUFFER_BYTES: number = 8 * 1024 * 1024;
 const openFd = promisify(open);
 const closeFd = promisify(close);
 const writeFd = promisify(write);
+const writevFd = promisify(writev);
 
 export class DirectWrites {
   #isSupported = process.platform === "linux";
-  /** Weak, so that a node without uploads does not keep it. Undefined while a write uses it. */
-  #idle: WeakRef<Uint8Array> | undefined;
+  #canWriteInPlace = true;
+  readonly #memory = new AlignedBuffers(BUFFER_BYTES);
 
   /**
    * Writes a prefix of the buffers, which have `length` bytes, at `offset` of the file. Returns the number of bytes
@@ -33,21 +38,24 @@ export class DirectWrites {
    */
   async write(fd: number, buffers: readonly Uint8Array[], offset: number, length: number): Promise<number | undefined> {
     if (!this.#isSupported || length < BYTES_MIN) return undefined;
-    const memory = this.#idle?.deref() ?? alignedMemory();
-    this.#idle = undefined;
+    const inPlaceAt = this.#canWriteInPlace ? firstInPlace(buffers, offset) : undefined;
+    // direct-io/whole-pages. What precedes a buffer in place, such as a header, is not worth a direct write.
+    const firstPage = Math.ceil((offset + (inPlaceAt ?? 0)) / PAGE_BYTES) * PAGE_BYTES;
+    if (firstPage > offset) return (await writevFd(fd, prefixOf(buffers, firstPage - offset), offset)).bytesWritten;
+    const [first] = buffers;
+    if (inPlaceAt === 0 && first !== undefined) {
+      return await this.#writePages(fd, first.subarray(0, wholePages(first.length)), offset, true);
+    }
+    const memory = this.#memory.take();
     try {
-      const headBytes = (PAGE_BYTES - (offset % PAGE_BYTES)) % PAGE_BYTES;
-      const writeBytes = headBytes > 0 ? headBytes : Math.min(BUFFER_BYTES, length - (length % PAGE_BYTES));
-      const bytes = gather(buffers, memory.subarray(0, writeBytes));
-      // direct-io/whole-pages
-      if (headBytes > 0) return (await writeFd(fd, bytes, 0, bytes.length, offset)).bytesWritten;
-      return await this.#writePages(fd, bytes, offset);
+      const bytes = gather(prefixOf(buffers, Math.min(BUFFER_BYTES, wholePages(length))), memory);
+      return await this.#writePages(fd, bytes, offset, false);
     } finally {
-      this.#idle = new WeakRef(memory);
+      this.#memory.release(memory);
     }
   }
 
-  async #writePages(fd: number, bytes: Uint8Array, offset: number): Promise<number | undefined> {
+  async #writePages(fd: number, bytes: Uint8Array, offset: number, isInPlace: boolean): Promise<number | undefined> {
     let direct: number | undefined;
     try {
       // Reopened by its descriptor, because the name may belong to another file by now.
@@ -56,7 +64,9 @@ export class DirectWrites {
     } catch (error) {
       const errno = errnoOf(error);
       if (direct !== undefined && errno !== "EINVAL") throw error;
-      if (errno !== "EMFILE" && errno !== "ENFILE") this.#isSupported = false; // direct-io/permanent-fallback
+      if (direct !== undefined && isInPlace)
+        this.#canWriteInPlace = false; // direct-io/in-place
+      else if (errno !== "EMFILE" && errno !== "ENFILE") this.#isSupported = false; // direct-io/permanent-fallback
       return undefined;
     } finally {
       if (direct !== undefined) await closeFd(direct);
@@ -64,18 +74,38 @@ export class DirectWrites {
   }
 }
 
-/** V8 takes a resizable buffer from the system, so it is page-aligned. If not: direct-io/permanent-fallback. */
-const alignedMemory = (): Uint8Array =>
-  new Uint8Array(new ArrayBuffer(BUFFER_BYTES, { maxByteLength: BUFFER_BYTES }), 0, BUFFER_BYTES);
+const wholePages = (bytes: number): number => bytes - (bytes % PAGE_BYTES);
 
-/** Fills `target` with the first bytes of the buffers. */
-function gather(buffers: readonly Uint8Array[], target: Uint8Array): Uint8Array {
+/** direct-io/in-place: how many bytes precede such a buffer. Undefined: none begins within the size of a page. */
+function firstInPlace(buffers: readonly Uint8Array[], offset: number): number | undefined {
   let at = 0;
   for (const buffer of buffers) {
-    if (at === target.length) break;
-    const part = buffer.subarray(0, target.length - at);
+    const isCongruent = buffer.byteOffset % SECTOR_BYTES === (offset + at) % SECTOR_BYTES;
+    if (buffer.length >= BYTES_MIN && isCongruent && hasAlignedBuffer(buffer)) return at;
+    at += buffer.length;
+    if (at >= PAGE_BYTES) break;
+  }
+  return undefined;
+}
+
+/** Views of the first `length` bytes of the buffers. */
+function prefixOf(buffers: readonly Uint8Array[], length: number): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  let left = length;
+  for (const buffer of buffers) {
+    if (left === 0) break;
+    parts.push(buffer.subarray(0, left));
+    left -= Math.min(left, buffer.length);
+  }
+  return parts;
+}
+
+/** Copies the parts to the beginning of `target`, and returns that. */
+function gather(parts: readonly Uint8Array[], target: Uint8Array): Uint8Array {
+  let at = 0;
+  for (const part of parts) {
     target.set(part, at);
     at += part.length;
   }
-  return target;
+  return target.subarray(0, at);
 }

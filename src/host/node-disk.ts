@@ -35,6 +35,7 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { DirectoryOrigin, Disk, DiskFile, DiskLock, WriteOptions } from "../ports/disk.ts";
 import { awaitDescriptor } from "./await-descriptor.ts";
+import { AlignedBuffers } from "./aligned-memory.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { diskSpace } from "./disk-space.ts";
@@ -88,6 +89,7 @@ export class NodeDisk implements Disk {
   readonly directory: string;
   /** The threads of libuv, which all operations of the process share. */
   readonly operationsMax: number = threadCount(process.env["UV_THREADPOOL_SIZE"]);
+  readonly writeBuffers = (bufferBytes: number): AlignedBuffers => new AlignedBuffers(bufferBytes);
   readonly #health: Health = { failure: undefined, throttledUntilMs: 0, direct: new DirectWrites() };
 
   constructor(directory: string) {

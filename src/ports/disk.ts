@@ -46,6 +46,8 @@ export interface DiskLock {
 export interface Disk {
   /** The limit on concurrent operations. Further ones queue, even a sync behind reads. Absent: no limit. */
   readonly operationsMax?: number;
+  /** Creates a pool of buffers of this size, from which cold writes need no copy. Absent: that would gain nothing. */
+  writeBuffers?(bufferBytes: number): WriteBuffers;
   /** The files end with the process, so the log need not be written to them (`storage/wal/volatile-log.ts`). */
   readonly isVolatile?: boolean;
   /** Opens a file for reading and writing. Returns undefined if it is missing, unless `create` is set. */
@@ -74,4 +76,11 @@ export interface DirectoryOrigin {
 export interface WriteOptions {
   readonly isCold?: boolean;
   readonly isBackground?: boolean;
+}
+
+export interface WriteBuffers {
+  /** Returns a buffer that is not zeroed, and that begins at a sector. */
+  take(): Uint8Array;
+  /** Takes any view of a result of `take`, once. */
+  release(bytes: Uint8Array): void;
 }

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { BufferPool } from "../../base/buffer-pool.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { nodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
@@ -8,6 +9,7 @@ import type { StreamHandler } from "../../group/peers/peers.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import { StreamReader } from "../../group/streams/stream-reader.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
+import { prefixBytes, SECTOR_BYTES } from "../../storage/blobs/blob-format.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import { type BlobServerOptions, serveBlobs } from "./blob-server.ts";
 import { streamHeader } from "./blob-wire.ts";
@@ -38,6 +40,40 @@ test("blob-server/memory-reserved, blob-server/cold-replica: bytes that come bef
   memory.release(4);
   await settle();
   expect(stored).toEqual([[1, 1, 2, 2], true]);
+});
+
+test("blob-server/sector-aligned: a large blob is one part, whose memory is reused only after its put has ended", async () => {
+  const puts: { readonly parts: readonly Uint8Array[]; readonly end: () => void }[] = [];
+  const put = ({ parts }: NewBlob): Promise<void> => new Promise((end) => puts.push({ parts, end }));
+  let receive: StreamHandler | undefined;
+  const calls = { handle: () => undefined, onStream: (_: StreamKind, handler: StreamHandler) => (receive = handler) };
+  const bodyBytes = 8 * 2 ** 20;
+  const pool = new BufferPool({ bufferBytes: 2 * bodyBytes, maxIdle: 3 });
+  const largeBodies = { take: () => pool.acquire(2 * bodyBytes), release: (bytes: Uint8Array) => pool.release(bytes) };
+  const local = { memory: new Semaphore(3 * bodyBytes), largeBodies, put };
+  serveBlobs({ calls, local } as unknown as BlobServerOptions); // all that a stream needs
+  const send = async (id: number): Promise<void> => {
+    const header = streamHeader.encode({ id: { session: 1, counter: id }, slot: 0, replaces: false, bodyBytes });
+    const ignore = (): void => undefined;
+    const port = { credit: ignore, complete: ignore, abort: ignore };
+    const reader = new StreamReader({ id, kind: StreamKind.blobs, header }, port);
+    receive?.(nodeId(2), reader);
+    reader.grantCredit();
+    await settle();
+    const frame = new Uint8Array(64 * 1024).fill(id);
+    for (let sent = 0; sent < bodyBytes; sent += frame.length) reader.receive(frame);
+    reader.ended({ type: "broken", reason: "the cable was cut" });
+  };
+  const contents = (): unknown => puts.map(({ parts }) => parts.map((part) => [part[0], part.at(-1)]));
+
+  await send(1);
+  await send(2);
+  expect(contents()).toEqual([[[1, 1]], [[2, 2]]]);
+  expect(puts[0]?.parts[0]?.byteOffset).toBe(prefixBytes(bodyBytes) % SECTOR_BYTES);
+  puts[0]?.end();
+  await settle();
+  await send(3);
+  expect(contents()).toEqual([[[3, 3]], [[2, 2]], [[3, 3]]]);
 });
 
 test("a sender gets credit four times in a window, never runs out of it, and is done only after the sync", async () => {

@@ -5,6 +5,9 @@
  *     Until then the sender waits.
  * blob-server/cold-replica. Such a blob is cold: only the node that received it from the client keeps its replica in
  *     the page cache (design/files.md#large-transfers).
+ * blob-server/sector-aligned. A large blob is received into one buffer, at the offset within a sector that it will have
+ *     on disk if it begins a batch. The disk then reads it from there (direct-io/in-place). The buffer belongs to the
+ *     stream, and from the last byte until the put has ended to the store.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
@@ -18,6 +21,7 @@ import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import type { StreamReader } from "../../group/streams/stream-reader.ts";
+import { BODY_BYTES_MAX, prefixBytes, SECTOR_BYTES } from "../../storage/blobs/blob-format.ts";
 import { type BlobHeader, blobCalls, ReadStatus, streamHeader } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 import { rejectionText } from "./peer-blobs.ts";
@@ -31,6 +35,8 @@ export interface BlobServerOptions {
 }
 
 const REPORT_BYTES: number = STREAM_WINDOW_BYTES / 4;
+/** blob-server/sector-aligned. A smaller blob would leave too much of its buffer unused. */
+const ALIGNED_BYTES_MIN: number = (3 * BODY_BYTES_MAX) / 4;
 
 export function serveBlobs(options: BlobServerOptions): void {
   const { calls, nodes, local } = options;
@@ -76,7 +82,10 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
     return reader.abort(`REQUEST_INVALID ${error.message}`);
   }
   const { bodyBytes, checksums, ...named } = header;
-  const { bodies, memory } = local;
+  const { memory } = local;
+  const aligned = bodyBytes >= ALIGNED_BYTES_MIN ? local.largeBodies : undefined;
+  const bodies = aligned ?? local.bodies;
+  const newPage = (): Uint8Array => aligned?.take().subarray(prefixBytes(bodyBytes) % SECTOR_BYTES) ?? bodies.take();
   /** Chunks that arrived before there was memory for the whole blob (blob-server/memory-reserved). */
   let early: Uint8Array[] = [];
   let body = new PagedBody();
@@ -94,7 +103,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
   };
   const append = (bytes: Uint8Array): void => {
     for (let at = 0; at < bytes.length;) {
-      if (!body.hasSpace) body.extend(bodies.take());
+      if (!body.hasSpace) body.extend(newPage());
       at += body.append(bytes.subarray(at));
     }
   };

@@ -22,8 +22,10 @@ import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
 import { runOf } from "../../fs/contents/content-blobs.ts";
 import { blobOfPiece } from "../../fs/erasure/shard-ids.ts";
 import { sleep } from "../../ports/clock.ts";
+import type { WriteBuffers } from "../../ports/disk.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BLOBS_DIRECTORY } from "../../storage/blobs/blob-files.ts";
+import { BODY_BYTES_MAX, SECTOR_BYTES } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import {
   BlobStore,
@@ -73,6 +75,8 @@ export class LocalBlobs {
   readonly memory: Semaphore = new Semaphore(MEMORY_BYTES_MAX);
   /** For bodies that arrive in chunks, and for those that are written here. */
   readonly bodies: BodyBuffers = new BodyBuffers();
+  /** blob-server/sector-aligned. Undefined: the disk has none. */
+  readonly largeBodies: WriteBuffers | undefined;
   /** For what `read` returns. */
   readonly readBuffers: BufferPool = newReadBuffers();
   /** local-blobs/bounded-reads */
@@ -88,6 +92,7 @@ export class LocalBlobs {
 
   private constructor(options: LocalBlobsOptions) {
     this.#options = options;
+    this.largeBodies = options.ports.disk.writeBuffers?.(SECTOR_BYTES + BODY_BYTES_MAX);
     const { operationsMax = OPERATIONS_MAX } = options.ports.disk;
     this.#reads = new Semaphore(Math.max(1, Math.floor(operationsMax * READS_SHARE)));
   }
