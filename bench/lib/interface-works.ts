@@ -83,7 +83,7 @@ async function file(
     time("read", through, () => step().then(async () => (await stat(to)).size), 1_000 * count);
   for (const [name, { files }] of libraries) {
     await time("write", name, () => files.write(`one/${name}`, createReadStream(from)));
-    await read(name, async () => pipeline(await files.stream(`one/${name}`), createWriteStream(to)));
+    await read(name, () => pipeline(files.stream(`one/${name}`), createWriteStream(to)));
   }
   await time("write", "command", () => command(["fs", "put", from, "one/command"]));
   await read("command", () => command(["fs", "get", "one/command", to]));

@@ -2,6 +2,7 @@
 import { assert, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
+import type { SqlError } from "../sql-error.ts";
 import { packStatements } from "../syntax/packed-statements.ts";
 import { loadParser, parseStatements } from "../syntax/parse-statement.ts";
 import type { ExecutionPath } from "./testing/execution-paths.ts";
@@ -124,7 +125,7 @@ describe("the INSERTs of a large script", () => {
     const client = await memory.connect(memory.newServer(2, { counts, parser }, path));
     const failure = await memory.until(Array.fromAsync(client.session.query(text))).then(
       () => undefined,
-      ({ sqlState, message, fields }) => ({ sqlState, message, position: fields.position }),
+      ({ sqlState, message, fields }: SqlError) => ({ sqlState, message, position: fields.position }),
     );
     return { outcome: { failure, rows: await client.run("SELECT * FROM seeds ORDER BY id") }, counts };
   }
