@@ -306,22 +306,27 @@ export class StageExecution implements ExecutorListener {
 
   #do(effects: readonly JobEffect[]): void {
     if (this.#isAbandoned) return;
-    for (const effect of effects) {
-      const isMap = effect.type === "start" && effect.task.startsWith("map");
-      if (isMap && this.#awaitsOnlyWinners) this.#act(effect);
-      else this.#effects.push(effect);
+    this.#effects.push(...effects);
+    if (!this.#isActing && this.#effects.length > 0) {
+      this.#isActing = true;
+      // job-stage/log-before-effect: no effect after a lost record is executed.
+      void this.#actAll().catch((error: unknown) => this.abandon(error));
     }
-    if (this.#isActing || this.#effects.length === 0) return;
-    this.#isActing = true;
-    // job-stage/log-before-effect: no effect after a lost record is executed.
-    void this.#actAll().catch((error: unknown) => this.abandon(error));
+    this.#startMaps();
   }
 
-  get #awaitsOnlyWinners(): boolean {
+  /** Starts the maps that wait only for winners. A log that writes synchronously already has those. */
+  #startMaps(): void {
     const isWinner = ({ type }: JobEntry): boolean => type === "winner";
-    return (
-      this.#appending.every(isWinner) && this.#effects.every((one) => one.type === "record" && isWinner(one.entry))
-    );
+    for (let at = 0; !this.#isAbandoned && this.#appending.every(isWinner);) {
+      const effect = this.#effects[at];
+      if (effect?.type === "record" && isWinner(effect.entry)) at++;
+      else if (effect?.type === "start" && effect.task.startsWith("map")) {
+        this.#effects.splice(at, 1);
+        this.#act(effect);
+        at = 0; // it may have changed the queue
+      } else return;
+    }
   }
 
   /** job-stage/log-before-effect. Consecutive records are written together. */
