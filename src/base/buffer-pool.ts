@@ -20,12 +20,16 @@ export class BufferPool {
     this.#options = options;
   }
 
+  /** Whether `acquire` uses the pool for this length. Less than a quarter of a buffer would waste too much memory. */
+  isPooled(length: number): boolean {
+    const { bufferBytes } = this.#options;
+    return length >= bufferBytes / 4 && length <= bufferBytes;
+  }
+
   /** The result may contain the data of an earlier user. */
   acquire(length: number): Uint8Array {
-    const { bufferBytes } = this.#options;
-    // Less than a quarter of a buffer would waste too much memory.
-    if (length < bufferBytes / 4 || length > bufferBytes) return new Uint8Array(length);
-    const buffer = this.#idle.pop() ?? new ArrayBuffer(bufferBytes);
+    if (!this.isPooled(length)) return new Uint8Array(length);
+    const buffer = this.#idle.pop() ?? new ArrayBuffer(this.#options.bufferBytes);
     this.#inUse.add(buffer);
     return new Uint8Array(buffer, 0, length);
   }

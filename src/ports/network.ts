@@ -1,3 +1,10 @@
+/** A frame whose CRC-32 is known. Large payloads are checksummed on arrival, and then sent to several nodes. */
+export interface ChecksummedFrame extends Uint8Array {
+  readonly crc32?: number | undefined;
+  /** Called at most once, when the connection no longer reads the frame, so that its memory can be reused. */
+  readonly release?: () => void;
+}
+
 /** A node, as its certificate names it. */
 export interface NodeIdentity {
   /** The cluster's name. */
@@ -16,12 +23,7 @@ export interface Connection {
   /** The IP address of the other end, for the audit log. */
   readonly remoteAddress?: string | undefined;
   /** Queues one frame. All frames of an event-loop iteration are written together at its end. Ignored after close. */
-  send(frame: Uint8Array): void;
-  /**
-   * As `send`, for the concatenation of the parts. They are copied before this returns. `crc32`: their checksum, if it
-   * is known. Absent: that would gain nothing.
-   */
-  sendParts?(parts: readonly Uint8Array[], crc32: number | undefined): void;
+  send(frame: ChecksummedFrame): void;
   /** The bytes that were queued and not yet passed to the operating system: for flow control. */
   readonly bufferedBytes: number;
   /** Increases with every received byte, even within a frame, so a long frame shows that the peer is alive. */

@@ -22,7 +22,6 @@ import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Connection } from "../../ports/network.ts";
-import { BorrowedFrame, joinFrame, type OutgoingFrame } from "../streams/borrowed-frame.ts";
 import { encodePiece, FrameAssembler, OPEN_BYTES_MAX, OPEN_FRAMES_MAX, PIECE } from "./frame-pieces.ts";
 import { SendWindow } from "./send-window.ts";
 
@@ -41,7 +40,7 @@ export const STREAMS_CHANNEL = 0;
 interface Channel {
   /** Undefined: a single unordered frame. */
   readonly key: number | undefined;
-  readonly frames: OutgoingFrame[];
+  readonly frames: Uint8Array[];
   offset: number;
   /** The number of the first frame, once a piece of it was sent; 0: none was. */
   number: number;
@@ -79,10 +78,10 @@ export class FrameMultiplexer {
    * Frames of one `channel` stay ordered. Without a channel the frame may overtake all others. Returns false if too
    * much is queued (multiplexer/bounded-queue). The frame must not be modified afterwards.
    */
-  send(frame: OutgoingFrame, channel?: number): boolean {
+  send(frame: Uint8Array, channel?: number): boolean {
     const isUrgent = channel === undefined && frame.length <= SMALL_BYTES;
     if (isUrgent) {
-      this.#connection.send(joinFrame(frame)); // multiplexer/small-frames-first
+      this.#connection.send(frame); // multiplexer/small-frames-first
       return true;
     }
     const isShort = frame.length <= Math.max(UNSPLIT_BYTES_MAX, this.#window.pieceBytes);
@@ -131,7 +130,7 @@ export class FrameMultiplexer {
     }
   }
 
-  #enqueue(frame: OutgoingFrame, key: number | undefined): void {
+  #enqueue(frame: Uint8Array, key: number | undefined): void {
     this.#queuedBytes += frame.length;
     const channel = key === undefined ? undefined : this.#channels.get(key);
     if (channel !== undefined) {
@@ -185,9 +184,7 @@ export class FrameMultiplexer {
       this.#openBytes += frame.length;
     }
     const end = Math.min(frame.length, channel.offset + pieceBytes);
-    const bytes = joinFrame(frame);
-    channel.frames[0] = bytes;
-    const piece = encodePiece(channel.number, frame.length, bytes.subarray(channel.offset, end));
+    const piece = encodePiece(channel.number, frame.length, frame.subarray(channel.offset, end));
     channel.offset = end;
     if (end === frame.length) {
       this.#openFrames--;
@@ -198,18 +195,16 @@ export class FrameMultiplexer {
     return true;
   }
 
-  #finish(channel: Channel, frame: OutgoingFrame): void {
+  #finish(channel: Channel, frame: Uint8Array): void {
     this.#queuedBytes -= frame.length;
     channel.frames.shift();
     channel.offset = 0;
     channel.number = 0;
   }
 
-  #write(frame: OutgoingFrame): void {
-    const connection = this.#connection;
-    if (frame instanceof BorrowedFrame && connection.sendParts) connection.sendParts(frame.take(), frame.crc32);
-    else connection.send(joinFrame(frame));
-    this.#window.sent(frame.length);
+  #write(bytes: Uint8Array): void {
+    this.#connection.send(bytes);
+    this.#window.sent(bytes.length);
     this.#markIfDue();
   }
 

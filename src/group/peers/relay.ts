@@ -20,7 +20,7 @@
 import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Connection, NodeIdentity } from "../../ports/network.ts";
+import type { ChecksummedFrame, Connection, NodeIdentity } from "../../ports/network.ts";
 
 /** The kind of all frames of tunnels: `RELAY, operation, tunnel, body`. */
 export const RELAY = 246;
@@ -130,8 +130,9 @@ export class Tunnel implements Connection {
     return this.#parts.carrier.bufferedBytes;
   }
 
-  send(frame: Uint8Array): void {
+  send(frame: ChecksummedFrame): void {
     if (this.#isOpen) this.#send(Operation.data, frame);
+    frame.release?.();
   }
 
   limitFrames(bytesMax: number | undefined): void {

@@ -27,7 +27,6 @@
 import { BytesError } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { STREAMS_PER_PEER_MAX } from "../../config/limits.ts";
-import type { OutgoingFrame } from "./borrowed-frame.ts";
 import {
   DATA_FRAME_BYTES_MAX,
   DATA_OVERHEAD_BYTES,
@@ -46,7 +45,7 @@ export interface StreamsPort {
   /** Sends a small frame. It may overtake data. */
   sendUrgent(frame: Uint8Array): void;
   /** Sends a data frame. Data frames stay ordered. */
-  sendData(frame: OutgoingFrame): void;
+  sendData(frame: Uint8Array): void;
   /** True if the last data frame is still queued. Once it is sent, `pump` must be called. */
   isDataWaiting(): boolean;
   /** The current size up to which a frame is not split. */

@@ -6,16 +6,26 @@
  *
  * Each side numbers the streams that it opens from 1. A frame's type implies which side opened its stream.
  */
+import { BufferPool } from "../../base/buffer-pool.ts";
 import { ByteReader, EMPTY_BYTES } from "../../base/bytes.ts";
 import * as c from "../../base/codec.ts";
 import { CRC32_POLYNOMIAL, combineCrc32, crc32With } from "../../base/crc.ts";
 import type { GroupId } from "../../base/ids.ts";
-import { BorrowedFrame } from "./borrowed-frame.ts";
+import type { ChecksummedFrame } from "../../ports/network.ts";
 
 /** The maximum size of a data frame without its data. */
 export const DATA_OVERHEAD_BYTES = 16;
 /** A frame with 64 KiB of data. Larger frames would only delay other messages. */
 export const DATA_FRAME_BYTES_MAX: number = 64 * 1024 + DATA_OVERHEAD_BYTES;
+
+/** Retains 8 MiB for all connections of the process: the windows of four streams. */
+const pool = new BufferPool({ bufferBytes: DATA_FRAME_BYTES_MAX, maxIdle: 128 });
+
+/** The connection releases the frame after sending it. `crc32` is the checksum of what the caller will write. */
+function acquireFrame(length: number, crc32: number | undefined): ChecksummedFrame {
+  const bytes = pool.acquire(length);
+  return Object.assign(bytes, pool.isPooled(length) ? { crc32, release: () => pool.release(bytes) } : { crc32 });
+}
 
 /** First byte of these frames. The kinds of others are in `peers/frames.ts` and `peers/frame-pieces.ts`. */
 export const STREAM = 248;
@@ -76,15 +86,21 @@ export interface DataPart {
 }
 
 /**
- * Builds a data frame from several parts, which are not copied. `crc32`: the checksum of all parts, if known. The
+ * Builds a data frame from several parts, which are copied once. `crc32`: the checksum of all parts, if known. The
  * frame's own checksum then costs nothing.
  */
-export function encodeStreamData(id: number, parts: readonly Uint8Array[], crc32?: number): BorrowedFrame {
+export function encodeStreamData(id: number, parts: readonly Uint8Array[], crc32?: number): ChecksummedFrame {
   const head = encodeStreamFrame({ type: "data", id, bytes: EMPTY_BYTES });
   let length = 0;
   for (const part of parts) length += part.length;
   const sum = crc32 === undefined ? undefined : combineCrc32(crc32Of(head), crc32, length);
-  return new BorrowedFrame([head, ...parts], head.length + length, sum);
+  const frame = acquireFrame(head.length + length, sum);
+  let at = 0;
+  for (const part of [head, ...parts]) {
+    frame.set(part, at);
+    at += part.length;
+  }
+  return frame;
 }
 
 /** Sanitizes an untrusted string, because it is logged. */

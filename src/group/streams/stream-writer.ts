@@ -14,7 +14,6 @@
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
-import type { BorrowedFrame, OutgoingFrame } from "./borrowed-frame.ts";
 import { type DataPart, encodeStreamData, encodeStreamFrame } from "./stream-frames.ts";
 
 /** `aborted`: the other end aborted. `broken`: the connection between the nodes has closed. */
@@ -39,8 +38,6 @@ export class StreamWriter {
   #state: "open" | "ending" | "ended" | "closed" = "open";
   #waiting: DataPart[] = [];
   #waitingBytes = 0;
-  /** The only frame that the connection may not have copied yet (peer-stream/shared-line). */
-  #lastFrame: BorrowedFrame | undefined;
   #isFull = false;
   /** Positions in the stream: sent, consumed by the reader, and the credit limit. */
   #sent = 0;
@@ -68,8 +65,8 @@ export class StreamWriter {
   }
 
   /**
-   * Queues the bytes, which must not be modified until the stream has ended. If it returns false, do not write again
-   * before `onDrain`. Ignored when the stream has ended. `crc32`: the checksum of the bytes, if known.
+   * Queues the bytes, which must not be modified afterwards. If it returns false, do not write again before `onDrain`.
+   * Ignored when the stream has ended. `crc32`: the checksum of the bytes, if known.
    */
   write(bytes: Uint8Array, crc32?: number): boolean {
     if (this.#state === "closed") return false;
@@ -108,7 +105,7 @@ export class StreamWriter {
   }
 
   /** Takes the next frame to send, with at most `bytesMax` bytes of data. */
-  next(bytesMax: number): OutgoingFrame | undefined {
+  next(bytesMax: number): Uint8Array | undefined {
     if (!this.isReady) return undefined;
     const { id } = this;
     if (this.#waitingBytes === 0) {
@@ -122,9 +119,9 @@ export class StreamWriter {
     const length = isAlone ? Math.min(available, first.bytes.length) : available;
     this.#sent += length;
     this.#waitingBytes -= length;
-    const crc32 = length === first?.bytes.length ? first.crc32 : undefined;
-    this.#lastFrame = encodeStreamData(id, this.#dequeue(length), crc32);
-    return this.#lastFrame;
+    if (first?.crc32 === undefined || length < first.bytes.length) return encodeStreamData(id, this.#dequeue(length));
+    this.#waiting.shift();
+    return encodeStreamData(id, [first.bytes], first.crc32);
   }
 
   emitDrain(): void {
@@ -153,7 +150,6 @@ export class StreamWriter {
 
   #close(): void {
     this.#state = "closed";
-    this.#lastFrame?.detach(); // borrowed-frame/not-after-close
     this.#waiting = [];
     this.#waitingBytes = 0;
     this.#used = this.#sent;

@@ -3,7 +3,6 @@
  * small frames may overtake data, and data never overtakes what was sent before it.
  */
 import { groupId } from "../../base/ids.ts";
-import { joinFrame } from "../streams/borrowed-frame.ts";
 import { PeerStreams, StreamKind } from "../streams/peer-streams.ts";
 import type { StreamReader } from "../streams/stream-reader.ts";
 import type { StreamWriter } from "../streams/stream-writer.ts";
@@ -36,7 +35,7 @@ export class StreamNode {
         this.onSent();
       },
       sendData: (frame) => {
-        this.other?.data.push({ frame: joinFrame(frame), after: this.#urgentSent });
+        this.other?.data.push({ frame, after: this.#urgentSent });
         this.onSent();
       },
       isDataWaiting: () => (this.other?.data.length ?? 0) >= this.frameCapacity,

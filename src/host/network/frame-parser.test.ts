@@ -2,9 +2,9 @@ import { crc32 } from "node:zlib";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
-import type { BorrowedFrame } from "../../group/streams/borrowed-frame.ts";
 import { StreamWriter } from "../../group/streams/stream-writer.ts";
-import { encodeFrames, encodeHeader, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
+import type { ChecksummedFrame } from "../../ports/network.ts";
+import { encodeFrames, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
 import { FrameParser } from "./frame-parser.ts";
 
 function parse(chunks: readonly Uint8Array[], frameBytesMax = FRAME_BYTES_MAX) {
@@ -117,15 +117,10 @@ describe("encodeFrames()", () => {
     const pages = [1, 2, 3].map((seed) => Uint8Array.from({ length: 20_000 }, (_, i) => i * seed));
     for (const page of pages) writer.write(page, crc32(page));
     writer.credited(0, 1_000_000);
-    const frames = [30_000, 7_000, 30_000, 30_000].map((bytesMax) => writer.next(bytesMax) as BorrowedFrame);
+    const frames = [30_000, 7_000, 30_000, 30_000].map((bytesMax) => writer.next(bytesMax) as ChecksummedFrame);
     expect(frames.map(({ length }) => length - (frames[0]?.length ?? 0))).toEqual([0, -13_000, -7_000, 0]);
     expect(frames.map((frame) => frame.crc32 !== undefined)).toEqual([true, false, false, true]);
-    const parsed = parse(
-      frames.flatMap((frame) => {
-        const parts = frame.take();
-        return [encodeHeader(parts, frame.length, frame.crc32), ...parts];
-      }),
-    );
+    const parsed = parse([concatBytes(encodeFrames(frames))]);
     expect(parsed.fault).toBeUndefined();
     expect(concatBytes(parsed.frames.map((frame) => frame.subarray(4)))).toEqual(concatBytes(pages));
   });

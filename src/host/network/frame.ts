@@ -4,6 +4,7 @@
  * own.
  */
 import { assert } from "../../base/assert.ts";
+import type { ChecksummedFrame } from "../../ports/network.ts";
 import { crc32 } from "../crc32.ts";
 
 export const FRAME_HEADER_BYTES = 8;
@@ -16,18 +17,8 @@ export const FRAME_BYTES_MAX: number = 64 * 1024 * 1024;
  */
 const COPIED_FRAME_BYTES_MAX = 8 * 1024;
 
-const writeHeader = (block: Buffer, at: number, length: number, checksum: number): number =>
-  block.writeUInt32LE(checksum, block.writeUInt32LE(length, at));
-
-/** The header of a frame of `length` bytes, which follows in parts. */
-export function encodeHeader(parts: readonly Uint8Array[], length: number, checksum: number | undefined): Uint8Array {
-  const header = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
-  writeHeader(header, 0, length, checksum ?? parts.reduce((seed, part) => crc32(part, seed), 0));
-  return header;
-}
-
 /** Consecutive small frames become one buffer. Large ones are not copied, and must not change until written. */
-export function encodeFrames(frames: readonly Uint8Array[]): readonly Uint8Array[] {
+export function encodeFrames(frames: readonly ChecksummedFrame[]): readonly Uint8Array[] {
   let copiedBytes = 0;
   for (const frame of frames) {
     assert(frame.length <= FRAME_BYTES_MAX, "a frame is over the limit", { length: frame.length });
@@ -38,7 +29,9 @@ export function encodeFrames(frames: readonly Uint8Array[]): readonly Uint8Array
   let from = 0;
   let at = 0;
   for (const frame of frames) {
-    at = writeHeader(block, at, frame.length, crc32(frame));
+    block.writeUInt32LE(frame.length, at);
+    block.writeUInt32LE(frame.crc32 ?? crc32(frame), at + 4);
+    at += FRAME_HEADER_BYTES;
     if (frame.length <= COPIED_FRAME_BYTES_MAX) {
       block.set(frame, at);
       at += frame.length;

@@ -2,7 +2,7 @@
  * One connection that carries frames.
  *
  * peer-socket/one-write-per-tick. All frames that are sent in one event-loop iteration are written at its end, in one
- *     write. After a frame in parts they are written in blocks (`block-writer.ts`).
+ *     write.
  * peer-socket/closes-once. `onClose` is called exactly once. After `close` or `onClose` no frame is delivered.
  * peer-socket/linger. What was sent before a local `close` is still written, if the peer reads it within `LINGER_MS`.
  * peer-socket/bounded-queue. If a peer reads too slowly, the connection is closed before its queue exceeds
@@ -13,11 +13,10 @@
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
 import { freeChunk } from "../../base/exclusive-memory.ts";
-import type { Connection, NodeIdentity } from "../../ports/network.ts";
+import type { ChecksummedFrame, Connection, NodeIdentity } from "../../ports/network.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { EventLoopIteration } from "../event-loop-iteration.ts";
-import { BlockWriter } from "./block-writer.ts";
-import { encodeFrames, encodeHeader, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
+import { encodeFrames, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
 import { type FrameFault, FrameParser } from "./frame-parser.ts";
 
 /** How long a closed connection waits for the peer to read the last frames and close its side. */
@@ -34,7 +33,6 @@ export class NodeConnection implements Connection {
   readonly certified: NodeIdentity | undefined;
   readonly remoteAddress: string | undefined;
   readonly #socket: Socket;
-  readonly #blocks: BlockWriter;
   readonly #iteration: EventLoopIteration;
   readonly #observer: Observer;
   readonly #peer: string;
@@ -42,10 +40,8 @@ export class NodeConnection implements Connection {
   readonly #frameBytesMax: number;
   readonly #bufferedBytesMax: number;
   #state: "open" | "closed" = "open";
-  /** These frames follow the bytes of `#blocks`. */
-  #queue: Uint8Array[] = [];
+  #queue: ChecksummedFrame[] = [];
   #queuedBytes = 0;
-  #isFlushDue = false;
   #frameHandler: ((frame: Uint8Array) => void) | undefined;
   #closeHandler: ((reason: string) => void) | undefined;
   #closeReason = "";
@@ -64,7 +60,6 @@ export class NodeConnection implements Connection {
     this.certified = parts.certified;
     this.remoteAddress = socket.remoteAddress;
     this.#socket = socket;
-    this.#blocks = new BlockWriter(socket);
     this.#iteration = parts.iteration;
     this.#observer = parts.observer;
     this.#peer = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? 0}`;
@@ -87,7 +82,7 @@ export class NodeConnection implements Connection {
 
   /** Bytes that this node has queued and the operating system has not taken. */
   get bufferedBytes(): number {
-    return this.#queuedBytes + this.#blocks.waitingBytes + this.#socket.writableLength;
+    return this.#queuedBytes + this.#socket.writableLength;
   }
 
   get receivedBytes(): number {
@@ -134,19 +129,17 @@ export class NodeConnection implements Connection {
   }
 
   /** The frame must not be changed until it is written. Asserts that it is not larger than the limit. */
-  send(frame: Uint8Array): void {
-    if (!this.#admit(frame.length)) return;
+  send(frame: ChecksummedFrame): void {
+    if (this.#state !== "open") return;
+    assert(frame.length <= this.#frameBytesMax, "a frame is over the limit", { length: frame.length });
+    const bytes = frame.length + FRAME_HEADER_BYTES;
+    if (this.bufferedBytes + bytes > this.#bufferedBytesMax) {
+      this.#abort(`the peer reads too slowly: ${this.bufferedBytes} bytes are queued`); // peer-socket/bounded-queue
+      return;
+    }
     this.#queue.push(frame);
-    this.#queuedBytes += FRAME_HEADER_BYTES + frame.length;
-  }
-
-  sendParts(parts: readonly Uint8Array[], crc32: number | undefined): void {
-    let length = 0;
-    for (const part of parts) length += part.length;
-    if (!this.#admit(length)) return;
-    for (const buffer of this.#takeQueue()) this.#blocks.append(buffer);
-    this.#blocks.append(encodeHeader(parts, length, crc32));
-    for (const part of parts) this.#blocks.append(part);
+    this.#queuedBytes += bytes;
+    if (this.#queue.length === 1) this.#iteration.atEnd(() => this.#flush());
   }
 
   close(): void {
@@ -155,43 +148,23 @@ export class NodeConnection implements Connection {
     this.#finish("closed by this node");
   }
 
-  /** Returns whether a frame of this length may be queued. If so, it is written at the end of the iteration. */
-  #admit(length: number): boolean {
-    if (this.#state !== "open") return false;
-    assert(length <= this.#frameBytesMax, "a frame is over the limit", { length });
-    if (this.bufferedBytes + FRAME_HEADER_BYTES + length > this.#bufferedBytesMax) {
-      this.#abort(`the peer reads too slowly: ${this.bufferedBytes} bytes are queued`); // peer-socket/bounded-queue
-      return false;
-    }
-    if (!this.#isFlushDue) this.#iteration.atEnd(() => this.#flush());
-    this.#isFlushDue = true;
-    return true;
-  }
-
-  #takeQueue(): readonly Uint8Array[] {
+  #flush(): void {
     const frames = this.#queue;
-    if (frames.length === 0) return [];
+    if (frames.length === 0) return;
     this.#queue = [];
     this.#queuedBytes = 0;
-    return encodeFrames(frames);
-  }
-
-  #flush(): void {
-    if (!this.#isFlushDue || this.#state !== "open") return;
-    this.#isFlushDue = false;
     this.#hasWritten = true;
-    const buffers = this.#takeQueue();
-    if (this.#blocks.waitingBytes > 0) {
-      for (const buffer of buffers) this.#blocks.append(buffer);
-      return this.#blocks.flush();
-    }
+    const buffers = encodeFrames(frames);
     const [only] = buffers;
     if (buffers.length === 1 && only !== undefined) {
       this.#socket.write(only);
       return;
     }
+    const written = (error?: Error | null): void => {
+      if (!error) for (const frame of frames) frame.release?.();
+    };
     this.#socket.cork();
-    for (const buffer of buffers) this.#socket.write(buffer);
+    buffers.forEach((buffer, i) => void this.#socket.write(buffer, i === buffers.length - 1 ? written : undefined));
     this.#socket.uncork(); // one writev
   }
 
@@ -210,7 +183,6 @@ export class NodeConnection implements Connection {
     this.#queuedBytes = 0;
     // Nothing is in flight, so the socket need not linger, and its slot is free for another connection.
     if (!this.#hasWritten) this.#socket.destroy();
-    this.#blocks.end(); // peer-socket/linger
     if (!this.#socket.destroyed) {
       this.#socket.end();
       // with unread bytes the kernel would send a reset instead of a FIN, and the last frames would be lost

@@ -52,7 +52,7 @@ async function raw(address: string): Promise<Socket> {
 }
 
 describe("NodeNetwork", () => {
-  test("block-writer/single-owner: parts may be overwritten at once, frames in parts keep their place, and a lent frame is whole until its handler returns", async () => {
+  test("a frame is released when the socket has taken it, and a lent one is whole until its handler returns", async () => {
     const { network, listener, accepted } = await serve();
     const connection = await dial(network, listener.address);
     await until(() => accepted.length === 1);
@@ -61,35 +61,18 @@ describe("NodeNetwork", () => {
     const sums: number[] = [];
     far.reuseFrameBuffers?.();
     far.onFrame = (frame) => void sums.push(crc32(frame));
-    const sent: number[] = [];
-    for (let i = 0; i < 200; i++) {
-      const frame = Uint8Array.from({ length: 251 }, (_, at) => at + i);
-      const bytes = Buffer.alloc(i % 7 === 0 ? i : 20_000 + 1_500 * i, frame); // more than the sockets hold
-      sent.push(crc32(bytes));
-      if (i % 3 === 0) connection.send(bytes);
-      else {
-        connection.sendParts?.([bytes.subarray(0, 5), bytes.subarray(5)], i % 2 === 0 ? crc32(bytes) : undefined);
-        bytes.fill(255);
-      }
-      if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
-    }
-    await expect.poll(() => sums.length, { timeout: 60_000 }).toBe(sent.length);
+    let released = 0;
+    const sent = Array.from({ length: 200 }, (_, i) => {
+      const frame = new Uint8Array(20_000 + 500 * i).fill(i); // more than the sockets hold
+      const release = (): void => {
+        released++;
+        frame.fill(255);
+      };
+      connection.send(Object.assign(frame, { release }));
+      return crc32(frame);
+    });
+    await expect.poll(() => [sums.length, released], { timeout: 60_000 }).toEqual([sent.length, sent.length]);
     expect(sums).toEqual(sent);
-  });
-
-  test("peer-socket/linger: frames in parts that fill several blocks are written before the connection closes", async () => {
-    const { network, listener, accepted } = await serve();
-    const connection = await dial(network, listener.address);
-    await until(() => accepted.length === 1);
-    const [far] = accepted;
-    if (far === undefined) throw new Error("not accepted");
-    const lengths: number[] = [];
-    far.onFrame = ({ length }) => void lengths.push(length);
-    connection.sendParts?.([new Uint8Array(300_000), new Uint8Array(300_000)], undefined);
-    connection.send(Uint8Array.of(1));
-    connection.close();
-    await new Promise((resolve) => (far.onClose = resolve));
-    expect(lengths).toEqual([600_000, 1]);
   });
 
   test("frames arrive whole, in order and unchanged in both directions, also the large ones", async () => {

@@ -10,7 +10,7 @@
  * sim-network/dead-is-silent. A dead process receives and sends nothing.
  */
 import { Slab } from "../../base/slab.ts";
-import type { Connection, NodeIdentity } from "../../ports/network.ts";
+import type { ChecksummedFrame, Connection, NodeIdentity } from "../../ports/network.ts";
 import { hashBytes } from "../rolling-hash.ts";
 import type { SimProcess } from "../sim-process.ts";
 import { EventKind, type World } from "../world.ts";
@@ -75,7 +75,7 @@ export class SimConnection implements Connection {
   #peer: SimConnection | undefined;
   #state: State = "open";
   /** Frames sent in this event-loop iteration that the kernel does not have yet. */
-  #unsent: Uint8Array[] = [];
+  #unsent: ChecksummedFrame[] = [];
   #unsentBytes = 0;
   /** Frames in flight to this end. */
   readonly #incoming: Item[] = [];
@@ -178,7 +178,7 @@ export class SimConnection implements Connection {
     if (late) this.#fabric.world.schedule(this.process, 0, EventKind.close, 0, () => this.#emitClose());
   }
 
-  send(frame: Uint8Array): void {
+  send(frame: ChecksummedFrame): void {
     if (this.#state !== "open" || !this.process.alive) return;
     if (this.#unsent.length === 0) this.#fabric.world.atTurnEnd(() => this.#flush());
     this.#unsent.push(frame);
@@ -247,6 +247,7 @@ export class SimConnection implements Connection {
     let stream: Uint8Array[] = [];
     for (const frame of unsent) {
       const copy = copyFrame(frame);
+      frame.release?.();
       const action = this.#framesSent++ < this.#fabric.reliableFrames ? "pass" : this.#fabric.drawFrame(copy);
       if (action === "pass" || action === "duplicate") stream.push(copy);
       if (action === "duplicate" || action === "reorder")
