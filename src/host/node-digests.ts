@@ -26,7 +26,7 @@ export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {
   return bytesOf(encodedHmacSha256(key, message, "binary"));
 }
 
-/** A text is signed as UTF-8. Both buffers are consumed synchronously, so all calls can share them. */
+/** A string is signed as UTF-8. Both buffers are consumed synchronously, so all calls can share them. */
 export function encodedHmacSha256(key: Uint8Array, message: Uint8Array | string, encoding: "binary" | "hex"): string {
   const isText = typeof message === "string";
   if (key.length > BLOCK_BYTES || (isText ? 3 : 1) * message.length > SHORT_BYTES_MAX)

@@ -17,7 +17,7 @@ let last = { text: "", hasCall: false };
 /** A cheap test, for every statement. False if it calls none of the functions. */
 export function mayReadFiles({ text }: ParsedStatement): boolean {
   if (text.length < 1_000) return CALL.test(text);
-  // An equal text replaces the last one too: only the same string is compared in constant time.
+  // An equal string replaces the last one too: only the same string is compared in constant time.
   last = { text, hasCall: text === last.text ? last.hasCall : CALL.test(text) };
   return last.hasCall;
 }
