@@ -14,7 +14,7 @@ test("hmacSha256() equals Node's for keys and messages of every kind of length",
   }
 });
 
-test("encodedHmacSha256() signs a text as UTF-8, whatever was signed before", () => {
+test("encodedHmacSha256() signs a string as UTF-8, whatever was signed before", () => {
   const key = bytes(32);
   for (const character of ["a", "é", "€", "😀"]) {
     for (const text of [0, 1, 1, 120, 1_365, 1_366, 4_097].map((count) => character.repeat(count)))
