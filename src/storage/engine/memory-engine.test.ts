@@ -201,12 +201,22 @@ describe("MemoryEngine and its file", () => {
 
   it("writes a new file on a full disk as soon as little data is left", async () => {
     const value = "v".repeat(30_000);
-    disk.capacityBytes = 440_000;
+    disk.capacityBytes = 505_000;
     for (let i = 0; i < 14; i++) await engine.write([put(`k${i % 4}`, value)]);
     expect(engine.size().fileBytes).toBeGreaterThan(400_000); // the rest does not fit in addition to the old file
     await engine.write([{ type: "delete-range", from: utf8("k0"), to: utf8("k9") }]);
     expect(engine.size().fileBytes).toBeLessThan(1_000);
     expect(rows(engine)).toEqual({});
+  });
+
+  it("memory-engine/spare-space: frees the space of deleted data although others have filled the disk", async () => {
+    const value = "v".repeat(30_000);
+    for (let i = 10; i < 30; i++) await engine.write([put(`k${i}`, value)]);
+    disk.capacityBytes = disk.usedBytes + 2_000;
+    await engine.write([{ type: "delete-range", from: utf8("k11"), to: utf8("k9") }]);
+    expect(engine.size().fileBytes).toBeLessThan(31_000);
+    disk.crash(new Prng(1));
+    expect(rows(await opener(disk).open("data"))).toEqual({ k10: value });
   });
 
   it("rejects keys that are too long or empty, parallel writes, and use after close", async () => {

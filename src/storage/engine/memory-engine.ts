@@ -7,6 +7,8 @@
  *     could lose.
  * memory-engine/compaction. When more than two thirds of the log is overwritten data, the log is compacted into a new
  *     file, which replaces the old one by a rename once it is durable.
+ * memory-engine/spare-space. The next file is allocated in advance. Otherwise a log from which nearly everything is
+ *     deleted could fill the disk forever, for want of space for the little that is left.
  * memory-engine/stop-after-error. After a disk error other than a full disk, every write fails.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
@@ -32,6 +34,8 @@ const NEXT_NAME = "engine.next";
 /** A smaller log is not compacted. */
 const COMPACT_BYTES_MIN = 256 * 1024;
 const GARBAGE_FACTOR = 3;
+/** memory-engine/spare-space. Allocated when the log has `COMPACT_BYTES_MIN`. */
+const SPARE_BYTES = 64 * 1024;
 /** Size of one batch in a compacted log. */
 const COMPACT_BATCH_BYTES = 256 * 1024;
 
@@ -75,6 +79,7 @@ export class MemoryEngine implements Engine {
   #compactBytesMin = COMPACT_BYTES_MIN;
   /** The approximate size of the last compacted log that did not fit on the disk. */
   #rejectedBytes: number | undefined;
+  #spareBytes = 0;
 
   /** Fails with DATA_CORRUPT. */
   static async open(ports: EnginePorts, directory: string): Promise<MemoryEngine> {
@@ -197,11 +202,13 @@ export class MemoryEngine implements Engine {
     if (this.#rejectedBytes !== undefined && this.#map.bytes <= this.#rejectedBytes / 2) {
       this.#compactBytesMin = COMPACT_BYTES_MIN;
     }
-    if (this.#log.bytes < this.#compactBytesMin || this.#log.bytes < this.#map.bytes * GARBAGE_FACTOR) return;
+    if (this.#log.bytes < this.#compactBytesMin) return;
     const path = `${this.#directory}/${NEXT_NAME}`;
     try {
+      if (this.#log.bytes < this.#map.bytes * GARBAGE_FACTOR) return await this.#allocateSpare(path);
       // The rest of the node needs what little space there is, so the new log takes at most half of it.
-      if ((await this.#disk.freeBytes()) < 2 * this.#map.bytes) return;
+      if ((await this.#disk.freeBytes()) < 2 * (this.#map.bytes - this.#spareBytes)) return;
+      this.#spareBytes = 0;
       await this.#rewrite(path);
       this.#compactBytesMin = COMPACT_BYTES_MIN;
       this.#rejectedBytes = undefined;
@@ -211,6 +218,14 @@ export class MemoryEngine implements Engine {
       this.#rejectedBytes = this.#map.bytes;
       this.#compactBytesMin = this.#log.bytes * 2;
     }
+  }
+
+  async #allocateSpare(path: string): Promise<void> {
+    if (this.#spareBytes > 0 || (await this.#disk.freeBytes()) < 2 * SPARE_BYTES) return;
+    const file = await this.#disk.open(path, { create: true });
+    assert(file !== undefined, "open with create returns a file");
+    await file.write([new Uint8Array(SPARE_BYTES)], 0).finally(() => file.close());
+    this.#spareBytes = SPARE_BYTES;
   }
 
   async #rewrite(path: string): Promise<void> {
