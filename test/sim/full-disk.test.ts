@@ -311,6 +311,7 @@ describe.each(["raft", "paxos"] as const)("disks that other programs fill, on %s
       expect(await writeAll(client, other, startMs + 25_000)).toEqual(["done"]);
       const read = await outcome(client, full, ({ coordination }) => coordination.directory.refresh());
       expect(read).toMatch(`the disk of node ${full} is full`);
+      expect(await outcome(client, full, (node) => writes["row"]?.(node, "a"))).toMatch(`disk of node ${full} is full`);
       const state = () => client.call(full, async ({ node }) => node.unreadiness());
       expect(await state()).toMatchObject({ value: [expect.stringContaining("the disk is full")] });
 

@@ -18,6 +18,7 @@ class Rig {
   readonly clock = new ManualClock();
   leader: NodeId | undefined = nodeId(2);
   missing: readonly NodeId[] = [];
+  isPaused = false;
   removal: { readonly removedAsOf?: LogIndex } = {};
   /** True while this node leads. */
   local = false;
@@ -52,6 +53,10 @@ class Rig {
         members: Array.from({ length: nodes }),
         get leader() {
           return rig.leader;
+        },
+        nodeId: nodeId(1),
+        get isPaused() {
+          return rig.isPaused;
         },
         status: () => ({ missing: this.missing, ...this.removal }),
         callLeader: async (bytes) => {
@@ -267,6 +272,14 @@ describe("TimestampRequests", () => {
     await rig.clock.advance(1);
     const message = `Cannot get a timestamp: ${cause}; nothing was changed`;
     expect(await failure).toMatchObject({ code: "GROUP_NO_LEADER", message });
+  });
+
+  test("a node that has paused because its disk is full says so at once", async () => {
+    const rig = new Rig();
+    [rig.leader, rig.isPaused] = [undefined, true];
+    const failure = rig.requests.next().catch((error: unknown) => error);
+    await rig.clock.advance(1);
+    expect(String(await failure)).toContain("Cannot get a timestamp: the disk of node 1 is full");
   });
 
   test("a full disk is reported to the caller", async () => {

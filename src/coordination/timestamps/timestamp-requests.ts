@@ -15,6 +15,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { GroupHandle, GroupStatus } from "../../group/handle.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
+import { pausedError } from "../../group/space-guard.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { EtcdError } from "../etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall } from "../leader-call.ts";
@@ -25,7 +26,7 @@ import type { Timestamps } from "./timestamps.ts";
 export interface TimestampRequestsOptions {
   readonly handle: Pick<
     GroupHandle<never, never, unknown>,
-    "callLeader" | "leader" | "term" | "members" | "onChange"
+    "callLeader" | "leader" | "term" | "members" | "onChange" | "nodeId" | "isPaused"
   > & {
     status(): Pick<GroupStatus, "missing" | "removedAsOf">;
   };
@@ -181,9 +182,8 @@ export class TimestampRequests implements Timestamps {
 
   #failed(attempt: Attempt, error: unknown): void {
     if (!this.#inFlight.delete(attempt)) return;
-    const { missing, removedAsOf } = this.#options.handle.status();
-    if (missing.length > 0) {
-      const failure = noMajorityError("get a timestamp", missing, removedAsOf); // waiting would not help
+    const failure = this.#lastingFailure();
+    if (failure !== undefined) {
       for (const caller of attempt.callers) settle(caller, () => caller.reject(failure));
       this.#schedule();
     } else if (error instanceof AlthingError || error instanceof EtcdError || error instanceof BytesError) {
@@ -193,6 +193,14 @@ export class TimestampRequests implements Timestamps {
     } else {
       for (const caller of attempt.callers) settle(caller, () => caller.reject(error)); // a bug
     }
+  }
+
+  /** Why waiting would not help. A caller that waits may hold locks, which would block the other nodes too. */
+  #lastingFailure(): AlthingError | undefined {
+    const { handle } = this.#options;
+    if (handle.isPaused === true) return pausedError("get a timestamp", handle.nodeId);
+    const { missing, removedAsOf } = handle.status();
+    return missing.length === 0 ? undefined : noMajorityError("get a timestamp", missing, removedAsOf);
   }
 
   /** Puts the callers back at the head of the queue, except those that have timed out. */
