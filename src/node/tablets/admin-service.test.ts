@@ -125,6 +125,7 @@ interface Rejection {
   readonly what: string;
   readonly before?: (cluster: Cluster) => unknown;
   readonly request: (admin: AdminService) => Promise<unknown>;
+  readonly waitsMs?: number;
   readonly code: ErrorCode;
   readonly message: string;
 }
@@ -136,10 +137,11 @@ const move = (tablet: GroupId, ...to: readonly number[]): Rejection["request"] =
   return (admin) => admin.move(tablet, to.map(nodeId));
 };
 
-async function rejects({ before, request, code, message }: Rejection, cluster: Cluster): Promise<void> {
+async function rejects({ before, request, waitsMs = 0, code, message }: Rejection, cluster: Cluster): Promise<void> {
   await before?.(cluster);
   const { version } = cluster.directory;
-  await expect(request(cluster.admin)).rejects.toMatchObject({ code, message });
+  const rejected = expect(request(cluster.admin)).rejects.toMatchObject({ code, message });
+  await Promise.all([rejected, cluster.clock.advance(waitsMs)]);
   expect(cluster.directory.version, "nothing is declared").toBe(version);
 }
 
@@ -183,9 +185,21 @@ describe("AdminService rejects", () => {
     {
       what: "to halve a tablet without a leader",
       before: ({ groups }) => groups.delete(LEFT),
+      waitsMs: 6_000,
       request: split(LEFT),
       code: "GROUP_NO_LEADER",
       message: `Cannot split tablet ${LEFT}: it has no leader now; try again later`,
+    },
+    {
+      what: "to halve an empty tablet, after waiting for its leader",
+      before: ({ groups, clock }) => {
+        groups.delete(LEFT);
+        clock.timer(700, () => groups.set(LEFT, [1, 2, 3]));
+      },
+      waitsMs: 1_000,
+      request: split(LEFT),
+      code: "REQUEST_INVALID",
+      message: `Cannot split tablet ${LEFT}: it has fewer than two keys`,
     },
     {
       what: "to split a tablet that is being merged",

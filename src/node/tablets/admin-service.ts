@@ -438,7 +438,9 @@ export class AdminService implements KeyspaceAdmin {
 
   async #medianKey(descriptor: TabletDescriptor): Promise<Uint8Array> {
     const { tablet } = descriptor;
-    const bytes = await this.#options.calls.call(descriptor.replicas, { type: "middle", tablet }, DONE_MS);
+    const ask = () => this.#options.calls.call(descriptor.replicas, { type: "middle", tablet }, DONE_MS);
+    // A tablet that is new, or whose leadership is being transferred, has no leader for a moment.
+    const bytes = (await ask()) ?? (await this.#waitForLeader(tablet).then(ask));
     if (bytes === undefined) {
       throw new AlthingError("GROUP_NO_LEADER", `Cannot split tablet ${tablet}: it has no leader now; try again later`);
     }
