@@ -44,4 +44,18 @@ export const availabilityMutants: readonly Mutant[] = [
     edits: [{ file: "src/group/disk-watchdog.ts", find: "openMs - lag.pausedWithin(openMs) >", replace: "openMs >" }],
     why: "a leader that was descheduled steps down, and reports a healthy disk as stalled",
   },
+  {
+    name: "some-grants-after-a-wait-are-not-sent",
+    engine: "unit",
+    invariant: "row-lock/one-response",
+    test: "test/sim/stalls.test.ts",
+    edits: [
+      {
+        file: "src/txn/tablet/row-locks.ts",
+        find: "this.#port.respond(id, this.#lockedResponse(request.transaction, request.key));",
+        replace: "if (id % 17 !== 0) this.#port.respond(id, this.#lockedResponse(request.transaction, request.key));",
+      },
+    ],
+    why: "a transaction learns of its lock only when it sends the request again, seconds later; no result is wrong",
+  },
 ];

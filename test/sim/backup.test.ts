@@ -50,6 +50,7 @@ import type { Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf as query } from "./lib/sql-load.ts";
+import { isFaultFree, runSeeded } from "./lib/stalls.ts";
 import { lead } from "./lib/tablet-stories.ts";
 
 beforeAll(loadParser);
@@ -68,6 +69,7 @@ class World {
   fault: TargetFault = () => undefined;
   /** Once this is true, new reader threads are not lost. */
   haveFaultsEnded = (): boolean => false;
+  simulate = runSimulation;
   readonly #backups = new WeakMap<KeyspaceNode, NodeBackups>();
 
   async run(seed: number, options: KeyspaceRunOptions & Pick<Scenario<KeyspaceNode>, "clock">): Promise<void> {
@@ -106,7 +108,7 @@ class World {
       this.#backups.set(running, backups);
       return running;
     };
-    await runSimulation({ ...scenario, ...(options.clock && { clock: options.clock }), factory: { start } });
+    await this.simulate({ ...scenario, ...(options.clock && { clock: options.clock }), factory: { start } });
   }
 
   /** Calls any node until one succeeds. */
@@ -231,12 +233,15 @@ testSeeds(
   seeds,
   async (seed) => {
     const world = new World();
+    world.simulate = runSeeded;
+    world.haveFaultsEnded = () => isFaultFree(seed);
     const snapshots = new Map<Timestamp, Record<string, string>>();
     const jobs: JobView[] = [];
     const backups = storyOf(async (client) => {
-      world.haveFaultsEnded = () => client.stopping;
+      if (!isFaultFree(seed)) world.haveFaultsEnded = () => client.stopping;
       world.fault = () => {
-        if (!client.stopping && client.random.chance(0.03)) throw new AlthingError("UNREACHABLE", "Cannot reach it");
+        if (!world.haveFaultsEnded() && client.random.chance(0.03))
+          throw new AlthingError("UNREACHABLE", "Cannot reach it");
       };
       for (let i = 0; i < 3 || !client.stopping; i++) {
         jobs.push(await world.backUp(client, i % 4 === 0 ? "full" : "incremental"));
@@ -273,6 +278,7 @@ testSeeds(
   seeds,
   async (seed) => {
     const world = new World();
+    world.simulate = runSeeded;
     const [FAULTS_AT_MS, ROWS] = [12_000, 50];
     let [attemptsMax, parked] = [0, 0];
     const batchSizes = { ...defaultBatchSizes };

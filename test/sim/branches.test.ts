@@ -4,10 +4,10 @@
  */
 import { expect } from "vitest";
 import { combinePlain } from "../../src/fs/erasure/reed-solomon.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { BLOB_BYTES, BranchLoad } from "./lib/branch-load.ts";
 import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 testSeeds(
   "a branch is its parent's snapshot, keeps what it needs, and returns its space",
@@ -43,7 +43,7 @@ testSeeds(
         },
       },
     });
-    await runSimulation(scenario);
+    await runSeeded(scenario);
     return load.counts;
   },
   (runs) => {

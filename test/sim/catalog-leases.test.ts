@@ -20,6 +20,7 @@ import { type KeyspaceNode, keyspaceScenario } from "./lib/keyspace-scenario.ts"
 import { ONE_WAY_MS, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded, STALL_MS } from "./lib/stalls.ts";
 
 beforeAll(loadParser);
 afterEach(() => vi.restoreAllMocks());
@@ -31,7 +32,7 @@ testSeeds(
     const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
     const load = catalogLoad();
     const scenario = keyspaceScenario(seed, { ...catalogRun(seed, load), catalogLeaseCounts: counts });
-    await runSimulation(scenario);
+    await runSeeded(scenario, 2 * STALL_MS); // DDL waits for leases, and writers for DDL
     return { ...counts, ...load.tally, merges: scenario.tally.merges };
   },
   (runs) => {

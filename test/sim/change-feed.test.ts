@@ -7,7 +7,6 @@ import { beforeAll, expect } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { ChangeLogs } from "../../src/database/changes/change-logs.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
 import { FeedReplica } from "../../src/sql/feed/testing/feed-replica.ts";
 import { hasState, SqlError } from "../../src/sql/sql-error.ts";
@@ -17,6 +16,7 @@ import type { Client, End, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const ACCOUNTS = 12;
 const changePages = { rows: 4, bytes: 2_000 };
@@ -155,7 +155,7 @@ testSeeds(
       writeBufferRowsMax: 6,
     };
     const options = { ...shapeOf(seed), ...sizes, network: { link: defaultLink }, durationMs: 6_000, clients: 3 };
-    await runSimulation(keyspaceScenario(seed, { ...options, loads: [load], commitsMin: 80 }));
+    await runSeeded(keyspaceScenario(seed, { ...options, loads: [load], commitsMin: 80 }));
     return load.replica.transactions;
   },
   (transactions) => expect(Math.max(...transactions)).toBeGreaterThan(0),

@@ -4,10 +4,10 @@
 import { beforeAll } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { eventsScenario } from "./lib/events-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const DURATION_MS = 5_000;
 const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "clog", "reset", "slow-disk", "kill-at-write"];
@@ -33,6 +33,6 @@ testSeeds(
   "event-run/exactly-once, event-run/key-order, webhook/in-order: commits, files and runs agree",
   { usual: 2, long: 200 },
   async (seed) => {
-    await runSimulation(eventsScenario(seed, faultsOf(seed), DURATION_MS));
+    await runSeeded(eventsScenario(seed, faultsOf(seed), DURATION_MS));
   },
 );

@@ -23,10 +23,10 @@ import { ClientSession, ClientSessions } from "../../src/fs/sessions/client-sess
 import type { Clock } from "../../src/ports/clock.ts";
 import { drawFaults, type FaultKind } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { type FilesNode, startNode } from "./lib/files-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { isFaultFree, runSeeded } from "./lib/stalls.ts";
 
 const bucket = "bucket";
 const NODES = 3;
@@ -45,6 +45,9 @@ const kinds: readonly FaultKind[] = [
   "kill-at-write",
 ];
 
+/** `test-lock` waits for the lock. */
+const TEST_LOCK_MS = 7_000;
+
 /** Like `HttpInodes`, it sends each request to random nodes until one of them decides it. */
 class Link implements InodeService {
   /** No request leaves, as if the client's process were suspended. */
@@ -56,7 +59,7 @@ class Link implements InodeService {
   }
 
   readonly call: InodeService["call"] = (name, request) =>
-    this.send(({ files }) => files.inodes.call(name, request), name === "test-lock" ? 7_000 : 2_000);
+    this.send(({ files }) => files.inodes.call(name, request), name === "test-lock" ? TEST_LOCK_MS : 2_000);
 
   readonly read: InodeService["read"] = () => expect.unreachable();
 
@@ -136,7 +139,7 @@ testSeeds("appends under a lock are exclusive, fenced and applied once", { usual
     const append = async (session: ClientSession, round: number): Promise<void> => {
       await session.lock(file, lock, { wait: true });
       const { size } = (await link.call("getattr", { bucket, file })).attributes;
-      if (round >= 2 && suspended < 2) {
+      if (round >= 2 && suspended < 2 && !isFaultFree(seed)) {
         suspended++;
         link.isSuspended = true;
         while (await isOpen(session)) await c.sleep(500);
@@ -185,15 +188,18 @@ testSeeds("appends under a lock are exclusive, fenced and applied once", { usual
   };
 
   const tuning = { sessions: { ttlMs: TTL_MS, heartbeatMs: 500 } };
-  await runSimulation<FilesNode>({
-    ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
-    factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },
-    isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
-    healWithinMs: 120_000,
-    clientsEndWithinMs: 180_000,
-  });
+  await runSeeded<FilesNode>(
+    {
+      ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
+      factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },
+      isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
+      healWithinMs: 120_000,
+      clientsEndWithinMs: 180_000,
+    },
+    TEST_LOCK_MS,
+  );
   expect(fenced).toBe(suspended);
-  expect(fenced).toBeGreaterThan(0);
+  expect(fenced > 0).toBe(!isFaultFree(seed));
   expect(acknowledged.length).toBeGreaterThan(2);
 });
 
@@ -230,7 +236,7 @@ test("on a full disk a client opens a session, locks and deletes, and cannot add
     isDone = await link.send(isFull);
     for (; !c.stopping; await c.sleep(500)) c.progress();
   };
-  await runSimulation<FilesNode>({
+  await runSeeded<FilesNode>({
     ...{ seed: 1, nodes: 1, durationMs, clients: 1, client, host: nodeSimHost },
     faults: [{ type: "full-disk", atMs: FULL_AT_MS, node: 1, freeBytes: 220 * 1024, forMs: durationMs - FULL_AT_MS }],
     factory: { start: (ports, id) => startNode(ports, id, 1, { consensus: "raft" }) },

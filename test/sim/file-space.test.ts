@@ -17,11 +17,11 @@ import type { FilesTuning } from "../../src/node/files/node-files.ts";
 import { drawFaults, type FaultKind } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { simKernels } from "../../src/sim/sim-kernels.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { INDEX_PARTS } from "../../src/storage/blobs/blob-index.ts";
 import { type FilesNode, remains, startNode } from "./lib/files-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const BUCKET = "bucket";
 const NODES = 3;
@@ -129,7 +129,7 @@ testSeeds(
         });
       }
     };
-    await runSimulation<FilesNode>({
+    await runSeeded<FilesNode>({
       ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
       kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
       factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },

@@ -6,6 +6,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { Gateway } from "../../src/txn/gateway/gateway.ts";
 import { claimsAlone, type FilesRunOptions, filesScenario } from "./lib/files-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
@@ -106,7 +107,7 @@ describe("uploads that guess what they read", () => {
   });
 
   testSeeds("stay linearizable under faults", { usual: 2, long: 500 }, async (seed) => {
-    await runSimulation(filesScenario(seed, { ...claimsAlone, ...optionsOf(seed), clients: 1 }));
+    await runSeeded(filesScenario(seed, { ...claimsAlone, ...optionsOf(seed), clients: 1 }));
   });
 });
 
@@ -116,7 +117,7 @@ describe("files under faults", () => {
     { usual: 2, long: 500 },
     async (seed) => {
       const scenario = filesScenario(seed, optionsOf(seed));
-      await runSimulation(scenario);
+      await runSeeded(scenario);
       return scenario.tally.stored;
     },
     (counts) => expect(Math.min(...counts)).toBeGreaterThan(0),

@@ -21,6 +21,7 @@ import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-sce
 import { roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
@@ -131,7 +132,7 @@ testSeeds(
   async (seed) => {
     const load = staleLists();
     const operations = ["split", "split", "move", "merge", "gather"] as const;
-    await runSimulation(
+    await runSeeded(
       keyspaceScenario(seed, { ...shapeOf(seed), loads: [load], clients: 9, durationMs: 4_000, operations }),
     );
     return load.reads.length;

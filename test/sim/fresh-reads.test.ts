@@ -4,11 +4,11 @@
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { ONE_WAY_MS, roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const ORACLE = 1;
 const keys = ["a", "n", "z"];
@@ -179,7 +179,7 @@ describe("under faults, with the leaders at the oracle", () => {
         counts.push(node.keyspace.readCounts);
         return node;
       };
-      await runSimulation({ ...scenario, factory: { ...scenario.factory, start } });
+      await runSeeded({ ...scenario, factory: { ...scenario.factory, start } });
       return { served: sumOf(counts, ({ fresh }) => fresh.served), readsOnce: scenario.tally.readsNow };
     },
     (runs) => {

@@ -17,6 +17,7 @@ import {
   startGroupNode,
 } from "../../src/sim/testing/group-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const seeds = { usual: 3 };
 
@@ -59,7 +60,7 @@ for (const { nodes, quorums, faults } of runs) {
           }
         },
       });
-      await runSimulation(scenario);
+      await runSeeded(scenario);
       return scenario.acknowledged.length;
     },
     (acknowledged) => expect(sumOf(acknowledged, Number)).toBeGreaterThan(100),
@@ -119,7 +120,7 @@ testSeeds(
         expect(specs.size).toBe(1);
       },
     });
-    await runSimulation(scenario);
+    await runSeeded(scenario);
     return { changed, refused };
   },
   (results) => {

@@ -10,6 +10,7 @@ import { isLong } from "../../src/sim/testing/engines.ts";
 import { groupScenario } from "../../src/sim/testing/group-scenario.ts";
 import { type GroupVariant, groupVariants, variantOptions } from "./lib/group-variants.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 interface Run {
   readonly variant: GroupVariant;
@@ -85,10 +86,13 @@ const found: readonly Run[] = [
   { variant: "sessions", nodes: 3, seed: 408_133, durationMs: 20_000, consensus: "raft" },
 ];
 
-async function run({ variant, nodes, seed, durationMs, consensus }: Run): Promise<ReadonlyMap<string, number>> {
+async function run(
+  { variant, nodes, seed, durationMs, consensus }: Run,
+  simulate = runSimulation,
+): Promise<ReadonlyMap<string, number>> {
   const scenario = groupScenario(seed, { ...variantOptions(variant), nodes, durationMs, consensus });
   try {
-    return (await runSimulation(scenario)).trace.counts;
+    return (await simulate(scenario)).trace.counts;
   } catch (cause) {
     const what = (cause instanceof Error ? cause.message : String(cause)).replace(/\nReplay it with: .*/, "");
     throw new Error(`${variant}, ${nodes} nodes, ${consensus}, seed ${seed}: ${what}`);
@@ -115,5 +119,5 @@ testSeeds("both engines lose nothing in the variant of a seed", { usual: 0, long
   const variant = groupVariants[seed % groupVariants.length] ?? "plain";
   const round = Math.floor(seed / groupVariants.length);
   const shape = { variant, nodes: round % 3 === 2 ? 5 : 3, durationMs: round % 4 === 3 ? 20_000 : 8_000 };
-  for (const consensus of consensusEngines) await run({ ...shape, seed, consensus });
+  for (const consensus of consensusEngines) await run({ ...shape, seed, consensus }, runSeeded);
 });

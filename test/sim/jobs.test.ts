@@ -7,20 +7,24 @@ import { AlthingError } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { WorkStore } from "../../src/mapreduce/cluster/work-store.ts";
 import { sleep } from "../../src/ports/clock.ts";
-import { JobNodes } from "./lib/job-nodes.ts";
+import { JobNodes, timings } from "./lib/job-nodes.ts";
 import type { Fault } from "./lib/saga-processes.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { checkDuration, isFaultFree } from "./lib/stalls.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
 /** Runs one job of one or two stages, and checks what is left of it. Returns the number of points at which a node could have died. */
 async function runJob(seed: number, faults: readonly Fault[], seen?: JobNodes["seen"]): Promise<number> {
   const world = new JobNodes(seed, faults);
-  world.hasBadDisks = seen !== undefined;
+  world.isReliable = isFaultFree(seed);
+  world.hasBadDisks = seen !== undefined && !world.isReliable;
   for (const node of ["1", "2"]) world.start(node);
   const stages = 1 + (seed % 2);
   await world.submit("a", stages);
+  const beganMs = world.rig.clock.monotonicMs();
   const { state } = await world.ended("a");
+  if (world.isReliable) checkDuration(faults, world.rig.clock.monotonicMs() - beganMs, 2 * timings.leaseMs);
   const { points, files } = world;
   expect(state).toMatchObject({ status: "done", reason: null });
   const written = files.below("out/a");
@@ -72,7 +76,7 @@ testSeeds(
   async (seed) => {
     const seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
     const prng = new Prng(seed);
-    const faults = Array.from({ length: 1 + prng.below(5) }, (): Fault => {
+    const faults = Array.from({ length: isFaultFree(seed) ? 0 : 1 + prng.below(5) }, (): Fault => {
       const at = prng.below(250);
       return prng.below(2) === 0 ? { at, type: "death" } : { at, type: "pause", forMs: prng.below(2_000) };
     });

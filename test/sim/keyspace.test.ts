@@ -29,17 +29,18 @@ import {
   type Tally,
 } from "./lib/keyspace-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 import { lead, slowWrites, splitHere, splitOfGivenUpTablet, toFirst } from "./lib/tablet-stories.ts";
 
-async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
+async function run(seed: number, options: KeyspaceRunOptions, simulate = runSimulation): Promise<Tally> {
   const scenario = keyspaceScenario(seed, options);
-  await runSimulation(scenario);
+  await simulate(scenario);
   return scenario.tally;
 }
 
 describe("the keyspace under faults", () => {
   testSeeds("keeps its guarantees and leaves nothing behind", { usual: 3, long: 100 }, async (seed) => {
-    await run(seed, { ...shapeOf(seed), durationMs: 6_000 });
+    await run(seed, { ...shapeOf(seed), durationMs: 6_000 }, runSeeded);
   });
 
   // A lease may end while a process is suspended between a read and its response.
@@ -48,7 +49,7 @@ describe("the keyspace under faults", () => {
     { usual: 3, long: 200, further: 17 },
     async (seed) => {
       const shape = { ...shapeOf(seed), consensus: "raft", level: "serializable", readsNow: true } as const;
-      return await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 });
+      return await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 }, runSeeded);
     },
     (runs) => expect(sumOf(runs, ({ readsNow }) => readsNow)).toBeGreaterThan(20),
   );

@@ -13,6 +13,7 @@ import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { bulkLoad, bulkSizes } from "./lib/bulk-load.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 /** On a slow link such transactions would outlast the history. */
 const network = { link: defaultLink };
@@ -26,7 +27,7 @@ testSeeds(
     const load = bulkLoad();
     const sizes = { batchSizes: bulkSizes(seed % 2 === 0 ? 1 : 600), writeBufferRowsMax: 1 + (seed % 3) };
     const options = { ...shapeOf(seed), ...sizes, network, durationMs: 6_000, loads: [load], clients: 3 };
-    await runSimulation(keyspaceScenario(seed, { ...options, commitsMin: 20 }));
+    await runSeeded(keyspaceScenario(seed, { ...options, commitsMin: 20 }));
     return load.tally;
   },
   (tallies) => {

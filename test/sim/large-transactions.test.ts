@@ -7,6 +7,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 testSeeds(
   "large transactions keep the guarantees and leave no run behind",
@@ -19,7 +20,7 @@ testSeeds(
       commitsMin: 20,
       writeBufferRowsMax,
     });
-    await runSimulation(scenario);
+    await runSeeded(scenario);
     return scenario.tally.flushedBytes;
   },
   (counts) => expect(Math.min(...counts)).toBeGreaterThan(0),

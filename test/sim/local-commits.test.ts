@@ -1,7 +1,6 @@
 /** Commits over several tablets that one node leads (`txn/local/local-coordinator.ts`), on whole nodes under faults. */
 import { afterEach, beforeAll, expect, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
-import { defaultLink } from "../../src/sim/network/topology.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -13,6 +12,7 @@ import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf }
 import { changeTablets } from "./lib/planned-changes.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded, runWithoutFaults } from "./lib/stalls.ts";
 
 beforeAll(loadParser);
 afterEach(() => void vi.restoreAllMocks());
@@ -121,13 +121,13 @@ function transferLoad(mayFail: boolean, definitionChance = 0): Load {
 /** `single`: local commits in one tablet. */
 type Counts = Record<"local" | "handed" | "single", number>;
 
-async function run(seed: number, options: Partial<KeyspaceRunOptions>): Promise<Counts> {
+async function run(seed: number, options: Partial<KeyspaceRunOptions>, simulate = runSeeded): Promise<Counts> {
   const commits = vi.spyOn(LocalTablet.prototype, "commit");
   const [ends, takeOvers] = [vi.spyOn(LocalParticipant.prototype, "end"), vi.spyOn(Coordinator.prototype, "takeOver")];
   const { tuning, ...shape } = shapeOf(seed);
   const nodes = seed % 3 === 0 ? 1 : 3;
   const all = { ...shape, consensus: "raft", nodes, tuning: { ...tuning, commitForm: "staged" }, ...options } as const;
-  await runSimulation(keyspaceScenario(seed, { durationMs: 6_000, commitsMin: 60, ...all }));
+  await simulate(keyspaceScenario(seed, { durationMs: 6_000, commitsMin: 60, ...all }));
   const single = commits.mock.results.filter(({ value }) => value !== undefined).length;
   const counts = { local: ends.mock.calls.length, handed: takeOvers.mock.calls.length, single };
   vi.restoreAllMocks();
@@ -163,13 +163,17 @@ testSeeds(
     const kill = {
       type: "kill-at-write",
       atMs: 2_000,
-      write: Math.ceil(seed / 2),
+      write: 1 + (((seed - 1) >> 1) % 60),
       mode: "power",
       downMs: 200,
     } as const;
     const when = seed % 2 === 0 ? "after" : "before";
     const faults = Array.from({ length: nodes }, (_, i) => ({ ...kill, node: i + 1, when }) as const);
-    return run(seed, { loads: [transferLoad(true)], clients: 6, nodes, faults, operations: [], durationMs: 2_500 });
+    return run(
+      seed,
+      { loads: [transferLoad(true)], clients: 6, nodes, faults, operations: [], durationMs: 2_500 },
+      runSimulation,
+    );
   },
   (runs) => expect(sumOf(runs, ({ local }) => local)).toBeGreaterThan(0),
 );
@@ -185,9 +189,8 @@ testSeeds(
   "no transfer fails because of a leader transfer, split or merge",
   { usual: [], long: 40 },
   (seed) => {
-    const network = { link: defaultLink, resetChance: 0, corruptChance: 0, datagram: undefined };
-    const calm = { faults: "none", network, tuning: {}, operations: changeTablets } as const;
-    return run(seed, { loads: [transferLoad(false)], clients: 6, ...calm });
+    const options = { loads: [transferLoad(false)], clients: 6, tuning: {}, operations: changeTablets };
+    return run(seed, options, runWithoutFaults);
   },
   (runs) => expect(sumOf(runs, ({ handed }) => handed)).toBeGreaterThan(0),
 );

@@ -5,11 +5,11 @@ import { listDelegations } from "../../src/coordination/timestamps/delegation.ts
 import { UNUSED_MS } from "../../src/node/tablets/oracle-delegations.ts";
 import type { TabletService } from "../../src/node/tablets/tablet-service.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import type { Load } from "./lib/keyspace-loads.ts";
-import { type KeyspaceNode, keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 import { lead } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
@@ -145,7 +145,10 @@ testSeeds(
   async (seed) => {
     const load = timestampLoad();
     const options = { consensus: "raft", nodes: 3, durationMs: 10_000, loads: [load, "counter"] } as const;
-    await runSimulation(keyspaceScenario(seed, { ...options, clients: 2, operations: ["gather", "split", "merge"] }));
+    const { faults } = shapeOf(seed);
+    await runSeeded(
+      keyspaceScenario(seed, { ...options, faults, clients: 2, operations: ["gather", "split", "merge"] }),
+    );
     return load.valid;
   },
   (runs) => expect(runs.some(({ read, commit }) => read > 0 && commit > 0)).toBe(true),

@@ -9,6 +9,7 @@ import { runSimulation, type SimulationResult } from "../../src/sim/simulate.ts"
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
 import { type ManyGroupsOptions, manyGroups } from "./lib/many-groups.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const TRACE_ENTRIES = 200_000;
 /** The time after the last call until every group is quiescent. */
@@ -25,7 +26,7 @@ describe.each(upperLayerEngines)("many groups on %s", (consensus) => {
   });
 
   testSeeds("each loses nothing under mixed faults", { usual: 2 }, async (seed) => {
-    await run(seed, { consensus, groups: 20 });
+    await runSeeded(manyGroups(seed, { consensus, groups: 20 }));
   });
 
   describe("quiescent groups", () => {

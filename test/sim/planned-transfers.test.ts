@@ -5,7 +5,6 @@
 import { beforeAll, expect } from "vitest";
 import { nodeId } from "../../src/base/ids.ts";
 import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
-import { defaultLink } from "../../src/sim/network/topology.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -13,13 +12,13 @@ import type { KeyspaceNode } from "./lib/keyspace-scenario.ts";
 import { story } from "./lib/read-stories.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
+import { runWithoutFaults } from "./lib/stalls.ts";
 import { transferLeaders } from "./lib/tablet-stories.ts";
 
 beforeAll(loadParser);
 
 type Client = SimClient<KeyspaceNode>;
 
-const network = { link: defaultLink, resetChance: 0, corruptChance: 0, datagram: undefined };
 const RUN_MS = 4_000;
 const SETUP = `create table counters (id int primary key, n int not null);
   create table log (id bigserial primary key, counter int not null references counters);
@@ -60,7 +59,6 @@ async function run(seed: number): Promise<void> {
       consensus: seed % 4 === 3 ? "paxos" : "raft",
       durationMs: RUN_MS + 6_000,
       catalogLeases,
-      network,
       writeBufferRowsMax: 20,
     },
     async (client) => {
@@ -102,6 +100,7 @@ async function run(seed: number): Promise<void> {
         totals = await query("select sum(n)::int, (select count(*)::int from log) from counters");
       });
     },
+    runWithoutFaults,
   );
   expect(errors).toEqual([]);
   expect(totals).toEqual([[increments, increments]]);

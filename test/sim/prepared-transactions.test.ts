@@ -7,7 +7,6 @@ import { nodeId } from "../../src/base/ids.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { KeyspaceAdmin } from "../../src/node/tablets/keyspace-admin.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
 import { PREPARED_NAMES } from "../../src/sql/storage/prepared-names.ts";
 import { storagePrefix, tableRange } from "../../src/sql/storage/row-keys.ts";
@@ -20,6 +19,7 @@ import { preparedLoad } from "./lib/prepared-load.ts";
 import { story } from "./lib/read-stories.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
@@ -179,7 +179,8 @@ testSeeds(
       ...(seed % 3 === 1 && { writeBufferRowsMax: 3 }),
     });
     // Over the slowest links, the commits that are required after the faults take most of the default minute.
-    await runSimulation({ ...scenario, clientsEndWithinMs: 120_000 });
+    // Each statement of a transaction may wait for a prepared one, until its lock timeout of 3 s.
+    await runSeeded({ ...scenario, clientsEndWithinMs: 120_000 }, 12_000);
     return load.tally.committed;
   },
   (committed) => expect(Math.max(...committed)).toBeGreaterThan(0),

@@ -5,7 +5,6 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { drawNetwork } from "../../src/sim/faults/swarm.ts";
-import { defaultLink } from "../../src/sim/network/topology.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
@@ -17,6 +16,7 @@ import {
   workloadNames,
 } from "./lib/read-committed-load.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { runWithoutFaults } from "./lib/stalls.ts";
 
 const TRANSACTIONS_MIN = 20;
 
@@ -25,7 +25,6 @@ beforeAll(loadParser);
 /** `messages`: only the network loses, duplicates and resets, and tablets may split. `resets` also permits 40001. */
 type Faults = "none" | "planned" | "messages" | "resets" | "all";
 
-const reliableNetwork = { link: defaultLink, resetChance: 0, corruptChance: 0, datagram: undefined };
 const withoutSplits = { splitBytes: 2 ** 30, splitRequestsPerSecond: 2 ** 30 };
 
 async function run(seed: number, faults: Faults, workload: WorkloadName): Promise<ReadCommittedTally> {
@@ -36,14 +35,13 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   // The transactions run one after the other on a few rows. Over the slowest links, 60 of them do not end in time.
   const link = drawn.link.delayMinMs > 1 ? { ...drawn.link, delayMinMs: 1, delayMeanMs: 2 } : drawn.link;
   const isReliable = faults === "none" || faults === "planned";
-  const network = isReliable ? reliableNetwork : { ...drawn, link };
+  const network = isReliable ? {} : { ...drawn, link };
   const controller = isReliable ? withoutSplits : {};
   const operations = faults === "planned" ? changeTablets : [];
   const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations };
   const options = { ...shape, ...calm, network, tuning: { ...tuning, controller }, readsNow: seed % 3 === 2 };
-  await runSimulation(
-    keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 }),
-  );
+  const scenario = keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 });
+  await (isReliable ? runWithoutFaults : runSimulation)(scenario);
   return load.tally;
 }
 

@@ -15,6 +15,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { story } from "./lib/read-stories.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
@@ -374,7 +375,7 @@ testSeeds("the factor and the zones change under load and faults", { usual: 2, l
     }
   };
   const scenario = keyspaceScenario(seed, { ...shapeOf(seed), nodes: 5, clients: 1, commitsMin: 20, operations });
-  await runSimulation(scenario);
+  await runSeeded(scenario);
   expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
 });
 

@@ -13,9 +13,9 @@ import { etcdServices } from "../../src/protocols/etcd/services.ts";
 import type { StreamCall } from "../../src/protocols/grpc/method.ts";
 import { SessionPermissions } from "../../src/services/sql-permissions.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { FRAME_HEADROOM } from "../../src/wire/grpc.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runWithoutFaults } from "./lib/stalls.ts";
 
 const KINDS = ["observer", "session", "transaction", "watcher"];
 const permissions: readonly Permission[] = [
@@ -73,10 +73,8 @@ for (const [consensus, nodes] of [
     const { scenario } = kvRun({ seed, nodes, consensus, durationMs: 40_000, staleReads: false, faults: "none" });
     const numbers = Array.from({ length: nodes }, (_, i) => i + 1);
     const seen: Record<string, readonly (readonly string[])[]> = {};
-    await runSimulation<KvSimNode>({
+    await runWithoutFaults<KvSimNode>({
       ...scenario,
-      // A lost message can delay the revocation itself by a second.
-      network: { datagram: undefined, resetChance: 0, corruptChance: 0 },
       clients: 1,
       client: async (client) => {
         for (const [i, [name, revoke]] of Object.entries(revocations).entries()) {

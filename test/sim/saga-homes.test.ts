@@ -18,11 +18,12 @@ import { homeRange, NodeHome } from "../../src/saga/journals/home.ts";
 import { homePart, key, scanned } from "../../src/saga/journals/journal-rows.ts";
 import { saga } from "../../src/saga/saga.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
+import type { Scenario } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { configOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const STEPS = 6;
 
@@ -84,7 +85,7 @@ async function simulate(
 ): Promise<Effects> {
   const effects: Effects = new Map();
   let isDone = false;
-  await runSimulation<Program>({
+  await runSeeded<Program>({
     ...given,
     clients: 1,
     client: async (own) => {

@@ -14,6 +14,7 @@ import { SharedPart } from "../../src/txn/local/local-participant.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { checkCaught, runSeeded } from "./lib/stalls.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -36,7 +37,7 @@ interface Result {
   readonly ops: readonly RegisterOp[];
 }
 
-async function execute(database: Database, { reads, writes }: Plan): Promise<Result> {
+async function execute(client: Client, database: Database, { reads, writes }: Plan): Promise<Result> {
   try {
     const ops = await database.transaction(
       async (tx) => {
@@ -48,6 +49,7 @@ async function execute(database: Database, { reads, writes }: Plan): Promise<Res
     );
     return { end: "committed", ops };
   } catch (error) {
+    checkCaught(client, error);
     return { end: hasCode(error, "OUTCOME_UNKNOWN") ? "unknown" : "aborted", ops: writes };
   }
 }
@@ -79,7 +81,7 @@ function burstLoad(): Load {
     const node = (oracle.type === "response" ? oracle.value : undefined) ?? client.anyNode();
     const ids = plans.map(() => history.begin(++last));
     const burst = ({ database }: { readonly database: Database }): Promise<Result[]> =>
-      Promise.all(plans.map((plan) => execute(database, plan)));
+      Promise.all(plans.map((plan) => execute(client, database, plan)));
     const call = await client.call(node, burst, { timeoutMs: CALL_MS });
     assert(call.type !== "unknown" || call.why === "died", "a transaction ends in time on a living node");
     const results = call.type === "response" ? call.value : [];
@@ -108,12 +110,16 @@ function burstLoad(): Load {
   };
 }
 
-async function run(seed: number, options: Partial<KeyspaceRunOptions>): Promise<Record<"carriers" | "parts", number>> {
+async function run(
+  seed: number,
+  options: Partial<KeyspaceRunOptions>,
+  simulate = runSeeded,
+): Promise<Record<"carriers" | "parts", number>> {
   const [carriers, parts] = [vi.spyOn(GatewayTransaction.prototype, "carry"), vi.spyOn(SharedPart.prototype, "add")];
   const { tuning, ...shape } = shapeOf(seed);
   const nodes = seed % 3 === 0 ? 1 : 3;
   const all = { ...shape, consensus: "raft", nodes, tuning: { ...tuning, commitForm: "staged" }, ...options } as const;
-  await runSimulation(keyspaceScenario(seed, { loads: [burstLoad()], clients: 2, commitsMin: 30, ...all }));
+  await simulate(keyspaceScenario(seed, { loads: [burstLoad()], clients: 2, commitsMin: 30, ...all }));
   const counts = { carriers: carriers.mock.calls.length, parts: parts.mock.calls.length };
   vi.restoreAllMocks();
   return counts;
@@ -133,9 +139,15 @@ testSeeds(
   (seed) => {
     const nodes = seed % 3 === 0 ? 1 : 3;
     const when = seed % 2 === 0 ? "after" : "before";
-    const kill = { type: "kill-at-write", atMs: 2_000, write: Math.ceil(seed / 2), mode: "power", when } as const;
+    const kill = {
+      type: "kill-at-write",
+      atMs: 2_000,
+      write: 1 + (((seed - 1) >> 1) % 60),
+      mode: "power",
+      when,
+    } as const;
     const faults = Array.from({ length: nodes }, (_, i) => ({ ...kill, node: i + 1, downMs: 200 }));
-    return run(seed, { nodes, faults, operations: ["gather"], durationMs: 2_500 });
+    return run(seed, { nodes, faults, operations: ["gather"], durationMs: 2_500 }, runSimulation);
   },
   (runs) => expect(sumOf(runs, ({ carriers }) => carriers)).toBeGreaterThan(0),
 );

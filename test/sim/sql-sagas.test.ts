@@ -16,13 +16,13 @@ import { saga } from "../../src/saga/saga.ts";
 import { NodeSqlSagas } from "../../src/services/sql-sagas.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { simTimeZones } from "../../src/sim/sim-time-zones.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { configOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 
 const NODES = 3;
 const SCHEMA = `
@@ -165,7 +165,7 @@ testSeeds(
   async (seed) => {
     const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
     let orders = 0;
-    await runSimulation<Program>({
+    await runSeeded<Program>({
       ...{ seed, nodes: NODES, clients: 1, durationMs: 12_000, healWithinMs: 240_000, host: nodeSimHost },
       faults: { kinds, meanGapMs: 1_500, electionMs: 1_000 },
       factory: { start: startProgram },

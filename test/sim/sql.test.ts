@@ -7,7 +7,7 @@ import { beforeAll, expect, vi } from "vitest";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
-import { withReaders } from "../../src/sim/sim-reader.ts";
+import { type SimReaderOptions, withReaders } from "../../src/sim/sim-reader.ts";
 import { simTimeZones } from "../../src/sim/sim-time-zones.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import type { QueryThreadOptions } from "../../src/sql/contract/query-threads.ts";
@@ -28,6 +28,7 @@ import { rewriteLoad } from "./lib/rewrite-load.ts";
 import { scanLoad } from "./lib/scan-load.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
+import { isFaultFree, runSeeded, STALL_MS } from "./lib/stalls.ts";
 
 const DURATION_MS = 3_000;
 /** More than the clients can spend on making the table. */
@@ -35,8 +36,8 @@ const COMMITS_MIN = 10;
 const seeds = { usual: 2, long: 60 };
 
 /** Scans go through programs in reader threads, which are late, and sometimes lost. */
-const engines = (ports: Ports): EngineOpener =>
-  withReaders(memoryEngineOpener(ports), { ...storeWorks, ...rowProgramWorks(openRowProgram) }, ports);
+const engines = (ports: Ports, options?: SimReaderOptions): EngineOpener =>
+  withReaders(memoryEngineOpener(ports), { ...storeWorks, ...rowProgramWorks(openRowProgram) }, ports, options);
 
 beforeAll(loadParser); // the only thing that takes real time
 
@@ -44,9 +45,13 @@ beforeAll(loadParser); // the only thing that takes real time
 const leasesOf = (seed: number): KeyspaceRunOptions["catalogLeases"] =>
   seed % 4 < 2 ? { checksMin: 1, pauseMs: 0, leaseMs: 1_500 } : {};
 
-async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
-  const scenario = keyspaceScenario(seed, { catalogLeases: leasesOf(seed), ...options, engines });
-  await runSimulation(scenario);
+const scenarioOf = (seed: number, options: KeyspaceRunOptions, readers?: SimReaderOptions) =>
+  keyspaceScenario(seed, { catalogLeases: leasesOf(seed), ...options, engines: (ports) => engines(ports, readers) });
+
+/** By default a call may take longer than elsewhere, because DDL waits for catalog leases and for other DDL. */
+async function run(seed: number, options: KeyspaceRunOptions, stallMs = 2 * STALL_MS): Promise<Tally> {
+  const scenario = scenarioOf(seed, options, isFaultFree(seed) ? { lostOneIn: 0 } : {});
+  await runSeeded(scenario, stallMs);
   return scenario.tally;
 }
 
@@ -70,10 +75,10 @@ testSeeds(
 
 for (const consensus of ["raft", "paxos"] as const) {
   testSeeds(`no client sees or commits the rows of a deposed leader, ${consensus}`, { usual: 2, long: 20 }, (seed) =>
-    run(seed, deposedLeader(consensus)),
+    runSimulation(scenarioOf(seed, deposedLeader(consensus))),
   );
   testSeeds(`no statement without BEGIN fails when leaders change, ${consensus}`, { usual: 1, long: 30 }, (seed) =>
-    run(seed, writesWithoutBlocks(consensus)),
+    runSimulation(scenarioOf(seed, writesWithoutBlocks(consensus))),
   );
 }
 
@@ -91,7 +96,8 @@ testSeeds(
     // With the short history of other runs, a transaction is too old to commit after a pause.
     const silence = seed % 2 === 0 ? { faults: longPauses, tuning: {}, durationMs: 70_000 } : {};
     const shape = { ...shapeOf(seed), durationMs: 4 * DURATION_MS, ...silence };
-    const { committed } = await run(seed, { ...shape, loads: [advisoryLoad()], clients: 6 });
+    const allTurnsMs = 6 * 1_500;
+    const { committed } = await run(seed, { ...shape, loads: [advisoryLoad()], clients: 6 }, allTurnsMs + STALL_MS);
     return committed;
   },
   (counts) => expect(Math.min(...counts)).toBeGreaterThan(0),

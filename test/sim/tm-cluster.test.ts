@@ -6,12 +6,12 @@ import { expect } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import { SimRandom } from "../../src/sim/sim-random.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
 import { Manager } from "../../src/tm/manager.ts";
 import type { Resource } from "../../src/tm/resource.ts";
 import type { Client, DatabaseNode, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, keyspaceFaults, keyspaceScenario } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { runSeeded } from "./lib/stalls.ts";
 import { type Attempt, checkAttempts, claimOf, type ModelClient, ModelDatabase } from "./lib/tm-databases.ts";
 
 type NodeManager = Manager<Readonly<Record<string, Resource<ModelClient>>>>;
@@ -83,7 +83,7 @@ testSeeds(
       operations: [],
       faults: keyspaceFaults,
     });
-    await runSimulation(scenario);
+    await runSeeded(scenario);
     expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
   },
 );

@@ -28,7 +28,14 @@ import type { Random } from "../../../src/ports/random.ts";
 import { type Fault, faulty, type ProcessWorld, SagaProcess } from "./saga-processes.ts";
 
 /** Short, because every wait is simulated. */
-const timings: JobTimings = { leaseMs: 400, beatMs: 50, pollMs: 25, progressMs: 60, failureMs: 30, idleMs: 60_000 };
+export const timings: JobTimings = {
+  leaseMs: 400,
+  beatMs: 50,
+  pollMs: 25,
+  progressMs: 60,
+  failureMs: 30,
+  idleMs: 60_000,
+};
 
 const workStoreWrites: ReadonlySet<string> = new Set<keyof WorkStore>([
   "join",
@@ -91,6 +98,8 @@ export class JobNodes implements ProcessWorld {
   readonly sickNodes = new Map<string, "directory" | "start" | "sample">();
   /** How long the creation of a directory takes to fail. */
   sickDelayMs = 0;
+  /** No call or response is lost, and no task dies. */
+  isReliable = false;
   /** Disks lose runs, nodes cannot be reached by others, and some are full. */
   hasBadDisks = false;
   /** What was lost so. A reduce may miss nothing else. */
@@ -255,10 +264,10 @@ export class JobNodes implements ProcessWorld {
         if (typeof member !== "function") return member;
         return async (...given: readonly unknown[]) => {
           if (name === "assign" && this.assignError !== undefined) throw this.assignError;
-          if (name === "print" && this.prng.below(4) === 0)
-            throw new AlthingError("UNREACHABLE", "Cannot reach the node");
+          const isLost = (oneIn: number): boolean => !this.isReliable && this.prng.below(oneIn) === 0;
+          if (name === "print" && isLost(4)) throw new AlthingError("UNREACHABLE", "Cannot reach the node");
           const answer: unknown = await member.apply(target, given);
-          if (workStoreWrites.has(String(name)) && this.prng.below(name === "print" ? 4 : 30) === 0)
+          if (workStoreWrites.has(String(name)) && isLost(name === "print" ? 4 : 30))
             throw new AlthingError("OUTCOME_UNKNOWN", `Cannot determine whether ${String(name)} was carried out`);
           return answer;
         };
@@ -431,7 +440,7 @@ class MemoryProcesses implements JobProcesses {
     const fate = this.#world.prng.below(40);
     const ms = typeof how === "number" ? 400 : 10; // there must be time to tell
     this.#later(name, ms + this.#world.prng.below(60), () => {
-      if (fate === 0) {
+      if (fate === 0 && !this.#world.isReliable) {
         this.#names.delete(name);
         this.#user?.onLost(name, "killed");
         this.resize(this.#size);

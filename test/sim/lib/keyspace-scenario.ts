@@ -44,6 +44,7 @@ import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts
 import type { TabletLink } from "../../../src/txn/tablet-link.ts";
 import type { IsolationLevel, ReadResponse } from "../../../src/txn/transaction-service.ts";
 import { type Load, type LoadName, loadNames, makeLoad } from "./keyspace-loads.ts";
+import { checkCaught, lullMs } from "./stalls.ts";
 
 export interface KeyspaceNode {
   readonly node: AlthingNode;
@@ -202,11 +203,13 @@ export function keyspaceScenario(
   /** The keyspace of each node's latest process, also if that has ended. */
   const latest = new Map<number, Keyspace>();
   const client = async (c: Client): Promise<void> => {
-    if (c.number > busy) return await (typeof todo === "function" ? todo(c) : operate(c, todo, tally));
+    const beganMs = c.nowMs;
+    const lull = (): number => lullMs(c, seed, beganMs);
+    if (c.number > busy) return await (typeof todo === "function" ? todo(c) : operate(c, todo, tally, lull));
     const load = loads[c.number % loads.length];
     assert(load !== undefined, "each client has a load");
     while (!c.stopping) {
-      await c.sleep(1 + c.random.below(60));
+      await c.sleep(lull() + 1 + c.random.below(60));
       tally[await load.step(c)]++;
     }
     for (const fromMs = c.nowMs; tally.committed < (options.commitsMin ?? 0);) {
@@ -275,15 +278,16 @@ function isKinds(faults: KeyspaceRunOptions["faults"]): faults is readonly Fault
 
 // ── The operator ──
 
-async function operate(client: Client, todo: readonly Operation[], tally: Tally): Promise<void> {
+async function operate(client: Client, todo: readonly Operation[], tally: Tally, lull: () => number): Promise<void> {
   while (!client.stopping) {
-    await client.sleep(client.random.between(100, 1_500));
+    await client.sleep(lull() + client.random.between(100, 1_500));
     const doing = client.random.pick(todo);
     await client.call(client.anyNode(), async (at) => {
       try {
         if (await operateOnce(client, doing, at)) tally[`${doing}s`]++;
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error; // rejected or given up: the operator may try again
+        checkCaught(client, error);
       }
     });
   }

@@ -32,6 +32,7 @@ const noLoad: Load = {
 export async function story(
   { seed = 1, ...options }: Partial<KeyspaceRunOptions> & { readonly seed?: number },
   tell: (client: Client, until: (ms: number) => Promise<void>) => Promise<void>,
+  simulate = runSimulation,
 ): Promise<void> {
   let isTold = false;
   const operations = async (client: Client): Promise<void> => {
@@ -54,7 +55,7 @@ export async function story(
     tuning,
     operations,
   } as const;
-  await runSimulation(keyspaceScenario(seed, all));
+  await simulate(keyspaceScenario(seed, all));
   assert(isTold, "the story has ended");
 }
 

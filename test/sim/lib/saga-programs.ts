@@ -17,6 +17,7 @@ import { type JournalKind, SagaRig } from "../../../src/saga/testing/saga-rig.ts
 import { ManualClock, settle } from "../../../src/sim/testing/manual-clock.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
 import { demand } from "./saga-stories.ts";
+import { checkDuration, STALL_MS } from "./stalls.ts";
 
 const leaves = ["step", "step", "step", "step", "step", "sleep", "refused", "abort"] as const;
 /** The combinators of `Promise`. Their losers continue, and share the context of the winner. */
@@ -138,6 +139,8 @@ function sagaOf(call: ServicesOf): AnySaga {
 const real = { tick: settle, afterMicrotasks: (callback: () => void) => new ManualClock().afterMicrotasks(callback) };
 
 const END_MS = 300_000;
+/** More than the sleeps, timeouts and retries of any program. */
+const OWN_WAITS_MS = 5_000;
 
 /** `deathAt`: the only point at which a process dies. Resolves with the number of points that were passed. */
 export async function runProgramSeed(seed: number, journal: JournalKind = "memory", deathAt?: number): Promise<number> {
@@ -169,7 +172,9 @@ async function runProgram(seed: number, journal: JournalKind, deathAt: number | 
     await rig.clock.advance(prng.below(1_000));
     await rig.until(run[deed]().catch(() => undefined)); // it may have ended
   }
+  const beganMs = rig.clock.monotonicMs();
   const view = await endOf(world, run);
+  checkDuration(faults, rig.clock.monotonicMs() - beganMs, OWN_WAITS_MS + STALL_MS);
   for (const other of await rig.until(client.list({ limit: 1_000 }))) {
     demand(hasEnded(other.status), "saga/await-child: no child continues after its parent has ended", { view, other });
     await checkRun(world, tested, other);

@@ -8,6 +8,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
+import { checkDuration } from "./stalls.ts";
 
 const RUNS = 8;
 const CONCURRENCY = 2;
@@ -40,6 +41,7 @@ export async function runQueueSeed(seed: number, journal: JournalKind): Promise<
   };
 
   const names = Array.from({ length: RUNS }, (_, index) => `r${index}`);
+  let unpausedMs = 0;
   for (const id of names) await rig.until(client.start(mail, id, { id, queue: "mails" }));
   for (const endMs = rig.clock.monotonicMs() + END_MS; ; await rig.clock.advance(STEP_MS)) {
     const views = await rig.until(client.list());
@@ -48,6 +50,7 @@ export async function runQueueSeed(seed: number, journal: JournalKind): Promise<
       fail("saga-queue/concurrency", statuses);
     if (statuses.every((status) => status === "completed")) break;
     if (rig.clock.monotonicMs() > endMs) fail("saga-queue/slot-with-status: the runs do not end", statuses);
+    if (!statuses.includes("paused")) unpausedMs += STEP_MS;
     const { id, status } = prng.pick(views);
     if (status === "completed" || !prng.chance(0.3)) continue;
     const run = client.run(id);
@@ -55,6 +58,7 @@ export async function runQueueSeed(seed: number, journal: JournalKind): Promise<
       if (!hasCode(error, "CONFLICT")) throw error; // it has just ended
     });
   }
+  checkDuration(faults, unpausedMs);
   const sent = world.services.done.toSorted();
   if (sent.join() !== names.join()) fail("each mail is sent once", sent);
 }

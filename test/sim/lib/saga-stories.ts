@@ -12,6 +12,7 @@ import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
+import { checkDuration, isFaultFree } from "./stalls.ts";
 
 export interface SagaStory extends Expected {
   /** `input`: after a checkpoint. */
@@ -224,7 +225,8 @@ export async function runSagaSeed(
     const at = prng.below(60);
     return prng.chance(0.5) ? { at, type: "death" } : { at, type: "pause", forMs: prng.below(12_000) };
   });
-  const options = { story: prng.pick(Object.keys(sagaStories)), journal, seed, faults } as const;
+  const story = prng.pick(Object.keys(sagaStories));
+  const options = { story, journal, seed, faults: isFaultFree(seed) ? [] : faults } as const;
   try {
     await runSagaStory(options);
   } catch (cause) {
@@ -265,6 +267,7 @@ export async function runSagaStory({
   const [tested] = sagas(() => Promise.resolve());
   if (tested === undefined) throw new Error("there is no saga");
   if (isRested) await rig.clock.advance(IDLE_AFTER_MS + 2_000);
+  const beganMs = rig.clock.monotonicMs();
   await rig.until(client.start(tested, undefined, { id: RUN }));
   if (story.meanwhile !== undefined) {
     const later = (ms: number): Promise<void> => new Promise((resolve) => void rig.clock.timer(ms, resolve));
@@ -280,6 +283,7 @@ export async function runSagaStory({
     if (rig.clock.monotonicMs() > endMs) throw new Error("the run does not end");
   }
   const endedMs = rig.clock.monotonicMs();
+  checkDuration(faults, endedMs - beganMs, workerTimings.leaseMs);
   await rig.clock.advance(10_000); // what wakes up late must do no harm
   const view = await rig.until(client.run(RUN).status());
   const entries = await rig.until(client.run(RUN).entries());

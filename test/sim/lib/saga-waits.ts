@@ -3,9 +3,11 @@
  * opportunity and their processes die or stand still at any transaction.
  */
 import { Prng } from "../../../src/base/prng.ts";
+import { workerTimings } from "../../../src/saga/engine/engine-options.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
+import { checkDuration, isFaultFree } from "./stalls.ts";
 
 const RUNS = 6;
 const PERIOD_MS = 3_000;
@@ -39,7 +41,7 @@ export interface WaitsOutcome {
 
 export function faultsOf(seed: number): readonly Fault[] {
   const prng = new Prng(seed);
-  return Array.from({ length: 1 + prng.below(5) }, (): Fault => {
+  return Array.from({ length: isFaultFree(seed) ? 0 : 1 + prng.below(5) }, (): Fault => {
     const at = prng.below(1_200);
     return prng.chance(0.6) ? { at, type: "death" } : { at, type: "pause", forMs: prng.below(8_000) };
   });
@@ -63,6 +65,7 @@ export async function runWaits(seed: number, journal: JournalKind, faults: reado
   const ids = Array.from({ length: RUNS }, (_, index) => `r${RUNS - index}`);
   for (const [index, id] of ids.entries()) await rig.until(client.start(order, undefined, { id, ...optionsOf(index) }));
 
+  let paidMs = 0;
   const unpaid = new Set(ids);
   let hasEvicted = false;
   for (const endMs = rig.clock.monotonicMs() + END_MS; ; await rig.clock.advance(40 + prng.below(200))) {
@@ -71,8 +74,11 @@ export async function runWaits(seed: number, journal: JournalKind, faults: reado
     if (views.every(({ status }) => status === "completed")) break;
     if (rig.clock.monotonicMs() > endMs) fail("saga-evict/no-lost-wake-up: the runs do not end", views);
     const { id, status } = prng.pick(views);
-    if (status === "running" && unpaid.delete(id)) await rig.until(client.run(id).signal("paid"));
+    if (status !== "running" || !unpaid.delete(id)) continue;
+    paidMs = rig.clock.monotonicMs();
+    await rig.until(client.run(id).signal("paid"));
   }
+  checkDuration(faults, rig.clock.monotonicMs() - paidMs, workerTimings.leaseMs);
 
   const { done } = world.services;
   if (done.length !== 4 * RUNS) fail("each step takes effect once", done);

@@ -19,12 +19,12 @@ import { TIMESTAMP_ZERO, type Timestamp } from "../../../src/base/timestamp.ts";
 import { type ConsensusEngine, consensusEngines } from "../../../src/config/node-config.ts";
 import type { FaultKind } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
-import { runSimulation } from "../../../src/sim/simulate.ts";
 import { valueOf } from "../../../src/txn/tablet/stored-value.ts";
 import type { Decision, TabletRequest, TabletResponse, TabletWork } from "../../../src/txn/tablet-protocol.ts";
 import { TabletCluster, type TabletClusterNode } from "../../../src/txn/testing/tablet-cluster.ts";
 import { transactionId } from "../../../src/txn/transaction-id.ts";
 import { testSeeds } from "../lib/seeds.ts";
+import { runSeeded } from "../lib/stalls.ts";
 
 type Client = SimClient<TabletClusterNode>;
 
@@ -174,7 +174,7 @@ function writing(key: string, value: string): TabletWork {
 
 async function run(consensus: ConsensusEngine, seed: number): Promise<{ reads: number; committed: number }> {
   const run = new Run(consensus);
-  await runSimulation(
+  await runSeeded(
     run.cluster.scenario(seed, {
       durationMs: 12_000,
       clients: CLIENTS,
