@@ -46,35 +46,51 @@ export function nestItems<T>(
   return items[0];
 }
 
-/** `arrayText` for a long array. An empty piece marks work without output. */
+/**
+ * `arrayText` for a long array. `itemText` returns the pieces of a long item. Short ones are joined up to about `size`
+ * characters. An empty piece marks work without output.
+ */
 export function* arrayPieces(
   array: SqlArray,
-  itemPieces: (item: SqlValue) => Iterable<string>,
+  itemText: (item: SqlValue) => string | (() => Iterable<string>),
+  size: number,
   budget: Budget,
 ): Iterable<string> {
   const strides = array.lengths.map((_, i) => array.lengths.slice(i).reduce((product, length) => product * length));
-  const levelsAt = (position: number): number => strides.filter((stride) => position % stride === 0).length;
-  for (const [i, item] of array.items.entries()) {
-    const levels = levelsAt(i);
-    yield (i === 0 ? boundsText(array) : `${"}".repeat(levels)},`) + "{".repeat(levels);
-    const [first = "", second] = item === null ? [] : itemPieces(item);
-    if (second === undefined) {
-      yield item === null ? "NULL" : quoted(first, budget);
-      continue;
+  const innermost = strides.at(-1) ?? 1;
+  let short: string[] = [];
+  let length = 0;
+  for (let i = 0; i < array.items.length; i++) {
+    let before = ",";
+    if (i % innermost === 0) {
+      const levels = strides.filter((stride) => i % stride === 0).length;
+      before = (i === 0 ? boundsText(array) : `${"}".repeat(levels)},`) + "{".repeat(levels);
     }
-    let isQuoted = false;
-    let start = "";
-    for (const piece of itemPieces(item)) {
-      if (start.length < 5) start += piece;
-      if ((isQuoted = SPECIAL.test(piece))) break;
-      yield "";
-    }
-    isQuoted ||= needsQuotes(start);
-    if (isQuoted) yield '"';
-    for (const piece of itemPieces(item)) yield isQuoted ? escaped(piece, BACKSLASHED, budget) : piece;
-    if (isQuoted) yield '"';
+    const item = array.items[i] ?? null;
+    const text = item === null ? undefined : itemText(item);
+    const whole = text === undefined ? "NULL" : typeof text === "string" ? quoted(text, budget) : "";
+    short.push(before, whole);
+    length += before.length + whole.length;
+    if (length < size && typeof text !== "function") continue;
+    yield short.join("");
+    [short, length] = [[], 0];
+    if (typeof text === "function") yield* quotedPieces(text, budget);
   }
-  yield array.items.length === 0 ? "{}" : "}".repeat(strides.length);
+  yield short.join("") + (array.items.length === 0 ? "{}" : "}".repeat(strides.length));
+}
+
+function* quotedPieces(pieces: () => Iterable<string>, budget: Budget): Iterable<string> {
+  let isQuoted = false;
+  let start = "";
+  for (const piece of pieces()) {
+    if (start.length < 5) start += piece;
+    if ((isQuoted = SPECIAL.test(piece))) break;
+    yield "";
+  }
+  isQuoted ||= needsQuotes(start);
+  if (isQuoted) yield '"';
+  for (const piece of pieces()) yield isQuoted ? escaped(piece, BACKSLASHED, budget) : piece;
+  if (isQuoted) yield '"';
 }
 
 function boundsText(array: SqlArray): string {

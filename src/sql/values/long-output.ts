@@ -41,12 +41,11 @@ export function* textPieces(
   const { element } = type;
   if (sizeOf(value) <= size) yield type.textOf(value, environment);
   else if (value instanceof Jsonb) yield* joined(jsonPieces(value.root, size), size);
-  else if (value instanceof SqlArray && element !== undefined)
-    yield* joined(
-      arrayPieces(value, (item) => textPieces(item, element, environment, size), environment.budget),
-      size,
-    );
-  else if (value instanceof Uint8Array) {
+  else if (value instanceof SqlArray && element !== undefined) {
+    const itemText = (item: SqlValue): string | (() => Iterable<string>) =>
+      sizeOf(item) <= size ? element.textOf(item, environment) : () => textPieces(item, element, environment, size);
+    yield* arrayPieces(value, itemText, size, environment.budget);
+  } else if (value instanceof Uint8Array) {
     const isHex = environment.settings.byteaOutput === "hex";
     if (isHex) yield "\\x";
     const textOf = isHex ? (bytes: Uint8Array): string => bytes.toHex() : escapeBytes;
