@@ -83,6 +83,7 @@ export class TimestampOracle {
   /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time of its expiry. */
   #outvoted: { readonly offsetMs: number; readonly untilMs: number } | undefined;
   #state: State = { type: "idle" };
+  #remoteRequests = 0;
 
   constructor(options: TimestampOracleOptions) {
     this.#options = options;
@@ -104,6 +105,11 @@ export class TimestampOracle {
     return this.#state.type === "leading";
   }
 
+  /** The number of requests from other nodes so far. */
+  get remoteRequests(): number {
+    return this.#remoteRequests;
+  }
+
   /**
    * Allocates `count` consecutive timestamps and returns the first one. Throws GROUP_NO_LEADER if this node is not, or
    * no longer, the leader; the caller then tries the next leader. Throws DISK_FULL if the log has no space for a
@@ -113,6 +119,7 @@ export class TimestampOracle {
     return new Promise((resolve, reject) => {
       const state = this.#state;
       if (state.type !== "leading") return reject(notLeading());
+      if (caller !== undefined) this.#remoteRequests++;
       const request = { count, resolve, reject };
       const { handle, proof, attemptMs } = this.#options;
       if (caller !== undefined && handle.leadsWith?.(caller, caller.term) === true)

@@ -22,6 +22,7 @@ class Rig {
   removal: { readonly removedAsOf?: LogIndex } = {};
   /** True while this node leads. */
   local = false;
+  remoteRequests = 0;
   readonly sent: {
     readonly count: number;
     readonly to: NodeId | "here" | undefined;
@@ -40,6 +41,9 @@ class Rig {
       oracle: {
         get isLeading() {
           return rig.local;
+        },
+        get remoteRequests() {
+          return rig.remoteRequests;
         },
         takeNow: (count) => (rig.local && count < 10 ? 1_000 + count : undefined),
         take: async (count) => {
@@ -134,6 +138,25 @@ describe("TimestampRequests", () => {
     rig.sent[0]?.answer.resolve(new Uint8Array([9]));
     await settle();
     expect(call.end).toBe(9);
+  });
+
+  test.each([
+    { nodes: 27, others: [7], proofs: 1 },
+    { nodes: 27, others: [8, 7], proofs: 2 },
+    { nodes: 27, others: [26, 26, 26, 26], proofs: 4 },
+    { nodes: 5, others: [16], proofs: 1 },
+  ])("oracle/own-clients-yield: %j", async ({ nodes, others, proofs }) => {
+    const rig = new Rig({}, nodes);
+    rig.local = true;
+    const call = watch(rig.requests.next());
+    await settle();
+    for (const [i, count] of others.entries()) {
+      expect(call.end).toBeUndefined();
+      rig.remoteRequests += count;
+      rig.sent[i]?.answer.resolve(new Uint8Array([10 * (i + 1)]));
+      await settle();
+    }
+    expect([rig.sent.length, call.end]).toEqual([proofs, 10 * proofs]);
   });
 
   test("at most four requests are in progress; later calls share the next one", async () => {

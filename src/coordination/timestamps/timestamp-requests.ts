@@ -7,6 +7,8 @@
  *     the request (oracle/leadership-proof) holds for each of them.
  * oracle/own-share. Each caller gets its own part of the response. If a request was superseded by a retry, or a caller
  *     has aborted, those timestamps are discarded. They are never given to another caller.
+ * oracle/own-clients-yield. While many other nodes request timestamps, the leader's own callers wait for a few more
+ *     proofs. Otherwise they would be served fastest and fill its event loop, for which every other node then waits.
  */
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
@@ -31,7 +33,7 @@ export interface TimestampRequestsOptions {
     status(): Pick<GroupStatus, "missing" | "removedAsOf">;
   };
   /** This node's own oracle, used while it leads. */
-  readonly oracle: Pick<TimestampOracle, "take" | "takeNow" | "isLeading">;
+  readonly oracle: Pick<TimestampOracle, "take" | "takeNow" | "isLeading" | "remoteRequests">;
   readonly clock: Clock;
   /** How long a call tries to get a response from a leader. */
   readonly callTimeoutMs: number;
@@ -60,6 +62,9 @@ interface Attempt {
 const IN_FLIGHT_MAX = 4;
 /** The nodes of a large cluster share this limit, down to one request each (`docs/internals/scale.md`). */
 const CLUSTER_IN_FLIGHT_MAX = 36;
+/** oracle/own-clients-yield: this many requests during one proof, in a cluster with more nodes than that. */
+const BUSY_REQUESTS = 8;
+const YIELDS_MAX = 3;
 const RETRY_MS = 50;
 const WAITING_MAX = 100_000;
 
@@ -161,11 +166,21 @@ export class TimestampRequests implements Timestamps {
 
   #request(count: number, callers: readonly Caller[]): Promise<number> {
     const { oracle, handle, clock, attemptMs } = this.#options;
-    if (oracle.isLeading) return oracle.take(count);
+    if (oracle.isLeading) return handle.members.length > BUSY_REQUESTS ? this.#takeInTurn(count) : oracle.take(count);
     const oldestMs = callers[0]?.deadlineMs ?? 0;
     const timeoutMs = Math.max(1, Math.min(attemptMs, oldestMs - clock.monotonicMs()));
     const call = encodeLeaderCall({ type: "timestamps", count, term: handle.term });
     return handle.callLeader(call, { timeoutMs }).then(decodeLeaderReply);
+  }
+
+  /** oracle/own-clients-yield */
+  async #takeInTurn(count: number): Promise<number> {
+    const { oracle } = this.#options;
+    for (let yields = 0; ; yields++) {
+      const before = oracle.remoteRequests;
+      const first = await oracle.take(count);
+      if (yields === YIELDS_MAX || oracle.remoteRequests - before < BUSY_REQUESTS) return first;
+    }
   }
 
   #succeeded(attempt: Attempt, first: number): void {
