@@ -1,7 +1,7 @@
 /**
  * `npm run bench scale [--only traffic|throughput|faults] [--nodes LIST] [--tablets N] [--consensus raft|paxos]
- * [--frame-us N]`: large clusters in the simulator. All figures are counts or virtual time, so they do not depend on
- * the machine or its load.
+ * [--frame-us N] [--sessions N]`: large clusters in the simulator. All figures are counts or virtual time, so they do
+ * not depend on the machine or its load.
  */
 import { parseArgs } from "node:util";
 import type { ConsensusEngine } from "../src/config/node-config.ts";
@@ -13,6 +13,7 @@ interface Settings {
   readonly sizes: readonly number[] | undefined;
   readonly tablets: number;
   readonly frameMs: number;
+  readonly sessionsPerNode: number;
 }
 
 const parts: Readonly<Record<string, (settings: Settings) => Promise<void>>> = { traffic, throughput, faults };
@@ -26,6 +27,7 @@ export async function benchScale(args: readonly string[]): Promise<void> {
       tablets: { type: "string", default: "10000" },
       consensus: { type: "string", default: "raft" },
       "frame-us": { type: "string", default: String(throughputDefaults.costs.frameMs * 1_000) },
+      sessions: { type: "string", default: String(throughputDefaults.sessionsPerNode) },
     },
   });
   const { only, consensus } = values;
@@ -37,6 +39,7 @@ export async function benchScale(args: readonly string[]): Promise<void> {
     sizes: values.nodes?.split(",").map((text) => integer("--nodes", text, 3)),
     tablets: integer("--tablets", values.tablets, 2),
     frameMs: integer("--frame-us", values["frame-us"], 0) / 1_000,
+    sessionsPerNode: integer("--sessions", values.sessions, 1),
   };
   for (const [name, run] of Object.entries(parts)) if ((only ?? name) === name) await run(settings);
 }
@@ -50,12 +53,12 @@ async function traffic({ consensus, sizes = [3, 5, 9, 15, 30, 50, 100] }: Settin
   }
 }
 
-async function throughput({ consensus, sizes = [3, 9, 27], frameMs }: Settings): Promise<void> {
+async function throughput({ consensus, sizes = [3, 9, 27], frameMs, sessionsPerNode }: Settings): Promise<void> {
   heading(["Nodes", "Transaction", "Per second", "Of linear", "Frames each", "Mean CPU", "Oracle's CPU"]);
   const costs = { ...throughputDefaults.costs, frameMs };
   const perNode: number[] = [];
   for (const nodes of sizes) {
-    const results = await measureThroughput({ ...throughputDefaults, nodes, consensus, costs });
+    const results = await measureThroughput({ ...throughputDefaults, nodes, consensus, costs, sessionsPerNode });
     for (const [i, { perSecond, framesPerTransaction, meanLoad, oracleLoad }] of results.entries()) {
       const linear = nodes * (perNode[i] ??= perSecond / nodes);
       const figures = [Math.round(perSecond), percent(perSecond / linear), framesPerTransaction.toFixed(1)];

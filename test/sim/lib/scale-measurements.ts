@@ -7,8 +7,6 @@ import { at, type LargeClient, type LargeClusterOptions, runLargeCluster, until 
 import type { CpuCosts, NodeMeter } from "./metered-node.ts";
 import { openSession, rowsOf } from "./sql-load.ts";
 
-const ROWS_PER_TABLET = 64;
-
 /** The statements of one transaction. `row` is a random row, and `unique` a number that is used once. */
 type Script = (row: () => number, unique: number) => readonly string[];
 
@@ -29,8 +27,8 @@ const scriptNames = Object.keys(scripts) as ScriptName[]; // the keys of a liter
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
 /** Creates the tables, and cuts `a` into tablets of equal size. Returns the first key of each. */
-async function createTables(client: LargeClient, tablets: number): Promise<readonly Uint8Array[]> {
-  const rows = tablets * ROWS_PER_TABLET;
+async function createTables(client: LargeClient, tablets: number, rowsEach: number): Promise<readonly Uint8Array[]> {
+  const rows = tablets * rowsEach;
   const starts = await at(client, 1, async ({ sql, keyspace }) => {
     const session = await openSession(sql);
     await rowsOf(session, "create table b (id int primary key, a int, r text unique)");
@@ -41,7 +39,7 @@ async function createTables(client: LargeClient, tablets: number): Promise<reado
     await session.close();
     const added = (await allKeys(keyspace)).filter((key) => !before.has(String(key)));
     assert(added.length === rows, "each row is one key", { keys: added.length, rows });
-    return added.filter((_, i) => i % ROWS_PER_TABLET === 0);
+    return added.filter((_, i) => i % rowsEach === 0);
   });
   await splitAt(client, starts);
   return starts;
@@ -112,6 +110,7 @@ export interface Traffic {
 }
 
 const TRAFFIC_TABLETS = 10;
+const ROWS_PER_TABLET = 64;
 const GATEWAYS = 5;
 const REPETITIONS_MIN = 20;
 /** One period of the replication survey. */
@@ -120,7 +119,7 @@ const IDLE_MS = 10_000;
 /** The same ten tablets at every size. In a large cluster most gateways have no vote, and no replica of a row. */
 export function measureTraffic(options: LargeClusterOptions): Promise<Traffic> {
   return runLargeCluster(options, async (client, meters) => {
-    await spreadEvenly(client, await createTables(client, TRAFFIC_TABLETS));
+    await spreadEvenly(client, await createTables(client, TRAFFIC_TABLETS, ROWS_PER_TABLET));
     await client.sleep(3_000); // until the tablets are quiescent
     const before = meters.map(({ sent }) => sent);
     await client.sleep(IDLE_MS);
@@ -169,10 +168,13 @@ export interface Throughput {
   readonly oracleLoad: number;
 }
 
-/** Every node leads two tablets, and has sessions that use random rows of all tablets without a pause. */
+/**
+ * Every node leads two tablets, and has sessions that use random rows of all tablets without a pause. There are four
+ * rows for each session, so conflicts are equally likely at every size.
+ */
 export function measureThroughput(options: ThroughputOptions): Promise<readonly Throughput[]> {
   return runLargeCluster(options, async (client, meters) => {
-    await spreadEvenly(client, await createTables(client, 2 * options.nodes));
+    await spreadEvenly(client, await createTables(client, 2 * options.nodes, 2 * options.sessionsPerNode));
     for (const meter of meters) meter.limit(options.costs, client);
     const results: Throughput[] = [];
     for (const name of options.scripts) results.push(await saturate(client, meters, { ...options, name }));
@@ -185,7 +187,7 @@ async function saturate(
   meters: readonly NodeMeter[],
   { name, nodes, sessionsPerNode, durationMs }: ThroughputOptions & { readonly name: ScriptName },
 ): Promise<Throughput> {
-  const row = (): number => client.random.between(1, 2 * nodes * ROWS_PER_TABLET);
+  const row = (): number => client.random.between(1, 4 * nodes * sessionsPerNode);
   const load = { begun: 0, done: 0, isOver: false };
   const sessions = meters.flatMap((meter, i) =>
     Array.from({ length: sessionsPerNode }, () =>
@@ -225,7 +227,7 @@ async function saturate(
 
 export const throughputDefaults: Omit<ThroughputOptions, keyof LargeClusterOptions> = {
   costs: { statementMs: 0.1, frameMs: 0.01 },
-  sessionsPerNode: 32,
-  durationMs: 50,
+  sessionsPerNode: 128,
+  durationMs: 100,
   scripts: ["select by key", "update by key"],
 };
