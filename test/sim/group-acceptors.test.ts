@@ -9,7 +9,6 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type GroupNode, type GroupScenarioOptions, groupScenario } from "../../src/sim/testing/group-scenario.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
-import { runSeeded } from "./lib/stalls.ts";
 
 const seeds = { usual: 3 };
 
@@ -65,7 +64,7 @@ for (const [name, faults] of Object.entries(schedules)) {
         const isReady = (running: readonly GroupNode[]): boolean =>
           scenario.isReady?.(running) === true &&
           running.every(({ group }) => group.status().configuration.members.length > 0);
-        await runSeeded({ ...scenario, isReady });
+        await runSimulation({ ...scenario, isReady });
         return { acknowledged: scenario.acknowledged.length, moved };
       },
       (runs) => {
@@ -143,7 +142,7 @@ testSeeds(
         if (read.value.includes("is an acceptor and holds no state; send")) refusals++;
       }
     };
-    await runSeeded(
+    await runSimulation(
       groupScenario(seed, {
         nodes: 4,
         founders: 3,
