@@ -1,13 +1,15 @@
-/** sim/no-stall (`lib/stalls.ts`): what it detects, and a short run of whole nodes under it. */
+/** sim/no-stall (`lib/stalls.ts`): what it detects, and stalls of whole nodes. */
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
+import { FIRST_TABLET } from "../../src/keyspace/tablet-map.ts";
 import { type Clock, sleep } from "../../src/ports/clock.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import type { SimulationResult } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
-import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
-import { checkCaught, checkDuration, runSeeded, STALL_MS } from "./lib/stalls.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { splitAndGather, story } from "./lib/read-stories.ts";
+import { checkCaught, checkDuration, runSeeded, runWithoutFaults, STALL_MS } from "./lib/stalls.ts";
 
 const FAULT_FREE_SEED = 7;
 
@@ -73,4 +75,23 @@ test("transactions that wait for each other's locks do not stall", async () => {
   const scenario = keyspaceScenario(FAULT_FREE_SEED, { ...options, operations: [] });
   await runSeeded(scenario);
   expect(scenario.tally.committed).toBeGreaterThan(10);
+});
+
+test("the leader of a merged tablet looks for no successor, which would block its node's next split", async () => {
+  const [elections, destroyedMs]: [unknown[], number[]] = [[], []];
+  let isMerging = false;
+  const observe: KeyspaceRunOptions["observe"] = (_, event, timeMs) => {
+    if (isMerging && event.type === "role") elections.push(event);
+    if (event.type === "replica-destroyed") destroyedMs.push(timeMs);
+  };
+  const merge = async (client: SimClient<KeyspaceNode>): Promise<void> => {
+    await splitAndGather(client, ["m"], 1);
+    isMerging = true;
+    await client.call(1, ({ keyspace }) => keyspace.admin.merge(FIRST_TABLET));
+    await client.sleep(1_500);
+    isMerging = false;
+  };
+  await story({ durationMs: 4_000, observe }, merge, runWithoutFaults);
+  expect([elections, destroyedMs.length]).toEqual([[], 3]);
+  expect(Math.max(...destroyedMs) - Math.min(...destroyedMs)).toBeLessThan(200); // simulated time
 });

@@ -481,6 +481,8 @@ export class TabletReplicas<Service extends ReplicaService> {
     if (open === undefined) return;
     this.#destroying.add(tablet);
     await open.service.close();
+    // The other replicas go too. A leader would wait for a successor in vain, and so delay the next split.
+    if (this.#options.isMergedAway(tablet)) open.replica.group.halt();
     const damagedMs = this.#damaged.get(tablet);
     if (damagedMs !== undefined) {
       const { group } = open.replica;
