@@ -19,11 +19,17 @@ import { AlthingError } from "../base/errors.ts";
 import { isError } from "../base/realm.ts";
 import type { DiskLock } from "../ports/disk.ts";
 import { errnoOf } from "./disk-error.ts";
+import { fileIdentity } from "./file-identity.ts";
 
 const SQLITE_BUSY = 5;
 
+export interface FileLock extends DiskLock {
+  /** True if the file was deleted, moved or replaced, so that another process can lock its path. */
+  isDisplaced(): boolean;
+}
+
 /** Fails with DATA_LOCKED, naming the holder, or with DISK_FAILED if the file system has no locks. */
-export function lockFile(path: string): DiskLock {
+export function lockFile(path: string): FileLock {
   const database = openDatabase(path);
   const ownerPath = `${path}.owner`;
   try {
@@ -35,18 +41,28 @@ export function lockFile(path: string): DiskLock {
     throw lockFailure(path, error);
   }
   let held = true;
+  let identity: string | undefined;
   try {
+    identity = fileIdentity(path);
     chmodSync(path, 0o600); // a user who can read it can take a shared lock, and so prevent the next start
     writeFileSync(ownerPath, `${thisProcess()}\n`, { mode: 0o600 });
   } catch {
-    // The lock works without both. Only the error message for the next process is less helpful.
+    // The lock works without these. Only the error message for the next process is less helpful.
   }
+  const isDisplaced = (): boolean => {
+    try {
+      return identity !== undefined && fileIdentity(path) !== identity;
+    } catch {
+      return false; // a failing disk is reported by its reads and writes
+    }
+  };
   return {
+    isDisplaced,
     close: async () => {
       if (!held) return;
       held = false;
       try {
-        rmSync(ownerPath, { force: true });
+        if (!isDisplaced()) rmSync(ownerPath, { force: true });
       } finally {
         database.close(); // even on a failed disk, which could not be unmounted otherwise
       }

@@ -5,6 +5,8 @@
  *     failed write, unless the disk was full. The kernel may have dropped the modified pages and marked them as clean,
  *     so a later success would prove nothing (Rebello et al. 2020, "Can Applications Recover from fsync Failures?").
  * node-disk/no-path-escape. No path escapes the directory.
+ * node-disk/same-directory. Once a locked data directory is deleted, moved or replaced, no path is used any more,
+ *     because it may name the files of another node. Writes to open files fail within a second.
  * node-disk/close-when-idle. A file descriptor is closed only when no operation uses it. The system gives the same
  *     number to the next file, and a late write would go into that file.
  *
@@ -39,7 +41,7 @@ import { AlignedBuffers } from "./aligned-memory.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { diskSpace } from "./disk-space.ts";
-import { lockFile } from "./lock-file.ts";
+import { type FileLock, lockFile } from "./lock-file.ts";
 import { LoneSyncs } from "./lone-syncs.ts";
 import { makeDirectory, tryMakeDirectory } from "./make-directory.ts";
 import { open as openHandle } from "./open-file.ts";
@@ -51,6 +53,7 @@ const THROTTLED_MS = 10_000;
 const STAT_BLOCK_BYTES = 512;
 /** The disk space that a file may occupy beyond its length. */
 const PREALLOCATED_BYTES_MAX = 1024 * 1024;
+const LOCK_CHECK_MS = 1_000;
 const DIRECTORY_MODE = 0o700;
 /** Linux caches a file in blocks as large as its first writes, and a small write or sync processes a whole block. */
 const ZEROES = new Uint8Array(64 * 1024);
@@ -66,7 +69,7 @@ const fstatFd = promisify(fstat);
 export async function openNodeDisk(directory: string): Promise<NodeDisk> {
   const root = resolve(directory);
   await makeDirectory(root, { mode: DIRECTORY_MODE });
-  return new NodeDisk(root);
+  return new NodeDisk(root, { watchesLock: true });
 }
 
 /** The state that all files of one disk share. */
@@ -91,9 +94,14 @@ export class NodeDisk implements Disk {
   readonly operationsMax: number = threadCount(process.env["UV_THREADPOOL_SIZE"]);
   readonly writeBuffers = (bufferBytes: number): AlignedBuffers => new AlignedBuffers(bufferBytes);
   readonly #health: Health = { failure: undefined, throttledUntilMs: 0, direct: new DirectWrites() };
+  readonly #watchesLock: boolean;
+  /** Returns the error if the lock has been displaced. Undefined: no lock is watched. */
+  #checkLock: (() => AlthingError | undefined) | undefined;
 
-  constructor(directory: string) {
+  /** `watchesLock`: node-disk/same-directory. */
+  constructor(directory: string, { watchesLock = false }: { readonly watchesLock?: boolean } = {}) {
     this.directory = directory;
+    this.#watchesLock = watchesLock;
   }
 
   async open(path: string, options: { readonly create: boolean }): Promise<DiskFile | undefined> {
@@ -151,7 +159,30 @@ export class NodeDisk implements Disk {
   async lock(path: string): Promise<DiskLock> {
     const full = this.#resolve(path);
     await createSubdirectory(dirname(full), `lock ${path}`);
-    return lockFile(full);
+    const lock = lockFile(full);
+    return this.#watchesLock ? this.#watched(lock) : lock;
+  }
+
+  /** node-disk/same-directory */
+  #watched(lock: FileLock): DiskLock {
+    const lost = new Deferred<AlthingError>();
+    let failure: AlthingError | undefined;
+    const check = (): AlthingError | undefined => {
+      if (failure !== undefined || !lock.isDisplaced()) return failure;
+      const why = "it was deleted, moved or replaced while it was open";
+      failure = new AlthingError("DISK_FAILED", `Cannot use the data directory ${this.directory}: ${why}`);
+      this.#health.failure ??= failure;
+      lost.resolve(failure);
+      return failure;
+    };
+    const timer = setInterval(check, LOCK_CHECK_MS).unref();
+    this.#checkLock = check;
+    const close = (): Promise<void> => {
+      clearInterval(timer);
+      if (failure === undefined) this.#checkLock = undefined;
+      return lock.close();
+    };
+    return { lost: lost.promise, close };
   }
 
   /** The space that an ordinary user may still use. */
@@ -171,6 +202,8 @@ export class NodeDisk implements Disk {
 
   /** node-disk/no-path-escape. All paths come from our own code, so a bad one is a bug. */
   #resolve(path: string): string {
+    const displaced = this.#checkLock?.();
+    if (displaced !== undefined) throw displaced;
     if (path === "" || path === ".") return this.directory;
     for (const part of path.split("/")) {
       assert(part !== "" && part !== "." && part !== ".." && !part.includes("\0"), "a path leaves the data directory", {

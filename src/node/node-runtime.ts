@@ -262,6 +262,7 @@ export class NodeRuntime {
     const parts = { identity: stored, origin, floor, peers, lag, pace, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     for (const { failed } of [watermarks, stored]) void failed.then((error) => runtime.fail(error));
+    void opened.lock.lost?.then((error) => runtime.fail(error));
     watermarks.reportTo(peers);
     const recording = origin.recordWhen(runtime.taskPorts, () => runtime.#hasOnlyCurrentReplicas());
     if (recording !== undefined) runtime.#scope.own(recording);

@@ -40,6 +40,8 @@ export interface DiskFile {
 }
 
 export interface DiskLock {
+  /** Resolves with the reason if the lock no longer protects its directory. Absent: that is not detected. */
+  readonly lost?: Promise<unknown>;
   close(): Promise<void>;
 }
 

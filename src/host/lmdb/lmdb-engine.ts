@@ -39,6 +39,7 @@ import { LmdbSnapshot, readRange, readValue } from "./lmdb-read.ts";
 import { LmdbReader } from "./lmdb-reader.ts";
 import { verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
 import { LmdbWriter } from "./lmdb-writer.ts";
+import { dataFileOf, requireSameFile } from "./same-file.ts";
 import { ValueFiles } from "./value-files.ts";
 
 export interface LmdbOptions {
@@ -126,6 +127,8 @@ async function pack(writes: readonly EngineWrite[]): Promise<Uint8Array<ArrayBuf
 
 export class LmdbEngine implements Engine {
   readonly #directory: string;
+  /** lmdb/same-file */
+  readonly #file: string | undefined;
   readonly #store: LmdbStore;
   readonly #writer: LmdbWriter;
   readonly #files: ValueFiles;
@@ -151,6 +154,7 @@ export class LmdbEngine implements Engine {
 
   private constructor(directory: string, store: LmdbStore, writer: LmdbWriter, options: LmdbOptions) {
     this.#directory = directory;
+    this.#file = dataFileOf(directory);
     this.#store = store;
     this.#writer = writer;
     this.#current = store.useReadTransaction();
@@ -251,6 +255,7 @@ export class LmdbEngine implements Engine {
   }
 
   async #packAndWrite(writes: readonly EngineWrite[]): Promise<void> {
+    requireSameFile(this.#directory, this.#file);
     const values = writes.filter((write): write is Put => isForFile(write));
     if (values.length === 0) return await this.#writer.write(await pack(writes));
     const bytes = values.reduce((sum, { value }) => sum + value.length, 0);
@@ -296,6 +301,7 @@ export class LmdbEngine implements Engine {
 
   #startReader(module: URL, heapMbMax: number | undefined): LmdbReader {
     this.#check();
+    requireSameFile(this.#directory, this.#file);
     const reader = new LmdbReader(module, this.#directory, heapMbMax);
     this.#readers.add(reader);
     void reader.exited.then(() => this.#readers.delete(reader));

@@ -14,6 +14,7 @@ import { type LmdbStore, openLmdb, prepareLmdb } from "./lmdb-native.ts";
 import { writeChecksum } from "./lmdb-value.ts";
 import { verifyLmdb } from "./lmdb-verify.ts";
 import type { WriterReply, WriterRequest } from "./lmdb-writer.ts";
+import { requireSameFile } from "./same-file.ts";
 import { duringWrite, type WriteGate } from "./write-gate.ts";
 
 /** Keys are read in chunks of this size and then removed, because a cursor must not be at a deleted entry. */
@@ -53,8 +54,9 @@ function deleteRange(store: LmdbStore, from: Uint8Array, to: Uint8Array): void {
 let opened: { readonly directory: string; readonly store: LmdbStore } | undefined;
 const gate = workerData as WriteGate; // passed by `lmdb-writer.ts`
 
-async function open(directory: string): Promise<void> {
+async function open(directory: string, file: string | undefined): Promise<void> {
   assert(opened === undefined, "a writer thread has one environment at a time");
+  requireSameFile(directory, file);
   try {
     opened = { directory, store: await openLmdb(directory) };
   } catch (error) {
@@ -63,7 +65,7 @@ async function open(directory: string): Promise<void> {
 }
 
 async function execute(request: WriterRequest): Promise<void> {
-  if (request.type === "open") return await open(request.directory);
+  if (request.type === "open") return await open(request.directory, request.file);
   assert(opened !== undefined, "nothing is open");
   const { directory, store } = opened;
   switch (request.type) {

@@ -7,11 +7,12 @@ import { type RetryCallOptions, retry } from "../../ports/retry.ts";
 import { NodeClock } from "../node-clock.ts";
 import { siblingModule } from "../sibling-module.ts";
 import { threadEnvironment } from "./thread-environment.ts";
+import { dataFileOf } from "./same-file.ts";
 import { writeGate } from "./write-gate.ts";
 
 /** Requests arrive one at a time: open, any number of others, close. Another open may follow. */
 export type WriterRequest =
-  | { readonly type: "open"; readonly directory: string }
+  | { readonly type: "open"; readonly directory: string; readonly file: string | undefined }
   | { readonly type: "verify" }
   | { readonly type: "write"; readonly batch: Uint8Array<ArrayBuffer> }
   | { readonly type: "close" };
@@ -42,11 +43,14 @@ const ports = { clock: new NodeClock({ keepsAlive: true }) };
  */
 export class LmdbWriter {
   readonly #directory: string;
+  /** lmdb/same-file */
+  readonly #file: string | undefined;
   readonly #startPolicy: StartPolicy;
   #thread: Promise<WriterThread> | undefined;
 
   constructor(directory: string, startPolicy: StartPolicy = START_POLICY) {
     this.#directory = directory;
+    this.#file = dataFileOf(directory);
     this.#startPolicy = startPolicy;
     // V8 compiles typed-array code on the assumption that no buffer was ever transferred. The first write breaks it,
     // and hundreds of functions would be recompiled under load. At this point there are hardly any.
@@ -91,7 +95,7 @@ export class LmdbWriter {
   async #start(): Promise<WriterThread> {
     const thread = acquireThread();
     try {
-      await thread.request({ type: "open", directory: this.#directory }, []);
+      await thread.request({ type: "open", directory: this.#directory, file: this.#file }, []);
     } catch (error) {
       releaseThread(thread);
       throw error;
