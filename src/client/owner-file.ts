@@ -4,13 +4,17 @@
  *
  * owner-file/own-user-only. Only the node's operating system user can read the file, and a reader trusts only a file
  *     that no other user can have written.
+ * owner-file/own-directory. The file names the lock that its node holds, and is ignored beside any other. Otherwise a
+ *     process that opens a copy of the directory would write to the original.
  */
 import { closeSync, fstatSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileIdentity } from "../host/file-identity.ts";
 import { PRIVATE_MODE } from "../host/private-file.ts";
 import { hasErrno } from "../host/system-error.ts";
 
 export const OWNER_FILE = "owner.json";
+export const NODE_LOCK = "lock";
 
 /** What a process needs to attach. The secrets are new at each start of the node. */
 export interface Ticket {
@@ -34,18 +38,20 @@ export interface Ticket {
 export function writeOwnerFile(dir: string, ticket: Ticket): void {
   const temporary = join(dir, `${OWNER_FILE}.new`);
   rmSync(temporary, { force: true }); // an existing file would keep its mode
-  writeFileSync(temporary, `${JSON.stringify(ticket)}\n`, { mode: PRIVATE_MODE, flag: "wx" });
+  const lock = fileIdentity(join(dir, NODE_LOCK));
+  writeFileSync(temporary, `${JSON.stringify({ ...ticket, lock })}\n`, { mode: PRIVATE_MODE, flag: "wx" });
   renameSync(temporary, join(dir, OWNER_FILE));
 }
 
-/** Undefined: there is no such file, it is damaged, or it is not this user's own (owner-file/own-user-only). */
+/** Undefined: there is no such file, it is damaged, or it belongs to another user or directory. */
 export function readOwnerFile(dir: string): Ticket | undefined {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(join(dir, OWNER_FILE), "r");
     const { uid, mode } = fstatSync(descriptor);
     if (process.geteuid !== undefined && (uid !== process.geteuid() || (mode & 0o077) !== 0)) return undefined;
-    const ticket: unknown = JSON.parse(readFileSync(descriptor, "utf8"));
+    const { lock, ...ticket } = Object(JSON.parse(readFileSync(descriptor, "utf8"))) as { readonly lock?: unknown };
+    if (lock !== fileIdentity(join(dir, NODE_LOCK))) return undefined; // owner-file/own-directory
     return isTicket(ticket) ? ticket : undefined;
   } catch (error) {
     if (hasErrno(error) || error instanceof SyntaxError) return undefined;

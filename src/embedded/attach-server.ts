@@ -16,7 +16,7 @@ import { rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { OWNER_FILE, type Ticket, writeOwnerFile } from "../client/owner-file.ts";
+import { OWNER_FILE, readOwnerFile, type Ticket, writeOwnerFile } from "../client/owner-file.ts";
 import type { Server, ServerOptions } from "../server/server.ts";
 import { clientUrlOf } from "../wire/address.ts";
 import { CallServer } from "./call-port.ts";
@@ -84,7 +84,8 @@ export async function openAttachServer(server: Server, dir: string, options: Ser
 
   const close = async (): Promise<void> => {
     try {
-      rmSync(join(dir, OWNER_FILE), { force: true });
+      // The directory may have been replaced by that of another node.
+      if (readOwnerFile(dir)?.key === key) rmSync(join(dir, OWNER_FILE), { force: true });
     } catch (error) {
       warn(error);
     }

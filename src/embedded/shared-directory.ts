@@ -13,19 +13,17 @@ import { existsSync, mkdirSync, realpathSync, statSync, writeFileSync } from "no
 import { join } from "node:path";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
-import { lockFile } from "../host/lock-file.ts";
+import { type FileLock, lockFile } from "../host/lock-file.ts";
 import { PRIVATE_MODE } from "../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../host/system-error.ts";
 import { sleep } from "../ports/clock.ts";
-import type { DiskLock } from "../ports/disk.ts";
 import { Attachment } from "./attachment.ts";
 import { type EmbeddedNode, ticketsByNode } from "./embedded-node.ts";
 import type { OpenedNode } from "./node-handlers.ts";
-import { OWNER_FILE, readOwnerFile, type Ticket } from "../client/owner-file.ts";
+import { NODE_LOCK, OWNER_FILE, readOwnerFile, type Ticket } from "../client/owner-file.ts";
 import { buildOf } from "./socket-port.ts";
 
 const OPEN_LOCK = ".open";
-const NODE_LOCK = "lock";
 const POLL_MS = 25;
 /** For a holder that is not known to be starting or closing. It covers a handover and its checkpoint. */
 const FOREIGN_WAIT_MS = 10_000;
@@ -40,7 +38,7 @@ export interface DirectoryOptions {
 
 interface Ownership {
   readonly node: EmbeddedNode;
-  readonly lock: DiskLock;
+  readonly lock: FileLock;
 }
 
 const directories = new Map<string, SharedDirectory>();
@@ -77,6 +75,11 @@ export class SharedDirectory {
     signal: AbortSignal,
   ): Promise<readonly [Attachment, OpenedNode]> {
     const beganMs = clock.monotonicMs();
+    let hasWarned = false;
+    // The node of a directory that was deleted or moved may not have failed yet, and cannot write its checkpoint.
+    const isStale = (): boolean => this.#ownership?.lock.isDisplaced() === true;
+    if (isStale())
+      await this.#inTurn(async () => (isStale() ? await this.#resign().catch(() => undefined) : undefined));
     for (let foreignSinceMs = beganMs; ; await sleep(clock, POLL_MS, signal)) {
       signal.throwIfAborted();
       const ticket = (this.node && ticketsByNode.get(this.node)) ?? readOwnerFile(this.#dir);
@@ -89,6 +92,11 @@ export class SharedDirectory {
       if (locked?.isOpener !== false) foreignSinceMs = nowMs;
       const other = ticket !== undefined && !isSameBuild ? ticket : undefined;
       const waitMs = other === undefined ? OPENER_WAIT_MS : FOREIGN_WAIT_MS;
+      if (!hasWarned && locked?.isOpener === true && other === undefined && nowMs - beganMs >= FOREIGN_WAIT_MS) {
+        hasWarned = true;
+        const why = "holds it and does not respond; it may be recovering, suspended or stopped in a debugger";
+        process.emitWarning(`Waiting for ${this.#dir}: ${String(locked.error.details["owner"])} ${why}`, "Althing");
+      }
       if (nowMs - foreignSinceMs < FOREIGN_WAIT_MS && nowMs - beganMs < waitMs) continue;
       if (locked !== undefined || nowMs - beganMs > 2 * OPENER_WAIT_MS) throw this.#notAttachable(locked?.error, other);
     }
@@ -112,7 +120,7 @@ export class SharedDirectory {
   /** shared-directory/one-owner. Undefined: this thread owns the directory. */
   async #takeOver({ start }: DirectoryOptions, address: string | undefined) {
     if (this.#ownership !== undefined) return undefined;
-    let lock: DiskLock | undefined;
+    let lock: FileLock | undefined;
     try {
       lock = lockFile(join(this.#dir, OPEN_LOCK));
       const nodeLock = join(this.#dir, NODE_LOCK);

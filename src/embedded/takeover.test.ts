@@ -2,7 +2,7 @@
 /** Several clients of one directory: attaching, handovers, and a takeover after a crash. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -180,4 +180,37 @@ test("attach/both-prove: neither a client nor a server without the secrets gets 
   const otherUser = vi.spyOn(process, "geteuid").mockReturnValue((process.geteuid?.() ?? 0) + 1);
   onTestFinished(() => otherUser.mockRestore());
   await expect(open(`file:${dir}`)).rejects.toThrow("belongs to another user");
+});
+
+test("owner-file/own-directory, node-disk/same-directory: a copy and a replacement are other databases", async () => {
+  const [dir, copy, moved] = [join(root, "original"), join(root, "copy"), join(root, "moved")];
+  await (await start({ dir })).close();
+  cpSync(dir, copy, { recursive: true });
+  const node = await start({ dir });
+  await node.kv.put("in", "original");
+  cpSync(join(dir, OWNER_FILE), join(copy, OWNER_FILE)); // a copy of all files would race with the node
+  {
+    await using app = await open(`file:${copy}`);
+    await app.kv.put("in", "copy");
+    expect(await node.kv.get("in")).toBe("original");
+  }
+
+  renameSync(dir, moved);
+  renameSync(copy, dir);
+  const app = await open(`file:${dir}`);
+  expect(String(await node.failed)).toContain("deleted, moved or replaced");
+  await expect(node.kv.put("in", "nowhere")).rejects.toThrow();
+  await node.close().catch(() => undefined);
+  expect([await app.kv.get("in"), readOwnerFile(dir)?.pid]).toEqual(["copy", process.pid]);
+
+  // The clients of the old directory follow to the new one.
+  rmSync(dir, { recursive: true });
+  const fresh = await open(`file:${dir}`);
+  expect(await fresh.kv.get("in")).toBeUndefined();
+  await fresh.kv.put("in", "fresh");
+  expect(await app.kv.get("in")).toBe("fresh");
+  await Promise.all([app.close(), fresh.close()]);
+  await using reopened = await open(`file:${dir}`);
+  await using original = await open(`file:${moved}`);
+  expect([await reopened.kv.get("in"), await original.kv.get("in")]).toEqual(["fresh", "original"]);
 });
