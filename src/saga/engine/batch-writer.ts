@@ -226,6 +226,10 @@ export class BatchWriter {
           return new Set();
         }
         this.#host.emit({ type: "journal-failed", operation: "write", error });
+        if (hasCode(error, "NOT_FOUND")) {
+          this.#host.fenced(); // the journal's branch is gone, and the worker's session with it
+          return new Set();
+        }
         await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
       }
     }

@@ -22,6 +22,8 @@ const UNSERVED_MS = 5_000;
 const DEPLOYMENT_MS = 60_000;
 /** How long credentials may be rejected before a wait fails. A token may be renewed late, or a node may lag. */
 const DENIED_MS = 30_000;
+/** NOT_FOUND: the journal's branch was deleted, or is being reset. */
+const DENIALS = ["UNAUTHENTICATED", "ACCESS_DENIED", "NOT_FOUND"] as const;
 
 export interface RunEnd extends StatusChange {
   /** It is parked because no process has registered its version. */
@@ -188,7 +190,7 @@ export class Results {
         this.#denied = undefined;
       } catch (error) {
         this.#emit({ type: "journal-failed", operation: "poll", error });
-        if (!hasCode(error, "UNAUTHENTICATED") && !hasCode(error, "ACCESS_DENIED")) continue;
+        if (!DENIALS.some((code) => hasCode(error, code))) continue;
         const nowMs = this.#ports.clock.monotonicMs();
         // The credentials may have been accepted again while nothing was awaited.
         const { sinceMs } = this.#denied && nowMs - this.#denied.lastMs < DENIED_MS ? this.#denied : { sinceMs: nowMs };

@@ -40,6 +40,29 @@ describe("an engine that is opened while its journal is away", () => {
   });
 });
 
+it("fails a start and a wait for a result once the journal's branch is gone", async () => {
+  const rig = new SagaRig();
+  let isGone = false;
+  const gone = (): Promise<never> => Promise.reject(new AlthingError("NOT_FOUND", "Cannot open the branch"));
+  const inBranch = (journal: Journal): Journal =>
+    new Proxy(journal, {
+      get: (target, name) => {
+        const member: unknown = Reflect.get(target, name);
+        if (typeof member !== "function") return member;
+        const mayFail = ["write", "create", "join", "views"].includes(String(name));
+        return (...given: readonly unknown[]) =>
+          isGone && mayFail ? gone() : (member.apply(target, given) as unknown);
+      },
+    });
+  const waiting = saga("waiting", (ctx) => ctx.signal("never"));
+  const engine = await rig.engine([work, waiting], {}, inBranch);
+  const run = await rig.until(engine.start(waiting, undefined));
+  isGone = true;
+  expect(await rig.failureOf(engine.start(work, undefined))).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  expect(await rig.failureOf(engine.start(work, undefined))).toMatchObject({ code: "NOT_FOUND" });
+  expect(await rig.failureOf(run.result())).toMatchObject({ code: "NOT_FOUND" });
+});
+
 /** Responses of these calls come late; their effects are there immediately. */
 function late(rig: SagaRig, delays: Readonly<Record<string, number>>, called: (name: string) => void) {
   return (journal: Journal): Journal =>
