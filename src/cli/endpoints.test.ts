@@ -47,6 +47,13 @@ describe("resolveEndpoints()", () => {
     expect(resolveEndpoints({}, {}, os.tmpdir()).urls).toEqual(["http://127.0.0.1:7400"]);
   });
 
+  test("other endpoints keep the branch of a variable, unless they name one", () => {
+    const env = { ALTHING_URL: "a:1?branch=pr" };
+    const branchAt = (endpoints: string) => resolveEndpoints({ endpoints }, env, root).credentials.branch;
+    expect(["b:2", "b:2?branch=other", "b:2?branch=main"].map(branchAt)).toEqual(["pr", "other", undefined]);
+    expect(resolveEndpoints({}, { ...env, ALTHING_ENDPOINTS: "b:2" }, root).credentials.branch).toBe("pr");
+  });
+
   test("an access key from the environment requires TLS, unless the endpoint declines it", () => {
     const env = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
     expect(resolveEndpoints({ endpoints: "a:1,http://b:2" }, env, root)).toMatchObject({

@@ -48,7 +48,10 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
     (name) => (env[name] ?? "").trim() !== "" && !(hasProfile && name === "ETCDCTL_ENDPOINTS"),
   );
   const url = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
-  const [list, branch] = url === undefined ? [] : splitBranch(url);
+  const [list] = url === undefined ? [] : splitBranch(url);
+  // If other endpoints dropped the branch of a variable, the command would change `main`.
+  const withBranch = [url, env["ALTHING_ENDPOINTS"], env["ALTHING_URL"]].find((one) => one?.includes("?branch="));
+  const [, branch] = withBranch === undefined ? [] : splitBranch(withBranch);
   const { caFile, certFile, keyFile, tokenFile } = options;
   const isNamed = [certFile, tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"], env["ALTHING_CERT_FILE"]].some(
     Boolean,
