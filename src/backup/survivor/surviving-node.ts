@@ -80,6 +80,8 @@ export interface SurvivingNode {
   readonly lostKeys: readonly KeyRange[];
   /** Some keys are read from a retained tablet that has moved off the node since. They may be arbitrarily old. */
   readonly hasMovedKeys: boolean;
+  /** The node has tablets of branches, which are not recovered. */
+  readonly hasBranches: boolean;
   /** The meta group first, then the tablets ordered by id. */
   readonly groups: readonly SurvivingGroup[];
   /** The size of all data in the engines. A copy needs about as much, or less. */
@@ -111,12 +113,14 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const { store, meta } = source;
   const states: FoundTablet[] = [];
   let { usedBytes } = source;
+  let hasBranches = false;
   for (const { node, replicas, tabletsDirectory } of sources) {
     if (!(await hasFiles(ports.disk, tabletsDirectory))) continue;
     const engine = scope.own(await engines.open(tabletsDirectory));
     usedBytes += engine.size().usedBytes;
     const share = new SharedEngine(engine);
     for (const { tablet } of share.tablets()) {
+      hasBranches ||= branchOf(tablet) !== MAIN_BRANCH;
       if (branchOf(tablet) !== MAIN_BRANCH) continue; // a recovery has no branches, like a restore
       const replica = replicas?.get(tablet);
       if (replica?.type === "destroyed") continue; // only its rows are left
@@ -147,7 +151,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const hasMovedKeys = tablets.some(({ isOutdated }) => isOutdated);
   const opened = scope.move();
   const close = (): Promise<void> => opened.close();
-  return { identity, members, self, store, keyspace, lostKeys, hasMovedKeys, groups, usedBytes, close };
+  return { identity, members, self, store, keyspace, lostKeys, hasMovedKeys, hasBranches, groups, usedBytes, close };
 }
 
 interface FoundTablet extends SurvivingState {

@@ -197,6 +197,7 @@ function describe({ output }: CommandContext, survivor: SurvivingNode): void {
     output.line("- File contents that were only on other nodes. That includes erasure-coded ones, of which this node");
     output.line("  has a single shard. `althing fs doctor` counts them.");
   }
+  if (survivor.hasBranches) output.line("- All branches. Only main is recovered.");
   const open = groups.filter(({ committed, last }) => last > committed).length;
   if (open > 0) {
     const where = open === 1 ? "1 group has" : `${open} groups have`;
@@ -274,6 +275,7 @@ function planOf(directory: string, survivor: SurvivingNode): Readonly<Record<str
     })),
     transactions: { ...keyspace.unfinished, unknown: keyspace.unknownOutcomes },
     lost: lostKeys.map(keys),
+    losesBranches: survivor.hasBranches,
   };
 }
 

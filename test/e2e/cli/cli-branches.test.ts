@@ -124,7 +124,7 @@ test("a restored backup and a recovered node have main, and no branch", async ()
     "--cluster",
     "althing",
   );
-  await althing("recover", join(folder, "data"), "--dir", join(folder, "recovered"));
+  expect(await althing("recover", join(folder, "data"), "--dir", join(folder, "recovered"))).toContain("All branches");
   for (const dir of ["restored/node-1", "recovered"]) {
     await using node = await start({ dir: join(folder, dir) });
     expect(await node.branches.list()).toEqual([]);
