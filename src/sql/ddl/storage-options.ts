@@ -225,6 +225,8 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
       return table;
     case "AT_SetCompression":
       throw notSupported("COMPRESSION").with({ hint: "pg_dump omits it with --no-toast-compression." });
+    case "AT_SetExpression":
+      throw notSupported("SET EXPRESSION").with({ hint: "Drop the generated column, and add it again." });
     // drizzle-kit writes this one before each DROP TABLE.
     case "AT_DisableRowSecurity":
     case "AT_NoForceRowSecurity":

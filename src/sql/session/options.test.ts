@@ -20,6 +20,7 @@ describe("an option that Althing has not", () => {
     for (const sql of [
       "create table x (a int) with (toast.autovacuum_enabled = off)",
       "create table x (a text compression pglz)",
+      "alter table t alter twice set expression as (id * 3)",
       "create table x (a int, check (a > 0) not enforced)",
       "create table x (a int, b int, primary key (a, b without overlaps))",
       "create table other.public.x (a int)",
