@@ -19,6 +19,8 @@ export function parseEndpointUrl(text: string): { readonly url: string } | { rea
   if (url.protocol !== "http:" && url.protocol !== "https:")
     return { reason: `${url.protocol} is not http: or https:` };
   if (url.username !== "" || url.password !== "") return { reason: "it contains credentials, which nodes do not use" };
+  if (url.searchParams.has("branch"))
+    return { reason: "it names a branch, which connect() takes as the option branch" };
   if (url.pathname !== "/" || url.search !== "" || url.hash !== "") return { reason: "it has a path" };
   // The URL parser drops the default port of a scheme, but an explicit port must be preserved.
   const explicitPort = /:(\d+)$/.exec(text.replace(/\/$/, ""))?.[1];

@@ -99,6 +99,7 @@ describe("judge() advises by what a member reports", () => {
     ["from etcd", "etcdserver: no leader", "peer ports"],
     ["from etcd", "memberID:2 alarm:NOSPACE ", "delete keys and compact, or free disk space"],
     ["from etcd", "memberID:2 alarm:CORRUPT ", "member remove 2 --endpoints a:1,"],
+    ["no-space", "memberID:2 alarm:NOSPACE ", "delete rows, files or branches"],
     ["corrupt", "memberID:2 alarm:CORRUPT ", "restart the corrupt node"],
     ["engine-mismatch", "node 3 runs raft, and node 2 runs paxos", "with the cluster's consensus engine"],
     [

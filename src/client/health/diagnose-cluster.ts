@@ -191,7 +191,8 @@ function remedyFor(code: string, remove: string | undefined): string {
     case "no-majority":
       return "check that this node can reach the peer ports of those nodes";
     case "no-space":
-      return "delete keys and compact, or free disk space on that node";
+      if (remove !== undefined) return "delete keys and compact, or free disk space on that node";
+      return "enlarge its disk, or delete rows, files or branches; for etcd's keys, delete and compact them";
     case "corrupt":
       if (remove !== undefined) return `${remove}, then add it again with an empty data directory`;
       return "restart the corrupt node, which then fetches the state from its peers; without peers, restore a backup";
