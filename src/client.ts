@@ -163,7 +163,7 @@ function openConnections(
   const pg = new ClusterPg(urls, resolveLogin(login, credentials));
   const ports = { clock, random: new NodeRandom() };
   return {
-    db: openDatabase(transactions, { ...ports, savepointScope }),
+    db: openDatabase(transactions, { ...ports, savepointScope, branch: credentials.branch }),
     sql: openSql(sessions, ports),
     files,
     pgConfig: (none) => {

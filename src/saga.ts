@@ -219,7 +219,10 @@ async function open(
     attempts: attemptScope,
     expectRejection,
     stackOf,
-    cluster: typeof source === "string" ? undefined : { sql: source.sql, namespace },
+    cluster:
+      typeof source === "string"
+        ? undefined
+        : { sql: source.sql, namespace, branch: internalDatabase(source.db).branch },
   };
   const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);

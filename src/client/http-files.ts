@@ -64,6 +64,7 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
     random: new NodeRandom(),
     handles,
     currentRun: attemptScope.current,
+    branch: credentials?.branch,
   });
 }
 

@@ -81,6 +81,11 @@ export class DatabaseTransaction<V> implements Reader<V> {
     return this.#calls.run;
   }
 
+  /** As in `TransactionCalls`. Not public. */
+  get branch(): string | undefined {
+    return this.#calls.branch;
+  }
+
   /** Whether the commit fails if a key that was read without a lock has changed. Not public. */
   get validatesReads(): boolean {
     return this.#calls.validatesReads;

@@ -40,6 +40,8 @@ import {
 
 /** The public interface, extended for Althing's own subsystems. */
 export interface Database<V = JsonCompatible> extends api.Database<V> {
+  /** As in `RunPorts`. */
+  readonly branch?: string | undefined;
   transaction<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options?: TransactionOptions): Promise<R>;
   /** Returns a writer whose writes commit only while the guard row is unchanged. Each write is a single request. */
   guarded(guard: Guard<V>): GuardedWrites<V>;
@@ -92,6 +94,10 @@ class RunnerDatabase<V> implements Database<V> {
     this.#codec = codec;
     this.#ports = ports;
     this.#access = access;
+  }
+
+  get branch(): string | undefined {
+    return this.#ports.branch;
   }
 
   watch(listener: (change: KeyChange) => void): KeyWatch {

@@ -70,10 +70,13 @@ export interface CallsOptions extends Pick<PlainTransactionOptions, "level" | "r
   readonly readOnly: boolean;
   readonly isSingleRead?: boolean;
   readonly savepointScope?: SavepointScope | undefined;
+  readonly branch?: string;
 }
 
 export class TransactionCalls {
   readonly run: number;
+  /** The name of the branch. Undefined: unknown, because the transaction is not from `db.transaction`. */
+  readonly branch: string | undefined;
   readonly limits: TransactionService["limits"];
   /** The transaction's reads were still valid at this timestamp. undefined: it has not committed. */
   committedAt: Timestamp | undefined;
@@ -118,6 +121,7 @@ export class TransactionCalls {
   constructor(service: TransactionService, options: CallsOptions) {
     const { level, run, readOnly, isSingleRead = false, readBefore } = options;
     this.run = run;
+    this.branch = options.branch;
     this.limits = service.limits;
     const more = isSingleRead ? { isSingleRead } : readBefore === undefined ? {} : { readBefore };
     this.#plain = service.begin({ level, ...more });

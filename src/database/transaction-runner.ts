@@ -37,6 +37,8 @@ export interface RunPorts {
   readonly savepointScope?: SavepointScope;
   /** Returns a promise while the node waits for its first majority (start-gate/opens-once). */
   readonly whenStarted?: () => Promise<void> | undefined;
+  /** For the databases of applications: the name of the branch. Absent: `main`. */
+  readonly branch?: string | undefined;
 }
 
 /** `timeoutMs` covers all attempts and fails with TXN_TIMEOUT. After that error or ABORTED, nothing was written. */
@@ -122,11 +124,11 @@ export class TransactionRunner {
     const starting = this.#ports.whenStarted?.();
     if (starting !== undefined) await (caller?.race(starting) ?? starting);
     const retries = new Retries(this.#ports, policy);
-    const { savepointScope } = this.#ports;
+    const { savepointScope, branch = "main" } = this.#ports;
     let contended = lockFirst;
     for (;;) {
       const run = retries.attempt;
-      const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead, savepointScope });
+      const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead, savepointScope, branch });
       const attempt = async (): Promise<R> => {
         if (contended.length > 0) await calls.lockFirst(contended); // txn-runner/retry-locks-first
         return await work(calls);

@@ -72,7 +72,7 @@ type Caller = PortCaller<NodeCallName>;
 type Limits = TransactionService["limits"];
 
 /** `close` closes only the files. */
-function connectionsOver(owner: Owner, on: CallsOn, limits: Limits): Omit<Connections, "endpoints"> {
+function connectionsOver(owner: Owner, on: CallsOn, limits: Limits, branch?: string): Omit<Connections, "endpoints"> {
   const port: Caller = { call: (name, body, options) => owner.call(name, body, options, on) };
   const streams: Pick<StreamClient, "items"> = {
     async *items(open, request, call) {
@@ -84,10 +84,10 @@ function connectionsOver(owner: Owner, on: CallsOn, limits: Limits): Omit<Connec
       }
     },
   };
-  const files = filesOver(port, streams);
+  const files = filesOver(port, streams, { branch });
   const dial = pgDial(owner, on);
   return {
-    db: databaseOver(transactionsOver(owner, on), limits),
+    db: databaseOver(transactionsOver(owner, on), limits, { branch }),
     sql: openSql(sqlOver(owner, on), { clock, random: new NodeRandom() }),
     files,
     subscribe: async (request) => decodeData(await port.call("subscribe", encodeData(request))),
@@ -112,7 +112,12 @@ function branchOver(owner: Owner, branch: BranchIdentity, limits: Limits): Omit<
     if (isClosed) void port.close();
     return { port, sql: sqlClient(port), streams: new StreamClient(port) };
   };
-  const connections = connectionsOver(owner, (attachment) => calls.getOrInsertComputed(attachment, open), limits);
+  const connections = connectionsOver(
+    owner,
+    (attachment) => calls.getOrInsertComputed(attachment, open),
+    limits,
+    branch.name,
+  );
   const close = async (): Promise<void> => {
     isClosed = true;
     await Promise.all([connections.close(), latest?.close()]); // attach/loss-releases has closed the earlier ones

@@ -10,6 +10,7 @@ import { type Client, open, start } from "../althing.ts";
 import { Scope } from "../base/scope.ts";
 import { runCli } from "../cli/testing/run-cli.ts";
 import { connect } from "../client.ts";
+import type { FileTransaction } from "../fs/files/sql-writes.ts";
 import { openEngine, saga } from "../saga.ts";
 
 async function directory(scope: Scope): Promise<string> {
@@ -158,6 +159,46 @@ describe.each(Object.keys(kinds))("a node that is %s", (kind) => {
     }
     const runs = (client: Client) => client.sql`select id from althing.runs where id = 'only-here'`;
     expect([(await runs(branch)).length, (await runs(main)).length]).toEqual([1, 0]);
+    await branch.delete();
+  });
+
+  test("fails the starts of a worker whose branch was deleted", async () => {
+    const noop = saga("noop", () => Promise.resolve());
+    await using branch = await main.branches.create("gone");
+    await using engine = await openEngine(branch, { sagas: [noop], onEvent: () => undefined });
+    await (await main.branches.open("gone")).delete();
+    await expect(engine.start(noop, null)).rejects.toThrow(/Cannot determine|does not exist/);
+    await expect(engine.start(noop, null)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  });
+
+  test("sql-writes/own-branch: the option tx needs an open transaction of the same branch", async () => {
+    const branch = await main.branches.create("mixed");
+    const noop = saga("noop", () => Promise.resolve());
+    const pairs = [
+      [main, branch],
+      [branch, main],
+    ] as const;
+    for (const [own, other] of pairs) {
+      await using engine = await openEngine(own);
+      const calls: readonly ((tx: FileTransaction) => Promise<unknown>)[] = [
+        (tx) => own.files.write("docs/mixed", "text", { tx }),
+        (tx) => own.files.remove("docs/mixed", { tx }),
+        (tx) => engine.start(noop, null, { tx }),
+      ];
+      const idle = new pg.Client(own.pgConfig());
+      await idle.connect();
+      for (const call of calls) {
+        await expect(other.sql.transaction(call)).rejects.toThrow("belongs to the branch");
+        await expect(call(idle)).rejects.toMatchObject({ code: "25P01" });
+        await own.sql.transaction(call);
+      }
+      await idle.end();
+      const startIn = ({ db }: Client) => db.transaction((tx) => engine.start(noop, null, { tx }));
+      await expect(startIn(other)).rejects.toThrow("belongs to the branch");
+      await startIn(own);
+    }
+    for (const { sql } of [main, branch])
+      expect(await sql`select id from althing.runs where saga = 'noop'`).toHaveLength(2);
     await branch.delete();
   });
 

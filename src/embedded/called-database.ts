@@ -7,13 +7,24 @@ import { savepointScope } from "../host/savepoint-scope.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import type { StartGate } from "./start-gate.ts";
 
-/** `gate`: the node may still be waiting for a majority. */
-export function databaseOver(link: CallLink, limits: TransactionService["limits"], gate?: StartGate): Database {
+export interface DataOptions {
+  /** The node may still be waiting for a majority. */
+  readonly gate?: StartGate | undefined;
+  /** Absent: `main`. */
+  readonly branch?: string | undefined;
+}
+
+export function databaseOver(
+  link: CallLink,
+  limits: TransactionService["limits"],
+  { gate, branch }: DataOptions,
+): Database {
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   // The node does not wait for heartbeats: this process cannot exit without ending the node's thread or its connection.
   return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
     ...ports,
     savepointScope,
+    branch,
     ...(gate === undefined ? {} : { whenStarted: gate.opened }),
   });
 }

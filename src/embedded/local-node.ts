@@ -25,9 +25,9 @@ export async function openLocalNode(options: EmbeddedOptions): Promise<NodeServi
   const { admin, service } = keyspace;
   const gate = new StartGate(options.node);
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
-  const open = ({ files, inodes, sql, subscribe }: LocalData) => ({
+  const open = ({ files, inodes, sql, subscribe }: LocalData, name?: string) => ({
     files: new Files(gate.files(files), {
-      ...{ ...ports, kernels: nodeKernels, currentRun: attemptScope.current },
+      ...{ ...ports, kernels: nodeKernels, currentRun: attemptScope.current, branch: name },
       handles: embeddedHandles(gate.inodes(inodes)),
     }),
     sql: localSqlSessions(sql),
@@ -36,8 +36,10 @@ export async function openLocalNode(options: EmbeddedOptions): Promise<NodeServi
   });
   const branch = (identity: BranchIdentity): EmbeddedData => {
     const data = branchData(server, identity);
-    const [opened, transactions] = [open(data), new TransactionCalls(data)];
-    const db = databaseOver({ nodes: 1, send: (_, call) => transactions.respond(call) }, service.limits);
+    const [opened, transactions] = [open(data, identity.name), new TransactionCalls(data)];
+    const db = databaseOver({ nodes: 1, send: (_, call) => transactions.respond(call) }, service.limits, {
+      branch: identity.name,
+    });
     const closeBranch = async (): Promise<void> => {
       transactions.close();
       opened.pg.disconnectAll();

@@ -22,7 +22,7 @@ import type { AlthingNodeStatus } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { BranchPort } from "./branch-calls.ts";
-import { databaseOver } from "./called-database.ts";
+import { type DataOptions, databaseOver } from "./called-database.ts";
 import { CallClient, type PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
@@ -89,11 +89,14 @@ class NodeThread {
       ticket,
       failed: this.#failed.promise,
       coordination: this.#coordination(),
-      ...dataOver(this.port, this.#streams, limits, this.#gate),
+      ...dataOver(this.port, this.#streams, limits, { gate: this.#gate }),
       branchAdmin: async (call) => decodeData(await this.port.call("branchAdmin", encodeData(call))),
       branch: (identity) => {
         const port = new BranchPort<NodeCallName>(this.port, identity);
-        return { ...dataOver(port, new StreamClient(port), limits), close: () => port.close() };
+        return {
+          ...dataOver(port, new StreamClient(port), limits, { branch: identity.name }),
+          close: () => port.close(),
+        };
       },
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),
       image: async () => (await this.port.call("image", EMPTY_BYTES)).slice(), // a part of a batch
@@ -160,11 +163,11 @@ function dataOver(
   port: PortCaller<NodeCallName>,
   streams: StreamClient,
   limits: TransactionService["limits"],
-  gate?: StartGate,
+  options: DataOptions,
 ): Omit<EmbeddedData, "close"> {
   return {
-    db: databaseOver({ nodes: 1, send: (_, call) => port.call("transaction", call) }, limits, gate),
-    files: filesOver(port, streams, gate),
+    db: databaseOver({ nodes: 1, send: (_, call) => port.call("transaction", call) }, limits, options),
+    files: filesOver(port, streams, options),
     sql: sqlClient(port),
     pg: pgClient(port),
     subscribe: async (request) => decodeData(await port.call("subscribe", encodeData(request))),
@@ -174,10 +177,11 @@ function dataOver(
 export function filesOver(
   port: PortCaller<NodeCallName>,
   streams: Pick<StreamClient, "items">,
-  gate?: StartGate,
+  { gate, branch }: DataOptions,
 ): Files {
   const [files, inodes] = [fileClient(port, streams), inodeClient(port, streams)];
   return new Files(gate?.files(files) ?? files, {
+    branch,
     currentRun: attemptScope.current,
     clock: new NodeClock(),
     kernels: nodeKernels,

@@ -61,6 +61,7 @@ export function openSql(
   const options: LazySqlOptions = {
     ...{ ...sql, queryPeers, roles, subscriptions },
     transactions: keyspace.service,
+    branch: access.branch,
     tasks: main === undefined ? node.tasks : undefined,
     files: lazy(async () => new (await import("../services/sql-files.ts")).NodeSqlFiles(objects, access)),
     sagas: lazy(async () => {

@@ -281,7 +281,7 @@ describe("althing.start", () => {
     ["select althing.start('echo', saga => 'echo')", "42883"],
     ["select start('echo')", "42883"],
     ["select * from runs", "42P01"],
-    ["select althing.start_encoded('echo')", "25P01"],
+    ["select althing.check_transaction('main')", "25P01"],
     ["set transaction read only; select althing.start('echo')", "25006"],
   ])("%s fails with %s", async (text, code) => {
     await expect(db.query(text)).rejects.toMatchObject({ code });

@@ -104,6 +104,8 @@ export interface FilesPorts {
   readonly handles?: HandlePorts | undefined;
   /** The run of a saga whose step is calling. */
   readonly currentRun?: () => string | undefined;
+  /** The name of the branch that has the files. Absent: `main`. */
+  readonly branch?: string | undefined;
 }
 
 /** Bytes that one call can append. */
@@ -338,7 +340,7 @@ export class Files {
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
       const write = (call: FileCallOptions): Promise<string> =>
-        writeIn(checked, path, data, { ...attributes, ...call });
+        writeIn(checked, this.#ports.branch ?? "main", path, data, { ...attributes, ...call });
       return { etag: await this.#within(`write ${path}`, options, write) };
     }
     const { etag } = await this.#within(`write ${path}`, options, (call) =>
@@ -448,7 +450,7 @@ export class Files {
       const tx = checkedTransaction(`remove ${path}`, options.tx);
       if (options.recursive === true)
         throw new AlthingError("REQUEST_INVALID", `Cannot remove ${path}: with tx, remove each file separately`);
-      await this.#within(`remove ${path}`, options, () => removeIn(tx, path));
+      await this.#within(`remove ${path}`, options, () => removeIn(tx, this.#ports.branch ?? "main", path));
       return 1;
     }
     if (options.recursive !== true) {

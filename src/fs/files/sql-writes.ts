@@ -4,6 +4,7 @@
  *
  * sql-writes/begins-at-once. A write sends `put_file` before its first `await`, without data if that needs a wait.
  *     Otherwise the transaction could commit without the file, or the write could run in autocommit after a ROLLBACK.
+ * sql-writes/own-branch. A call fails unless `tx` is inside a transaction, in the branch of the files that were called.
  * sql-writes/last-call-wins. A write sends no further part once a later write of its path has begun in its
  *     transaction. The node would add that part to the file of the later write.
  */
@@ -24,7 +25,8 @@ const PART_BYTES = 1024 * 1024;
 /** The size doubles after this many parts, so the 10,000 parts of a file hold more than 100 GB. */
 const PARTS_PER_SIZE = 1_500;
 
-const PUT = "select althing.put_file($1, $2, $3, $4, $5, $6, $7) as etag";
+const PUT = "select althing.put_file($1, $2, $3, $4, $5, $6, $7) as etag where althing.check_transaction($8)";
+const REMOVE = "select althing.delete_file($1) where althing.check_transaction($2)";
 const PUT_PART = "select althing.put_file_part($1, $2, $3) as etag";
 
 export function checkedTransaction(action: string, tx: FileTransaction | undefined): FileTransaction {
@@ -51,6 +53,7 @@ const writesByTransaction = new WeakMap<object, Map<string, symbol>>();
 /** Fails with the errors of `tx`. After a failure of the source or of a part, the file is incomplete. */
 export async function writeIn(
   tx: FileTransaction & { readonly [TRANSACTION]?: object },
+  branch: string,
   path: string,
   data: FileData,
   options: UploadOptions,
@@ -69,7 +72,7 @@ export async function writeIn(
   const put = async (bytes: Uint8Array, hasMore: boolean): Promise<unknown> => {
     checkSignal();
     writes.set(path, own);
-    return await tx.query(PUT, [path, bytes, ...attributes, hasMore]);
+    return await tx.query(PUT, [path, bytes, ...attributes, hasMore, branch]); // sql-writes/own-branch
   };
   try {
     if (buffer !== undefined && buffer.length <= PART_BYTES) return etagOf(await put(buffer, false));
@@ -98,6 +101,6 @@ function etagOf(result: unknown): string {
   return ("rows" in found ? found.rows : found)[0].etag;
 }
 
-export async function removeIn(tx: FileTransaction, path: string): Promise<void> {
-  await tx.query("select althing.delete_file($1)", [path]);
+export async function removeIn(tx: FileTransaction, branch: string, path: string): Promise<void> {
+  await tx.query(REMOVE, [path, branch]);
 }

@@ -71,9 +71,9 @@ export interface StartRunOptions extends WaitOptions, AdmissionOptions {
   /** Makes the start idempotent: the same id returns the same run. At most 128 characters. Default: a random id. */
   readonly id?: string;
   /**
-   * An open transaction in the journal's cluster: the run starts if and only if it commits. It is the argument of
-   * `db.transaction` or `sql.transaction`, a `pg` client after BEGIN, or a transaction of postgres.js, Drizzle or
-   * Kysely.
+   * An open transaction in the journal's cluster and branch: the run starts if and only if it commits. It is the
+   * argument of `db.transaction` or `sql.transaction`, a `pg` client after BEGIN, or a transaction of postgres.js,
+   * Drizzle or Kysely.
    */
   readonly tx?: object;
 }

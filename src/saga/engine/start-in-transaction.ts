@@ -14,7 +14,7 @@ type Send = (text: string, values: Values) => unknown;
 /** The casts from text keep libraries from converting the values themselves. */
 const START = `SELECT althing.start_encoded($1::text, $2::text, id => $3::text, queue => $4::text, key => $5::text,
   priority => $6::text::int4, start_at => to_timestamp($7::text::float8 / 1000), namespace => $8::text,
-  version => $9::text::int4, traceparent => $10::text)`;
+  version => $9::text::int4, traceparent => $10::text) WHERE althing.check_transaction($11::text)`;
 
 /**
  * Resolves with the header of the run that has the id, if a transaction of the keyspace finds one. SQL compares the two
@@ -29,7 +29,11 @@ export async function startInTransaction(
   const doing = `start the saga ${header.saga}`;
   if (journal.startIn === undefined)
     throw invalid(doing, "tx needs a journal in an Althing cluster; nothing was started");
-  if (tx instanceof DatabaseTransaction) return await journal.startIn(tx, header, isNewId);
+  const branch = services?.cluster?.branch ?? "main";
+  if (tx instanceof DatabaseTransaction) {
+    if ((tx.branch ?? branch) === branch) return await journal.startIn(tx, header, isNewId);
+    throw invalid(doing, `tx belongs to the branch ${tx.branch}, not ${branch}; nothing was started`);
+  }
   const send = senderOf(tx);
   if (send === undefined) {
     const known = "db.transaction or sql.transaction, or a transaction of pg, postgres.js, Drizzle or Kysely";
@@ -37,7 +41,7 @@ export async function startInTransaction(
   }
   const { saga, input, id, queue, key, priority, startMs, version } = header;
   const values = [saga, input, id, queue, key, priority, startMs, services?.cluster?.namespace, version];
-  const texts = [...values, header.traceparent].map((value) => (value === undefined ? null : String(value)));
+  const texts = [...values, header.traceparent, branch].map((value) => (value === undefined ? null : String(value)));
   if (texts.some((text) => text?.includes("\0"))) throw invalid(doing, "SQL cannot send a key with the character 0");
   await send(START, texts);
   return undefined;

@@ -13,7 +13,9 @@ export interface RunServices {
   /** Absent: no spans are created. */
   readonly tracing?: Tracing | undefined;
   /** For `ctx.sql` and `engine.start(…, { tx })`. Absent: the journal is not in a cluster. */
-  readonly cluster?: { readonly sql: Sql | undefined; readonly namespace: string } | undefined;
+  readonly cluster?:
+    | { readonly sql: Sql | undefined; readonly namespace: string; readonly branch?: string | undefined }
+    | undefined;
   /** For the holds of `ctx.job`. Absent: the journal has no shared rows. */
   readonly share?: Share | undefined;
   /** For `ctx.lock`. */

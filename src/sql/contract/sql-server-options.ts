@@ -44,6 +44,8 @@ export interface SqlServerOptions {
   readonly node: number;
   /** The name of the cluster. The temporary tables of another one come from a backup, and are garbage. */
   readonly cluster?: string;
+  /** The name of the branch that it serves. Absent: `main`. */
+  readonly branch?: string | undefined;
   /** Whether a node has been removed from the cluster permanently. Its temporary tables are then garbage. */
   readonly isRemoved?: (node: number) => boolean;
   /** Created at the first start of a cluster, together with `postgres`. */

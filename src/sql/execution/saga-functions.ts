@@ -1,7 +1,7 @@
 /** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
 import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { notSupported } from "../sql-error.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
 import { warn } from "./notices.ts";
@@ -90,14 +90,8 @@ export const sagaFunctions: readonly SessionFunction[] = [
   sagaFunction("signal(run text, name text, data? jsonb, id? text, namespace? text) bool", sender("signal")),
   sagaFunction("cancel(run text, reason? text, namespace? text) bool", sender("cancel")),
   // For `engine.start(…, { tx })`.
-  engineFunction(
-    `start_encoded(saga text, input? text, ${START_OPTIONS}) text`,
-    async (sagas, call, args, { block }) => {
-      if (block.isExplicit) return await sagas.start(call, startRequestOf(args, true));
-      throw new SqlError("25P01", "the connection that was passed as tx is not in a transaction; nothing was started", {
-        hint: "Pass the transaction, not its pool or database.",
-      });
-    },
+  engineFunction(`start_encoded(saga text, input? text, ${START_OPTIONS}) text`, (sagas, call, args) =>
+    sagas.start(call, startRequestOf(args, true)),
   ),
   // For `ctx.sql`.
   engineFunction(`begin_step(${STEP}, timeout_ms int4, origin? text) text`, async (sagas, call, args, { block }) => {
