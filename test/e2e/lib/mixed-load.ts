@@ -10,6 +10,7 @@ import { AlthingError } from "../../../src/base/errors.ts";
 import { type Client, connect } from "../../../src/client.ts";
 import { runJobFile } from "../../../src/jobs/run-job.ts";
 import { openEngine, type SagaEngine, saga } from "../../../src/saga.ts";
+import { branchLane } from "./branch-lane.ts";
 import { createOrders, orderLane, orderSagas, twoPhaseLane } from "./commit-lanes.ts";
 import { check, type Lane, LIMIT_MS, WAIT } from "./lane.ts";
 import { sleep, until } from "./until.ts";
@@ -80,7 +81,11 @@ export class MixedLoad {
   }
 
   /** Creates the tables and files in an empty, healthy cluster, and starts the lanes. */
-  static async start(endpoints: readonly string[], credentials: Credentials = {}): Promise<MixedLoad> {
+  static async start(
+    endpoints: readonly string[],
+    credentials: Credentials = {},
+    { hasBranches = false, more = [] }: { readonly hasBranches?: boolean; readonly more?: readonly Lane[] } = {},
+  ): Promise<MixedLoad> {
     const client = await connect(endpoints, credentials);
     await client.sql.exec(
       `create table accounts (id int primary key, balance int);
@@ -95,6 +100,7 @@ export class MixedLoad {
     await client.files.setErasureCoding(ARCHIVE, { dataShards: 2, parityShards: 1 });
     await client.sql.exec("create database second");
     await createOrders(client);
+    const branches = hasBranches ? [...(await lastingBranchLanes(client)), await branchLane(client)] : [];
     const second = await connect(endpoints, { ...credentials, sql: { database: "second" } });
     const engine = await openEngine(client, { sagas: [trip, ...orderSagas], retentionMs: 5 * 60_000 });
     const twoPhase = await twoPhaseLane(client, second);
@@ -105,7 +111,7 @@ export class MixedLoad {
     };
     const registers = Object.entries(storesOf(client)).map(([name, store]) => registerLane(name, store));
     const others = [bankLane(client), ddl, sagaLane(engine), orderLane(client), twoPhase, jobLane(client, credentials)];
-    return new MixedLoad([...registers, ...others], [twoPhase, engine, second, client]);
+    return new MixedLoad([...registers, ...others, ...branches, ...more], [twoPhase, engine, second, client]);
   }
 
   /** Waits until every lane has completed an operation that began after this call. Fails after a violation. */
@@ -209,6 +215,14 @@ function storesOf({ sql, kv, db, files }: Client): Readonly<Record<string, Store
       },
     },
   };
+}
+
+/** One branch lasts for the whole run. It writes the same slots as its parent, so each would notice the other's writes. */
+async function lastingBranchLanes(client: Client): Promise<readonly Lane[]> {
+  const stores = Object.entries(storesOf(await client.branches.create("lasting")));
+  return stores
+    .filter(([name]) => ["sql", "db", "files"].includes(name))
+    .map(([name, store]) => ({ ...registerLane(`branch ${name}`, store), pauseMs: 300 }));
 }
 
 function registerLane(name: string, store: Store): Lane {

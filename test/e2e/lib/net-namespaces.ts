@@ -35,7 +35,7 @@ export class NetNamespaces {
     const made = new NetNamespaces(prefix, count, subnet);
     try {
       run("ip", ["link", "add", `${prefix}br`, "type", "bridge"]);
-      run("ip", ["addr", "add", `${subnet}.254/24`, "dev", `${prefix}br`]);
+      run("ip", ["addr", "add", `${made.ownAddress}/24`, "dev", `${prefix}br`]);
       run("ip", ["link", "set", `${prefix}br`, "up"]);
       for (let host = 1; host <= count; host++) made.#add(host);
       return made;
@@ -43,6 +43,11 @@ export class NetNamespaces {
       made.close();
       throw error;
     }
+  }
+
+  /** At which the hosts reach this process. */
+  get ownAddress(): string {
+    return `${this.#subnet}.254`;
   }
 
   address(host: number): string {

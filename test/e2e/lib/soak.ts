@@ -1,7 +1,7 @@
 /**
- * A soak run: the load of `mixed-load.ts` on three nodes, over TLS, with one torture fault after another. Nothing may be
- * lost, and the memory and disk of a node must stop growing. A restart would hide a leak, so the faults end the process
- * of node 1 only in the last fifth of the run, after the measurement.
+ * A soak run: the load of `mixed-load.ts` with branches and an import, on three nodes, over TLS, with one torture fault
+ * after another. Nothing may be lost, and the memory and disk of a node must stop growing. A restart would hide a leak,
+ * so the faults end the process of node 1 only in the last fifth of the run, after the measurement.
  */
 import { lstatSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,8 @@ import { adminToken } from "./admin-token.ts";
 import { althingSpec } from "./althing-spec.ts";
 import type { Cluster } from "./cluster.ts";
 import { ClusterCertificates } from "./cluster-certificates.ts";
-import { type Credentials, MixedLoad } from "./mixed-load.ts";
+import { type ImportLaneOptions, importLane } from "./import-lane.ts";
+import { MixedLoad } from "./mixed-load.ts";
 import { type Fault, makeFault, needsDisks, needsHosts } from "./torture-faults.ts";
 import { TortureSite } from "./torture-site.ts";
 import { sleep } from "./until.ts";
@@ -67,7 +68,9 @@ export async function soak(options: SoakOptions): Promise<string> {
   });
   const credentials = { ca: readFileSync(certificates.caFile, "utf8"), ...(hosts ? { token: adminToken } : {}) };
   try {
-    const report = await runOn(site, credentials, options);
+    const endpoints = site.cluster.endpoints.map((endpoint) => `https://${endpoint}`);
+    const host = hosts ? site.hosts.ownAddress : "127.0.0.1";
+    const report = await runOn(site, { endpoints, credentials, caFile: certificates.caFile, host }, options);
     await site.close({ keep: false });
     return report;
   } catch (error) {
@@ -78,15 +81,16 @@ export async function soak(options: SoakOptions): Promise<string> {
   }
 }
 
-async function runOn(site: TortureSite, credentials: Credentials, options: SoakOptions): Promise<string> {
+async function runOn(site: TortureSite, access: ImportLaneOptions, options: SoakOptions): Promise<string> {
   const { seed, durationMs, faults, say } = options;
   const { cluster } = site;
   const prng = new Prng(seed);
   const steady = cluster.node(1);
-  await using load = await MixedLoad.start(
-    cluster.endpoints.map((endpoint) => `https://${endpoint}`),
-    credentials,
-  );
+  await using imported = await importLane(access);
+  await using load = await MixedLoad.start(access.endpoints, access.credentials, {
+    hasBranches: true,
+    more: [imported],
+  });
   const startMs = performance.now();
   const series = { memory: [] as Sample[], disk: [] as Sample[] };
   let rounds = 0;
