@@ -1,4 +1,4 @@
-/** The V8 flags of a node's process. design/package.md#runtime-flags has their measurements. */
+/** The V8 flags of a node's process. design/package.md#runtime-flags says which are worth having. */
 import nodeModule from "node:module";
 import { setFlagsFromString } from "node:v8";
 

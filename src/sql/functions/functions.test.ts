@@ -1,4 +1,4 @@
-/** Functions, operators, casts and aggregates: the same results, errors and signatures as PostgreSQL 15. */
+/** Functions, operators, casts and aggregates: the same results, errors and signatures as PostgreSQL 17. */
 import { readFileSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
 import { postgresBinDirectory } from "../../host/postgres/testing/postgres-server.ts";
