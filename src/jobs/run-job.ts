@@ -459,6 +459,7 @@ class JobRun {
     };
     if (endpoints.length === 0) return runLocally("no cluster is named");
     if (where === "here") return runLocally("it was requested to run locally");
+    if (this.#storages.credentials?.branch !== undefined) return runLocally("the nodes run no jobs in a branch");
     if (local !== undefined && local !== null)
       return runLocally(`${local.path} is on this machine, and not in the cluster`);
     if ("unshippable" in packed) return runLocally(packed.unshippable);

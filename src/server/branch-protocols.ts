@@ -97,7 +97,7 @@ export class BranchProtocols {
     const { mounts } = await this.open(name, response.req.headers[GENERATION_HEADER]?.toString());
     if (response.headersSent || response.destroyed) return; // the request has timed out, or its client has left
     if (mounts.some(([prefix, mount]) => path.startsWith(prefix) && mount(path, response.req, response))) return;
-    const next = "jobs on tables or keys, and administration, need the cluster's credentials, and then act on main";
+    const next = "jobs and administration need the cluster's credentials, and then act on main";
     const why = `a branch has only SQL, files, transactions and sagas; ${next}`;
     throw new AlthingError("ACCESS_DENIED", `Cannot use ${path.slice(0, 256)} in the branch ${name}: ${why}`);
   }
