@@ -87,6 +87,7 @@ test.each([
   ["text-file/no-guess", `${many("a,b", `${LONG},04.03.2024`)}y,03.25.2024\n`, 1_102, "dateformat", "dateFormat"],
   ["text-file/no-silent-text", 'a,b\n"x\ny",9.5\ny,n/a\n', 4, "nullstr => 'n/a'", 'nullText: "n/a"'],
   ["text-file/no-silent-text", "a,b\nx,9.5%\ny,100.25%\n", 2, "text_columns => 'b'", 'raw: ["b"]'],
+  ["a repeated header", "a,b\nx,9.5\na,b\ny,1\n", 3, "repeats the header", "repeats the header"],
   ["two currencies", "a,b\nx,$9.50\ny,£100.25\n", 3, "is in £, but the first amounts of the column are in $", "in $"],
   ["a late currency", `${many("a,b", `${LONG},$1`)}y,2 €\n`, 1_102, "are in $", "are in $"],
   ["a short year", "a,b\nx,11/25/23\n", 2, "Pass dateformat => '%m/%d/%y', and", 'Pass `dateFormat: "%m/%d/%y"`, and'],

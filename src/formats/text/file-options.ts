@@ -41,7 +41,8 @@ export const shown = (text: string): string => JSON.stringify(text.length > 60 ?
 
 /** For a value that does not fit the type of its column. */
 export const misfitAdvice = (spell: Spelling, text: string, column: string | undefined): string =>
-  `Correct the value, or pass ${spell("nullTexts", text.trim().slice(0, 60))} if it stands for no value` +
+  (text.trim() === column ? "Remove the row if it repeats the header, as in joined files" : "Correct the value") +
+  `, or pass ${spell("nullTexts", text.trim().slice(0, 60))} if it stands for no value` +
   (column === undefined ? "" : `, or ${spell("textColumns", column)} if the column is text`);
 
 /** For a row with another number of fields than the header. */
