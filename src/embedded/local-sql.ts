@@ -35,10 +35,14 @@ export function localSqlSessions(server: Pick<SqlServer, "open">): SqlSessions {
 
 class Listener implements SqlListener {
   inbox: NotificationInbox | undefined;
+  endedBy: SqlError | undefined;
   readonly notice: SqlListener["notice"] = ({ severity, message }) => this.inbox?.notice(severity, message);
   readonly setting = ignore;
   readonly notification: SqlListener["notification"] = (notification) => this.inbox?.push(notification);
-  readonly terminated = (error: SqlError): void => this.inbox?.fail(error);
+  readonly terminated = (error: SqlError): void => {
+    this.endedBy = error;
+    this.inbox?.fail(error);
+  };
 }
 
 class LocalConnection implements SqlConnection {
@@ -53,6 +57,10 @@ class LocalConnection implements SqlConnection {
 
   get isBroken(): boolean {
     return this.#session.isClosed || this.#listener.inbox !== undefined;
+  }
+
+  get endedBy(): SqlError | undefined {
+    return this.#listener.endedBy;
   }
 
   get inTransaction(): boolean {

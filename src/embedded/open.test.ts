@@ -141,6 +141,16 @@ describe.each([
     await expect(app.sql.listen("a".repeat(64), () => undefined)).rejects.toThrow("1 to 63 bytes");
   });
 
+  test("a transaction that the node has ended fails with the reason", async () => {
+    const ended = app.sql.transaction(async (sql) => {
+      const [own] = await sql<{ pid: number }>`select pg_backend_pid() as pid`;
+      await sql`set local idle_in_transaction_session_timeout = 1`;
+      const sessions = () => app.sql`select from pg_stat_activity where pid = ${own?.pid ?? 0}`;
+      await vi.waitFor(async () => expect(await sessions()).toHaveLength(0), PATIENT);
+    });
+    await expect(ended).rejects.toMatchObject({ code: "25P03" });
+  });
+
   test("calls fail with CLOSED after close(), and an open listener ends silently", async () => {
     const onError = vi.fn();
     await app.sql.listen("late", () => undefined, { onError });

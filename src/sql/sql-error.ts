@@ -124,3 +124,8 @@ export const hasState = (error: unknown, ...sqlStates: readonly string[]): error
 /** The error of a value that its type or domain rejects, as opposed to a limit or a cancellation. */
 export const isInputError = (error: unknown): error is SqlError =>
   error instanceof SqlError && /^(22|23|3F|42(?!501))/.test(error.sqlState);
+
+export function idleTimeout(isInTransaction: boolean): SqlError {
+  const [sqlState, what] = isInTransaction ? ["25P03", "idle-in-transaction"] : ["57P05", "idle-session"];
+  return new SqlError(sqlState, `terminating connection due to ${what} timeout`);
+}

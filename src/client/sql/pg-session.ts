@@ -65,6 +65,8 @@ export const CANCEL_MS = 5_000;
 export class PgSession {
   /** The node of this session. */
   readonly url: string;
+  /** As in `SqlConnection`. */
+  endedBy: SqlError | undefined;
   readonly #client: Driver;
   #isLost = false;
   #hasState = false;
@@ -72,7 +74,10 @@ export class PgSession {
   private constructor(url: string, client: Driver) {
     this.url = url;
     this.#client = client;
-    client.on("error", () => void (this.#isLost = true)); // a running statement fails too
+    client.on("error", (error: ServerMessage) => {
+      this.#isLost = true; // a running statement fails too
+      if (error.severity !== undefined) this.endedBy ??= sqlErrorOf(error);
+    });
     client.connection.on("parameterStatus", ({ parameterName }: { readonly parameterName: string }) => {
       this.#hasState ||= parameterName === POOLED_PARAMETER;
     });

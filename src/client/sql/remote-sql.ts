@@ -147,6 +147,10 @@ class RemoteConnection implements SqlConnection {
     return this.#session.hasState;
   }
 
+  get endedBy(): SqlConnection["endedBy"] {
+    return this.#session.endedBy;
+  }
+
   /** A late cancel request must not hit another caller's statement. */
   get isBroken(): boolean {
     return this.#session.isLost || this.#wasCancelled || this.#hasListened || this.#endpoints.avoids(this.#session.url);

@@ -33,6 +33,8 @@ export interface SqlConnection {
   readonly inTransaction: boolean;
   /** The connection must not be used for another caller. */
   readonly isBroken: boolean;
+  /** Why the server has ended the session between two statements, such as a timeout. */
+  readonly endedBy?: SqlError | undefined;
   /** Outside a transaction: the session has state that DISCARD ALL removes. */
   readonly hasState: boolean;
   /** It sends the `before` of a request that has parameters in the same round trip. Other requests have none. */
@@ -143,7 +145,9 @@ export class SqlSessions implements SqlService {
       const { connection, before } = reserved;
       const hasEnded = reserved.hasBegun && !connection.inTransaction && request.spansTransactions !== true;
       if (hasEnded && this.#isClosed) throw closed(); // the node has rolled it back
-      if (!this.#reserved.has(session) || hasEnded) throw transactionEnded();
+      if (!this.#reserved.has(session)) throw transactionEnded();
+      if (reserved.hasBegun && connection.endedBy !== undefined) throw connection.endedBy;
+      if (hasEnded) throw transactionEnded();
       if (request.before !== undefined) before.push(...request.before);
       try {
         return await (before.length === 0 ? runOn(connection, request, signal) : runAfter(reserved, request, signal));

@@ -39,7 +39,15 @@ import {
   rejected,
   runCoroutine,
 } from "../../sql/maybe-promise.ts";
-import { cancelledByUser, hasState, isRaised, notSupported, SqlError, transactionFailed } from "../../sql/sql-error.ts";
+import {
+  cancelledByUser,
+  hasState,
+  idleTimeout,
+  isRaised,
+  notSupported,
+  SqlError,
+  transactionFailed,
+} from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { clientEncoding } from "../../sql/values/client-encodings.ts";
 import { isLongRow } from "../../sql/values/long-output.ts";
@@ -289,9 +297,8 @@ export class PgConnection {
   #idleTimeout(): IdleTimeout | undefined {
     const ms = this.#isIdle ? (this.#session?.idleLimitMs ?? 0) : 0;
     if (ms === 0) return undefined;
-    const isOutsideTransaction = this.#session?.transaction === "none";
-    const [sqlState, what] = isOutsideTransaction ? ["57P05", "idle-session"] : ["25P03", "idle-in-transaction"];
-    return { ms, error: () => new SqlError(sqlState, `terminating connection due to ${what} timeout`) };
+    const isInTransaction = this.#session?.transaction !== "none";
+    return { ms, error: () => idleTimeout(isInTransaction) };
   }
 
   #notified(notification: SqlNotification): void {

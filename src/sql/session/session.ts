@@ -35,7 +35,15 @@ import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
-import { afterCommit, cancelledByUser, hasState, notSupported, SqlError, transactionFailed } from "../sql-error.ts";
+import {
+  afterCommit,
+  cancelledByUser,
+  hasState,
+  idleTimeout,
+  notSupported,
+  SqlError,
+  transactionFailed,
+} from "../sql-error.ts";
 import { CurrentSettings } from "../state/current-settings.ts";
 import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
@@ -616,7 +624,10 @@ export class Session implements SqlSession, SessionContext {
     const { idleMs, idleInTransactionMs } = this.settings.timeouts;
     const limitMs = this.#block === undefined ? idleMs : (this.#block.idleLimitMs ?? idleInTransactionMs);
     this.#idleTimer?.cancel();
-    this.#idleTimer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => void this.close());
+    this.#idleTimer =
+      limitMs === 0
+        ? undefined
+        : this.services.clock.timer(limitMs, () => this.terminate(idleTimeout(this.#block !== undefined)));
   }
 
   #call<T>(work: () => MaybePromise<T>): MaybePromise<T> {
