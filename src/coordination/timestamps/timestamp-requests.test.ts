@@ -143,7 +143,7 @@ describe("TimestampRequests", () => {
   test.each([
     { nodes: 27, others: [7], proofs: 1 },
     { nodes: 27, others: [8, 7], proofs: 2 },
-    { nodes: 27, others: [26, 26, 26, 26], proofs: 4 },
+    { nodes: 27, others: [26, 26, 26], proofs: 3 },
     { nodes: 5, others: [16], proofs: 1 },
   ])("oracle/own-clients-yield: %j", async ({ nodes, others, proofs }) => {
     const rig = new Rig({}, nodes);

@@ -64,7 +64,7 @@ const IN_FLIGHT_MAX = 4;
 const CLUSTER_IN_FLIGHT_MAX = 36;
 /** oracle/own-clients-yield: this many requests during one proof, in a cluster with more nodes than that. */
 const BUSY_REQUESTS = 8;
-const YIELDS_MAX = 3;
+const YIELDS_MAX = 2;
 const RETRY_MS = 50;
 const WAITING_MAX = 100_000;
 
