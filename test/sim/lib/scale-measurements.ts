@@ -3,6 +3,7 @@ import { assert } from "../../../src/base/assert.ts";
 import { nodeId } from "../../../src/base/ids.ts";
 import { containsKey, EVERY_KEY } from "../../../src/keyspace/key-range.ts";
 import type { Keyspace } from "../../../src/node/tablets/keyspace.ts";
+import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { at, type LargeClient, type LargeClusterOptions, runLargeCluster, until } from "./large-cluster.ts";
 import type { CpuCosts, NodeMeter } from "./metered-node.ts";
 import { openSession, rowsOf } from "./sql-load.ts";
@@ -182,6 +183,13 @@ export function measureThroughput(options: ThroughputOptions): Promise<readonly 
   });
 }
 
+/** As the PostgreSQL protocol runs it, with the cached plan if there is one. */
+async function simpleQuery(session: SqlSession, text: string): Promise<void> {
+  const results = (await session.queryCached(text)) ?? session.query(text);
+  if (!(Symbol.asyncIterator in results)) return;
+  for await (const result of results) if (result.type === "rows") while ((await result.next()) !== undefined);
+}
+
 async function saturate(
   client: LargeClient,
   meters: readonly NodeMeter[],
@@ -196,7 +204,7 @@ async function saturate(
         for (; !load.isOver; load.done++) {
           for (const text of scripts[name](row, ++load.begun)) {
             await meter.statement();
-            await rowsOf(session, text);
+            await simpleQuery(session, text);
           }
         }
         await session.close();
