@@ -5,6 +5,7 @@
 import { expect, it, vi } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
+import type { JobState } from "../../src/mapreduce/cluster/job-rows.ts";
 import { WorkStore } from "../../src/mapreduce/cluster/work-store.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import { JobNodes, timings } from "./lib/job-nodes.ts";
@@ -14,18 +15,7 @@ import { checkDuration, isFaultFree } from "./lib/stalls.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
-/** Runs one job of one or two stages, and checks what is left of it. Returns the number of points at which a node could have died. */
-async function runJob(seed: number, faults: readonly Fault[], seen?: JobNodes["seen"]): Promise<number> {
-  const world = new JobNodes(seed, faults);
-  world.isReliable = isFaultFree(seed);
-  world.hasBadDisks = seen !== undefined && !world.isReliable;
-  for (const node of ["1", "2"]) world.start(node);
-  const stages = 1 + (seed % 2);
-  await world.submit("a", stages);
-  const beganMs = world.rig.clock.monotonicMs();
-  const { state } = await world.ended("a");
-  if (world.isReliable) checkDuration(faults, world.rig.clock.monotonicMs() - beganMs, 2 * timings.leaseMs);
-  const { points, files } = world;
+function checkOutput({ files }: JobNodes, state: JobState, stages: number): void {
   expect(state).toMatchObject({ status: "done", reason: null });
   const written = files.below("out/a");
   const named = written.filter((path) => path.startsWith("out/a/seen/")).map((path) => files.text(path));
@@ -39,6 +29,25 @@ async function runJob(seed: number, faults: readonly Fault[], seen?: JobNodes["s
   const tasks = (parts[0] ?? "").split(" ").map((attempt) => attempt.split(".")[0]);
   expect(tasks, "job/one-winner").toEqual(stages === 1 ? ["map-00000", "map-00001", "map-00002"] : ["map-00000"]);
   expect(Object.values(state.counters), "only winners are counted").toEqual(Object.values(state.counters).map(() => 1));
+}
+
+/** Runs one job of one or two stages, and checks what is left of it. Returns the number of points at which a node could have died. */
+async function runJob(seed: number, faults: readonly Fault[], seen?: JobNodes["seen"]): Promise<number> {
+  const world = new JobNodes(seed, faults);
+  world.isReliable = isFaultFree(seed);
+  world.hasBadDisks = seen !== undefined && !world.isReliable;
+  for (const node of ["1", "2"]) world.start(node);
+  const stages = 1 + (seed % 2);
+  await world.submit("a", stages);
+  const beganMs = world.rig.clock.monotonicMs();
+  const { state } = await world.ended("a");
+  if (world.isReliable) checkDuration(faults, world.rig.clock.monotonicMs() - beganMs, 2 * timings.leaseMs);
+  const { points, files } = world;
+  if (world.epochs.newest - world.epochs.progressed < 3) checkOutput(world, state, stages);
+  else {
+    // job-worker/three-crashes
+    expect(state).toMatchObject({ status: "failed", reason: expect.stringContaining("3 nodes or workers in a row") });
+  }
   expect(world.violations).toEqual([]);
   await world.cluster.pass(3_000);
   // A node removes nothing while it stands still, and may do so several times after the end of the job (seed 9456).
@@ -61,6 +70,12 @@ async function explained(seed: number, faults: readonly Fault[], seen?: JobNodes
     throw new Error(`seed ${seed}, faults ${JSON.stringify(faults)}: ${why}`, { cause: error });
   }
 }
+
+it("job-worker/three-crashes: a task that finishes just before the third master dies counts", async () => {
+  const deaths = [30, 54].map((at): Fault => ({ at, type: "death" }));
+  const seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
+  await explained(520_106, [{ at: 23, type: "pause", forMs: 1_447 }, ...deaths], seen);
+});
 
 it("a job ends with one complete output wherever a node dies or pauses", async () => {
   const points = await explained(1, []);

@@ -115,8 +115,6 @@ export class JobMaster implements Executors {
   #stopped: string[] = [];
   #assigned: Assignment[] = [];
   #isFlushing = false;
-  /** job-worker/three-crashes: no crash of an earlier master counts any more. */
-  #hasProgressed: boolean;
   /** One write at a time, or the retry of an executor's command could replace its next one. */
   #writing = Promise.resolve();
   /** Why reports can no longer be collected, or commands written. */
@@ -130,7 +128,6 @@ export class JobMaster implements Executors {
     const storages = { at: (type: StorageLocation["type"]) => ports.storages.at(type, claimed.header.id) };
     this.#ports = { ...ports, storages };
     this.#claimed = claimed;
-    this.#hasProgressed = claimed.crashes === 0;
     this.#hold = new InputHold(storages);
   }
 
@@ -290,9 +287,6 @@ export class JobMaster implements Executors {
       const write = async (): Promise<void> => {
         await this.#retry(() => this.#ports.workStore.append(mastership, stage, count, added));
         count += added.length;
-        if (this.#hasProgressed || !added.some(({ type }) => type === "winner")) return;
-        await this.#retry(() => this.#ports.workStore.changeState(mastership, { crashes: 0 }));
-        this.#hasProgressed = true;
       };
       last = last.then(write, write);
       return last;

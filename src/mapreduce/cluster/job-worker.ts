@@ -190,7 +190,7 @@ export class JobWorker {
     this.close();
     const led = [...this.#masters.values()].map(({ mastership }) => mastership);
     this.#drop();
-    await Promise.allSettled(led.map((master) => workStore.changeState(master, { owner: "" })));
+    await Promise.allSettled(led.map((master) => workStore.resign(master)));
     await session?.end();
   }
 

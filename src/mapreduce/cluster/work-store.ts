@@ -307,10 +307,10 @@ export class WorkStore implements SessionStore {
   }
 
   /** job-worker/three-crashes. Without an `owner`, the next claim counts no crash. */
-  async changeState(master: Mastership, change: { readonly owner: "" } | { readonly crashes: 0 }): Promise<void> {
+  async resign(master: Mastership): Promise<void> {
     await this.asMaster(master, async (tx) => {
       const row = key("state", master.job);
-      tx.put(row, pack({ ...stateIn(await tx.get(row)), ...change }));
+      tx.put(row, pack({ ...stateIn(await tx.get(row)), owner: "" }));
     });
   }
 
@@ -327,18 +327,23 @@ export class WorkStore implements SessionStore {
 
   async append(master: Mastership, stage: number, from: number, entries: readonly JobEntry[]): Promise<void> {
     const rows = entries.map((entry, i) => [key("log", master.job, stage, from + i), pack(entry)] as const);
-    await this.#put(master, rows);
+    const hasProgressed = entries.some(({ type }) => type === "winner");
+    await this.#put(master, rows, hasProgressed);
   }
 
-  async #put(master: Mastership, rows: readonly (readonly [Key, string])[]): Promise<void> {
+  async #put(master: Mastership, rows: readonly (readonly [Key, string])[], hasProgressed = false): Promise<void> {
     for (let at = 0; at < rows.length;) {
       let characters = 0;
       let end = at;
       while (end < rows.length && (end === at || characters + (rows[end]?.[1].length ?? 0) <= WRITE_CHARACTERS))
         characters += rows[end++]?.[1].length ?? 0;
       const batch = rows.slice(at, end);
-      await this.asMaster(master, (tx) => {
+      await this.asMaster(master, async (tx) => {
         for (const [row, text] of batch) tx.put(row, text);
+        if (!hasProgressed) return;
+        // job-worker/three-crashes. In the same transaction, because this master may crash next.
+        const state = stateIn(await tx.get(key("state", master.job)));
+        if ((state?.crashes ?? 0) > 0) tx.put(key("state", master.job), pack({ ...state, crashes: 0 }));
       });
       at = end;
     }

@@ -83,6 +83,8 @@ export class JobNodes implements ProcessWorld {
   /** What workers have logged. */
   readonly warnings: string[] = [];
   points = 0;
+  /** The newest epoch of a master, and that of the last one under which a task has finished. */
+  readonly epochs = { newest: 1, progressed: 1 };
   /** When the last pause of a node ends. */
   awakeMs = 0;
   /**
@@ -156,7 +158,7 @@ export class JobNodes implements ProcessWorld {
     const warn = (text: string): void => void this.warnings.push(text);
     const worker = new JobWorker(
       {
-        workStore: this.#unsure(faulty(new WorkStore(db, this.openMax), process, workStoreWrites)),
+        workStore: this.#unsure(faulty(this.#watched(new WorkStore(db, this.openMax)), process, workStoreWrites)),
         jobStore: new JobStore(db, warn),
         warn,
         clock,
@@ -255,6 +257,20 @@ export class JobNodes implements ProcessWorld {
   }
 
   readonly #nodes = new Map<SagaProcess, string>();
+
+  #watched(workStore: WorkStore): WorkStore {
+    const [claim, append] = [workStore.claim.bind(workStore), workStore.append.bind(workStore)];
+    workStore.claim = async (...given) => {
+      const claimed = await claim(...given);
+      this.epochs.newest = Math.max(this.epochs.newest, claimed?.mastership.epoch ?? 0);
+      return claimed;
+    };
+    workStore.append = async (master, stage, from, entries) => {
+      await append(master, stage, from, entries);
+      if (entries.some(({ type }) => type === "winner")) this.epochs.progressed = master.epoch;
+    };
+    return workStore;
+  }
 
   /** Some calls are carried out, and their response is lost. */
   #unsure(workStore: WorkStore): WorkStore {
