@@ -3,11 +3,11 @@
 import { LONG_VALUE_LENGTH, PIECE_LENGTH, type Steps } from "../../sql/budget/steps.ts";
 import type { StatementDescription } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { checkConvertible, convertBinary } from "../../sql/values/binary-text.ts";
 import { readSteps } from "../../sql/values/long-input.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
-import { checkConvertible, convertBinary } from "./binary-text.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { formatOf } from "./server-messages.ts";
 

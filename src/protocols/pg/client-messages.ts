@@ -10,10 +10,10 @@ import { VALUE_BYTES_MAX } from "../../sql/budget/size-limits.ts";
 import { LONG_VALUE_LENGTH } from "../../sql/budget/steps.ts";
 import type { ResultLimits } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { checkConvertible } from "../../sql/values/binary-text.ts";
 import type { ClientEncoding } from "../../sql/values/client-encodings.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import { SAFE_INTEGER_ROWS } from "../../wire/pg-startup.ts";
-import { checkConvertible } from "./binary-text.ts";
 import { formatOf } from "./server-messages.ts";
 
 /** Bounds one step of `appendCopyData`, because messages may be empty. */

@@ -8,11 +8,11 @@ import { BYTE_WORK } from "../../sql/budget/budget.ts";
 import { checkRowLength } from "../../sql/budget/size-limits.ts";
 import type { SqlNotification } from "../../sql/contract/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
+import { checkConvertible, convertBinary } from "../../sql/values/binary-text.ts";
 import type { ClientEncoding } from "../../sql/values/client-encodings.ts";
 import type { Piece } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlNotice, type SqlRow } from "../../sql/values/sql-row.ts";
-import { checkConvertible, convertBinary } from "./binary-text.ts";
 
 const INITIAL_BYTES = 2_048;
 /** One row may exceed this, but no further row is written. */

@@ -1,7 +1,7 @@
 /** Converts the text within values in the binary format, for clients that do not use UTF-8. */
 import { concatBytes } from "../../base/bytes.ts";
-import { notSupported, SqlError } from "../../sql/sql-error.ts";
-import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "../../sql/values/sql-type.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "./sql-type.ts";
 
 /** A conversion cannot be interrupted. */
 const CONVERTED_BYTES_MAX = 16 * 1024 * 1024;
