@@ -58,6 +58,11 @@ const EXCHANGES = [
   simple("create temp table t (v text)"),
   simple("copy t from stdin") + message("d", "\x80é\n") + message("c"),
   simple("copy (select v, ascii(v) from t) to stdout; copy t to stdout (encoding 'UTF8')"),
+  simple("copy t from stdin (format binary)") +
+    message("d", `PGCOPY\n\xff\r\n\0${int32(0)}${int32(0)}\0\x01${sized("é\x80")}\xff\xff`) +
+    message("c"),
+  simple("copy (select v, ascii(v), array[v], null from t) to stdout (format binary)"),
+  simple("copy (select chr(20013)) to stdout (format binary)"),
   simple("set client_encoding = 'iso-8859-15'; select v, pg_client_encoding() from t"),
   simple("begin; set local client_encoding = 'UTF8'; table t; commit; table t"),
   simple("reset client_encoding; table t"),

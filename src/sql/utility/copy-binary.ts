@@ -2,7 +2,7 @@
  * COPY in binary format: a header, then for each row the number of fields and each field with its length, then −1.
  * Source  PostgreSQL 15, the section "Binary Format" of the page on COPY.
  */
-import { concatBytes, equalBytes } from "../../base/bytes.ts";
+import { concatBytes, equalBytes, fromUtf8 } from "../../base/bytes.ts";
 import { checkLength, checkRowLength } from "../budget/size-limits.ts";
 import { LONG_VALUE_LENGTH, PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import type { CopyInResult, CopyOutResult } from "../contract/sql-session.ts";
@@ -10,6 +10,8 @@ import type { TableLoader } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
+import { convertBinary } from "../values/binary-text.ts";
+import { type ClientEncoding, clientEncoding } from "../values/client-encodings.ts";
 import { readSteps } from "../values/long-input.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -24,6 +26,10 @@ const TRAILER = Uint8Array.of(0xff, 0xff);
 const CHUNK_BYTES = 16 * 1024;
 
 const invalid = (message: string): SqlError => new SqlError("22P04", message);
+
+/** As in PostgreSQL, text in binary values has the client's encoding, whatever the option ENCODING says. */
+const encodingOf = (session: SessionContext): ClientEncoding | undefined =>
+  clientEncoding(session.settings.get("client_encoding"));
 
 function integerOf(bytes: Uint8Array): number {
   let value = ((bytes[0] ?? 0) << 24) >> 24;
@@ -106,6 +112,7 @@ class BinaryParser {
 export function binaryCopyIn(session: SessionContext, loader: TableLoader): CopyInResult {
   const { columns, types, table } = loader;
   const parser = new BinaryParser(columns.length);
+  const encoding = encodingOf(session);
   let line = 0;
   const pending = new PendingInput(session.budget);
   const whereOf = (row: number): string => `COPY ${table.name}, line ${row + 1}`;
@@ -124,7 +131,8 @@ export function binaryCopyIn(session: SessionContext, loader: TableLoader): Copy
       const row: SqlValue[] = [];
       try {
         for (const [i, type] of types.entries()) {
-          const [field = null, typmod = -1] = [fields[i], columns[i]?.typmod];
+          const [sent = null, typmod = -1] = [fields[i], columns[i]?.typmod];
+          const field = sent && encoding ? convertBinary(sent, type, environment.types, encoding.toUtf8) : sent;
           if (field === null || field.length <= LONG_VALUE_LENGTH) {
             row.push(field && type.readBinary(field, typmod, environment));
             continue;
@@ -171,10 +179,14 @@ function encodeRow(
   columns: readonly ResultColumn[],
   environment: SqlEnvironment,
   prefix: Uint8Array,
+  encoding: ClientEncoding | undefined,
 ): Uint8Array {
-  const fields = columns.map(({ type }, i) =>
-    (row[i] ?? null) === null ? null : type.binaryOf(row[i] ?? null, environment),
-  );
+  const fields = columns.map(({ type }, i) => {
+    const value = row[i] ?? null;
+    if (value === null) return null;
+    const field = type.binaryOf(value, environment);
+    return encoding ? convertBinary(field, type, environment.types, (text) => encoding.encode(fromUtf8(text))) : field;
+  });
   const length = fields.reduce((sum, field) => sum + 4 + (field?.length ?? 0), prefix.length + 2);
   checkRowLength(length);
   environment.budget.created(length);
@@ -195,6 +207,7 @@ export function binaryCopyOut(
   session: SessionContext,
   { columns, rows }: Extract<StatementRun, { readonly type: "rows" }>,
 ): CopyOutResult & { close(): Promise<void> } {
+  const encoding = encodingOf(session);
   let count = 0;
   let isDone = false;
   /** Rows of a batch that did not fit into one step. */
@@ -208,7 +221,7 @@ export function binaryCopyOut(
     const { environment } = session;
     const messages: Uint8Array[] = [];
     for (const row of batch) {
-      messages.push(encodeRow(row, columns, environment, prefix()));
+      messages.push(encodeRow(row, columns, environment, prefix(), encoding));
       count++;
       if (environment.budget.isDue) break;
     }
