@@ -5,8 +5,14 @@
  * A check must hold at any later date, so nothing here expires.
  */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import * as s3 from "@aws-sdk/client-s3";
 import pg from "pg";
+import { hasCode } from "../../../src/base/errors.ts";
 import { connect } from "../../../src/client.ts";
 import { openEngine, saga, type TableEvent } from "../../../src/saga.ts";
 import { until } from "../lib/until.ts";
@@ -23,11 +29,24 @@ export interface Content {
 
 const LIMIT_MS = 120_000;
 const PASSWORD = "only-for-tests-þ";
+/** A fixture stores it, so it is below the range from which the system assigns free ports. */
+const WEBHOOK_PORT = 22_990;
 /** Too large to be stored in a row. */
 const LONG_TEXT = Array.from({ length: 20_000 }, (_, i) => `Þórsmörk 東京 ${i % 100}\n`).join("");
 
-/** Runs a script in a session of its own. Returns the rows of its last query, as psql -At prints them. */
-export async function sql({ endpoint }: FixtureNode, text: string, login = "althing"): Promise<string> {
+/**
+ * Runs a script of one transaction in a session of its own, and again if an election has aborted it. Returns the rows
+ * of its last query, as psql -At prints them.
+ */
+export const sql = (node: FixtureNode, text: string, login = "althing"): Promise<string> =>
+  until("an attempt without 40001", LIMIT_MS, () =>
+    attempt(node, text, login).catch((error: unknown) => {
+      if (error instanceof pg.DatabaseError && error.code === "40001") return undefined;
+      throw error;
+    }),
+  );
+
+async function attempt({ endpoint }: FixtureNode, text: string, login: string): Promise<string> {
   const client = new pg.Client({
     connectionString: `postgres://${login}@${endpoint}/althing`,
     types: { getTypeParser: () => String },
@@ -38,6 +57,16 @@ export async function sql({ endpoint }: FixtureNode, text: string, login = "alth
     return (results.findLast(({ rows }) => rows.length > 0)?.rows ?? []).map((row) => row.join("|")).join("\n");
   } finally {
     await client.end();
+  }
+}
+
+/** The first login to a branch opens it, which can take longer than a client waits on a busy machine. */
+async function whenReachable<T>(run: () => Promise<T>): Promise<T> {
+  try {
+    return await run();
+  } catch (error) {
+    if (!hasCode(error, "UNREACHABLE")) throw error;
+    return await run();
   }
 }
 
@@ -60,6 +89,13 @@ const welcomeSaga = (welcomed: unknown[]) =>
   saga("welcome", { on: { table: "guests", events: ["insert"] } }, async (ctx, event: TableEvent<{ name: string }>) => {
     await ctx.step("mail", () => void welcomed.push(event.new?.name));
   });
+
+const tallySaga = (seen: unknown[]) =>
+  saga(
+    "tally",
+    { on: { table: "votes", events: ["insert", "update"], key: { column: "district" }, debounceMs: 1_000 } },
+    (ctx, event: TableEvent<{ count: number }>) => ctx.step("count", () => void seen.push(event.new?.count)),
+  );
 
 export const contents: Readonly<Record<string, Content>> = {
   "users, roles and credentials": {
@@ -306,7 +342,7 @@ export const contents: Readonly<Record<string, Content>> = {
       assert.equal(await until("the event", LIMIT_MS, () => welcomed[0]), "Ása");
       if (from === "backup") return; // a restore invalidates slots
       assert.equal(
-        await sql(node, "select slot_name, pubname from pg_replication_slots, pg_publication"),
+        await sql(node, "select slot_name, pubname from pg_replication_slots, pg_publication order by 1, 2 limit 1"),
         "guests|guests",
       );
     },
@@ -353,6 +389,163 @@ export const contents: Readonly<Record<string, Content>> = {
     },
     async verify(node) {
       assert.equal(await sql(node, "select tableoid::regclass from lines where n === 1"), "verses");
+    },
+  },
+
+  "newer SQL types, syntax, privileges and hashed keys": {
+    async write(node) {
+      await sql(
+        node,
+        `create extension ltree; create table newer (path ltree primary key, x xid8, i interval, p jsonpath, long text);
+        create index on newer using hash (long); create index newer_depth on newer (nlevel(path));
+        alter index newer_depth alter 1 set statistics 7;
+        insert into newer values ('a.b', pg_current_xact_id(), '-infinity', '$.a.integer()', repeat('þ', 9000));
+        update newer set path = 'a.b.c'; update newer set p = p;
+        create view queried as select json_value('{"a": "7"}', p returning int) as a from newer;
+        create role keepers; create role keeper; grant maintain on newer to keepers;
+        grant keepers to keeper with inherit true, set false`,
+      );
+      await sql(node, "create database swedish template template0 locale_provider icu icu_locale 'sv'");
+    },
+    async verify(node) {
+      const byHash = "set enable_seqscan = off; select path, i, p from newer where long = repeat('þ', 9000)";
+      assert.equal(await sql(node, byHash), 'a.b.c|-infinity|$."a".integer()');
+      assert.equal(await sql(node, "select a, x < pg_current_xact_id() from queried, newer"), "7|t");
+      const target = "select attstattarget from pg_attribute where attrelid = 'newer_depth'::regclass";
+      assert.equal(await sql(node, target), "7");
+      const privileges = "has_table_privilege('keeper', 'newer', 'maintain'), pg_has_role('keeper', 'keepers', 'set')";
+      assert.equal(await sql(node, `select ${privileges}`), "t|f");
+      await using swedish = await connect(node.endpoint, { sql: { database: "swedish" } });
+      assert.deepEqual([...(await swedish.sql`select 'ä' > 'z' and 'a' < 'Z' as sorted`)], [{ sorted: true }]);
+    },
+  },
+
+  "the version of an updated row": {
+    async write(node, values) {
+      await sql(node, "create table versioned as select 1 as n");
+      await sql(node, "update versioned set n = n");
+      values["xmin"] = await sql(node, "select xmin from versioned");
+    },
+    async verify(node, values) {
+      assert.equal(await sql(node, "select xmin from versioned"), values["xmin"]);
+    },
+  },
+
+  "a policy that names a deleted user, whose name is used again": {
+    async write(node, values) {
+      await node.client.files.createBucket("former");
+      await node.client.files.write("former/a", "for bo");
+      const AWS = ["bo", "cy"];
+      for (const user of AWS) await node.cli(`user create ${user}`);
+      const read = { Effect: "Allow", Principal: { AWS }, Action: "s3:GetObject", Resource: "arn:aws:s3:::former/a" };
+      const Policy = JSON.stringify({ Version: "2012-10-17", Statement: [read] });
+      await s3Of(node, values).send(new s3.PutBucketPolicyCommand({ Bucket: "former", Policy }));
+      await node.cli("user delete bo");
+      await node.cli("user create bo");
+    },
+    async verify(node) {
+      const readAs = async (user: string): Promise<unknown> => {
+        const key = JSON.parse(await node.cli(`key create ${user} --json`)) as { id: string; secret: string }; // cli.md
+        return await node.s3(key.id, key.secret).send(new s3.GetObjectCommand({ Bucket: "former", Key: "a" }));
+      };
+      await readAs("cy");
+      await assert.rejects(readAs("bo"), { name: "AccessDenied" });
+    },
+  },
+
+  "a webhook with a token": {
+    async write(node, values) {
+      const directory = mkdtempSync(join(tmpdir(), "althing-webhook-"));
+      const file = join(directory, "token");
+      writeFileSync(file, "only-for-tests", { mode: 0o600 });
+      await node.cli(`events webhook set hook http://127.0.0.1:${WEBHOOK_PORT}/ --bearer-file ${file}`);
+      rmSync(directory, { recursive: true });
+      await node.client.files.createBucket("hooked");
+      const QueueConfigurations: s3.QueueConfiguration[] = [
+        { QueueArn: "arn:althing:sqs::hook:webhook", Events: ["s3:ObjectCreated:*"] },
+      ];
+      const notification = { Bucket: "hooked", NotificationConfiguration: { QueueConfigurations } };
+      await s3Of(node, values).send(new s3.PutBucketNotificationConfigurationCommand(notification));
+    },
+    async verify(node, _, from) {
+      if (from === "backup") return; // the token is encrypted with the old cluster's secret
+      let authorization: string | undefined;
+      await using server = createServer((request, response) => {
+        authorization = request.headers.authorization ?? "";
+        response.end();
+      });
+      await once(server.listen(WEBHOOK_PORT, "127.0.0.1"), "listening");
+      await node.client.files.write("hooked/a", "");
+      assert.equal(await until("the webhook's call", LIMIT_MS, () => authorization), "Bearer only-for-tests");
+    },
+  },
+
+  "debounced events with a key": {
+    async write(node) {
+      await sql(node, "create table votes (id int primary key, district text, count int)");
+      await (await openEngine(node.client, { sagas: [tallySaga([])] })).close();
+      await sql(node, "insert into votes values (1, 'Suðurland', 1); update votes set count = 2");
+    },
+    async verify(node) {
+      const seen: unknown[] = [];
+      await using _ = await openEngine(node.client, { sagas: [tallySaga(seen)] });
+      assert.equal(await until("the event", LIMIT_MS, () => seen[0]), 2);
+    },
+  },
+
+  "a disabled SQL subscription, with the progress of its import": {
+    async write(node) {
+      await sql(node, "create table prices (cents int primary key); insert into prices values (1)");
+      await sql(node, "create publication prices for table prices");
+      await sql(node, "create database follower");
+      await using follower = await connect(node.endpoint, { sql: { database: "follower" } });
+      const hasRow = async (cents: number): Promise<unknown> =>
+        (await follower.sql`select from prices where cents = ${cents}`)[0];
+      await follower.sql.exec("create table prices (cents int primary key)");
+      await follower.sql.exec(
+        `create subscription prices connection 'postgres://althing@${node.endpoint}/althing' publication prices`,
+      );
+      await until("the copy", LIMIT_MS, () => hasRow(1));
+      await sql(node, "insert into prices values (2)");
+      await until("the change", LIMIT_MS, () => hasRow(2));
+      await follower.sql.exec("alter subscription prices disable");
+    },
+    async verify(node, _, from) {
+      await using follower = await connect(node.endpoint, { sql: { database: "follower" } });
+      const subscriptions = [...(await follower.sql`select subname, subenabled from pg_subscription`)];
+      assert.deepEqual(subscriptions, from === "data" ? [{ subname: "prices", subenabled: false }] : []);
+      if (from === "backup") return;
+      await sql(node, "insert into prices values (3)");
+      await follower.sql.exec(`alter subscription prices connection 'postgres://althing@${node.endpoint}/althing'`);
+      await follower.sql.exec("alter subscription prices enable");
+      await until("the change", LIMIT_MS, async () => (await follower.sql`table prices`)[2]);
+      await follower.sql.exec("drop subscription prices");
+    },
+  },
+
+  "branches that share segments and files": {
+    async write(node) {
+      await sql(node, "create table forked as select generate_series(1, 1500) as n");
+      await node.client.files.write("files/forked.txt", LONG_TEXT.slice(0, 20_000));
+      const child = await node.client.branches.create("child");
+      await whenReachable(() => child.sql.exec("delete from forked where n > 1000"));
+      await child.db.put("branch", "child");
+      const grandchild = await child.branches.create("grandchild");
+      await whenReachable(() => grandchild.sql.exec("insert into forked values (0)"));
+      await node.cli("user grant anna connect branch:child");
+      await sql(node, "delete from forked where n > 10");
+      await node.client.files.remove("files/forked.txt");
+    },
+    async verify(node, _, from) {
+      const { branches, db } = node.client;
+      assert.deepEqual([await sql(node, "select count(*) from forked"), await db.get("branch")], ["10", undefined]);
+      if (from === "backup") return; // it has only main
+      const anna = `anna~child:${encodeURIComponent(PASSWORD)}`;
+      assert.equal(await sql(node, "select count(*) from forked", anna), "1000");
+      const grandchild = await branches.open("grandchild");
+      assert.equal((await whenReachable(() => grandchild.sql.query("table forked"))).length, 1001);
+      assert.equal(await grandchild.db.get("branch"), "child");
+      assert.ok((await grandchild.files.text("files/forked.txt")) === LONG_TEXT.slice(0, 20_000));
     },
   },
 

@@ -5,6 +5,8 @@
  *     backup/        a full backup and an increment of it; encrypted for Paxos
  *     master.keys, backup.key, fixture.json
  *
+ * From 0.2.0 on it also has `cluster/`, with `node-1/` to `node-3/` of a Raft cluster that was killed, and no backup.
+ *
  * `VERSION-api-names.txt` is the release's list of public names. All keys and passwords were generated for the fixture,
  * and protect nothing else.
  */
@@ -33,6 +35,10 @@ export interface FixtureRecord {
 export const backupKeyFlags = (directory: string, engine: ConsensusEngine): readonly string[] =>
   engine === "paxos" ? ["--encryption-key-file", join(directory, "backup.key")] : [];
 
+/** The flags of three nodes whose data directories are in `directory`. */
+export const threeNodes = (directory: string, flags: readonly string[] = []): readonly (readonly string[])[] =>
+  [1, 2, 3].map((id) => ["--dir", join(directory, `node-${id}`), ...flags]);
+
 /** Runs a command that must succeed. Returns its output. */
 export async function althing(args: readonly string[], input = ""): Promise<string> {
   const { code, stdout, stderr } = await runCli(args, { input });
@@ -49,14 +55,28 @@ export interface FixtureNode {
 }
 
 /** Starts a node on free ports, with the master keys of the fixture in `directory`. */
-export async function startNode(directory: string, flags: readonly string[]): Promise<FixtureNode> {
-  const [endpoint = "", peer = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+export const startNode = (directory: string, flags: readonly string[]): Promise<FixtureNode> =>
+  startNodes(directory, [flags]);
+
+/** The same for a cluster, given the flags of each member. Clients use the first one, and `stop` stops all. */
+export async function startNodes(directory: string, members: readonly (readonly string[])[]): Promise<FixtureNode> {
+  const addresses = (await freePorts(2 * members.length)).map((port) => `127.0.0.1:${port}`);
+  const plans = members.map((flags, i) => {
+    const [listen = "", peer = ""] = addresses.slice(2 * i);
+    return { id: String(i + 1), flags, listen, peer };
+  });
+  const cluster = plans.map(({ id, listen, peer }) => `${id}=${peer}@${listen}`).join(",");
   const keys = ["--master-key-file", join(directory, "master.keys")];
-  const running = startCli(["node", "--json", "--listen", endpoint, "--peer-listen", peer, ...keys, ...flags]);
-  const kill = (): boolean => running.child.kill("SIGKILL");
+  const nodes = plans.map(({ id, flags, listen, peer }) => {
+    // The members have had other ports before (docs/guide/members.md#change-addresses).
+    const member = plans.length === 1 ? [] : ["--id", id, "--peer-advertise", peer, "--initial-cluster", cluster];
+    return startCli(["node", "--json", "--listen", listen, "--peer-listen", peer, ...keys, ...member, ...flags]);
+  });
+  const kill = (): void => nodes.forEach(({ child }) => child.kill("SIGKILL"));
   process.once("exit", kill);
-  await running.waitFor('"event":"ready"');
-  await running.waitFor('"leader":1');
+  await Promise.all(nodes.map((node) => node.waitFor('"event":"ready"')));
+  await Promise.any(plans.map(({ id }) => Promise.all(nodes.map((node) => node.waitFor(`"leader":${id}`)))));
+  const endpoint = plans[0]?.listen ?? "";
   const client = await connect(endpoint);
   return {
     endpoint,
@@ -71,8 +91,8 @@ export async function startNode(directory: string, flags: readonly string[]): Pr
       }),
     stop: async (signal) => {
       await client.close();
-      running.child.kill(signal);
-      await running.done;
+      for (const { child } of nodes) child.kill(signal);
+      await Promise.all(nodes.map(({ done }) => done));
       process.off("exit", kill);
     },
   };

@@ -30,40 +30,56 @@ import {
   type FixtureRecord,
   namesOf,
   startNode,
+  startNodes,
+  threeNodes,
 } from "./fixture.ts";
 
-const ARCHIVE_BYTES_MAX = 1024 * 1024;
+const ARCHIVE_BYTES_MAX = 4 * 1024 * 1024;
+
+async function write(node: FixtureNode, { values }: FixtureRecord, isLate: boolean): Promise<void> {
+  for (const content of Object.values(contents))
+    if ((content.isLate ?? false) === isLate) await content.write(node, values);
+}
+
+/** Writes the data directories that `start` opens, and `fixture.json`. `whileStopped` runs before the late contents. */
+async function writeData(
+  directory: string,
+  start: () => Promise<FixtureNode>,
+  whileStopped?: () => void,
+): Promise<FixtureRecord> {
+  mkdirSync(directory, { recursive: true });
+  await althing(["encryption", "add-key", join(directory, "master.keys")]);
+  const record: FixtureRecord = { contents: Object.keys(contents), values: {} };
+  const first = await start();
+  await write(first, record, false);
+  await first.stop("SIGTERM");
+  whileStopped?.();
+
+  const killed = await start();
+  await write(killed, record, true);
+  await killed.stop("SIGKILL");
+  writeFileSync(join(directory, "fixture.json"), JSON.stringify(record, undefined, 2));
+  return record;
+}
 
 /** Writes the fixture of one engine into `directory`. `work` is for files that are not part of it. */
 async function writeFixture(directory: string, work: string, engine: ConsensusEngine): Promise<void> {
-  mkdirSync(directory, { recursive: true });
-  await althing(["encryption", "add-key", join(directory, "master.keys")]);
-  writeFileSync(join(directory, "backup.key"), randomBytes(32).toString("hex"), { mode: 0o600 });
-  const record: FixtureRecord = { contents: Object.keys(contents), values: {} };
   const start = (dir: string): Promise<FixtureNode> => startNode(directory, ["--dir", dir, "--consensus", engine]);
-  const write = async (node: FixtureNode, isLate: boolean): Promise<void> => {
-    for (const content of Object.values(contents))
-      if ((content.isLate ?? false) === isLate) await content.write(node, record.values);
-  };
-
   const data = join(directory, "data");
-  const first = await start(data);
-  await write(first, false);
-  await first.stop("SIGTERM");
   // A backup job stores the path of its target, so the backups are taken from a copy.
-  cpSync(data, work, { recursive: true });
+  const record = await writeData(
+    directory,
+    () => start(data),
+    () => cpSync(data, work, { recursive: true }),
+  );
 
-  const killed = await start(data);
-  await write(killed, true);
-  await killed.stop("SIGKILL");
-
+  writeFileSync(join(directory, "backup.key"), randomBytes(32).toString("hex"), { mode: 0o600 });
   const source = await start(work);
   const backup = ["backup", "create", join(directory, "backup"), "--endpoints", source.endpoint];
   await althing([...backup, "--keep-history", "1h", ...backupKeyFlags(directory, engine)]);
-  await write(source, true);
+  await write(source, record, true);
   await althing([...backup, "--incremental", ...backupKeyFlags(directory, engine)]);
   await source.stop("SIGTERM");
-  writeFileSync(join(directory, "fixture.json"), JSON.stringify(record, undefined, 2));
 }
 
 /** Throws if a file contains one of `traces`, or if the files lack a format that `contents` is meant to produce. */
@@ -88,10 +104,13 @@ async function freeze(version: string): Promise<void> {
 
   const fixtures = join(temporary, "fixtures");
   for (const engine of consensusEngines) await writeFixture(join(fixtures, engine), join(temporary, engine), engine);
+  const cluster = join(fixtures, "cluster");
+  await writeData(cluster, () => startNodes(cluster, threeNodes(cluster)));
   for (const file of filesIn(fixtures)) if (basename(file).endsWith(".owner")) rmSync(file); // of a lock: host and pid
   checkFiles(fixtures, traces);
   const flags = ["--create", "--sparse", "--owner=0", "--group=0", "--numeric-owner", "--directory", fixtures];
-  const archive = gzipSync(execFileSync("tar", [...flags, ...consensusEngines], { maxBuffer: 2 ** 30 }), { level: 9 });
+  const tar = execFileSync("tar", [...flags, ...consensusEngines, "cluster"], { maxBuffer: 2 ** 30 });
+  const archive = gzipSync(tar, { level: 9 });
   if (archive.length > ARCHIVE_BYTES_MAX) throw new Error(`Cannot freeze: the archive has ${archive.length} bytes`);
   writeFileSync(archiveOf(version), archive);
   copyFileSync(join(root, apiPagePath), namesOf(version));
