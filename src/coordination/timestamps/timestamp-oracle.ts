@@ -82,8 +82,8 @@ export class TimestampOracle {
   readonly #stopListening: readonly (() => void)[];
   /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time of its expiry. */
   #outvoted: { readonly offsetMs: number; readonly untilMs: number } | undefined;
-  #state: State = { type: "idle" };
   #remoteRequests = 0;
+  #state: State = { type: "idle" };
 
   constructor(options: TimestampOracleOptions) {
     this.#options = options;

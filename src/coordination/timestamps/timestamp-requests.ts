@@ -166,7 +166,8 @@ export class TimestampRequests implements Timestamps {
 
   #request(count: number, callers: readonly Caller[]): Promise<number> {
     const { oracle, handle, clock, attemptMs } = this.#options;
-    if (oracle.isLeading) return handle.members.length > BUSY_REQUESTS ? this.#takeInTurn(count) : oracle.take(count);
+    if (oracle.isLeading && handle.members.length > BUSY_REQUESTS) return this.#takeInTurn(count);
+    if (oracle.isLeading) return oracle.take(count);
     const oldestMs = callers[0]?.deadlineMs ?? 0;
     const timeoutMs = Math.max(1, Math.min(attemptMs, oldestMs - clock.monotonicMs()));
     const call = encodeLeaderCall({ type: "timestamps", count, term: handle.term });
