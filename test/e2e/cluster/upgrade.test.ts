@@ -2,18 +2,18 @@
  * A rolling upgrade from an earlier commit under a load of all systems: forwards, back, forwards again, and finalized.
  * The races are in `test/sim/mixed-versions.test.ts`.
  *
- * The earlier commit is `ALTHING_UPGRADE_FROM`, else the last release tag, else the last commit that changed a format.
- * If it has no older cluster version of its own, it runs with `clusterVersionMax`.
+ * The earlier commit is `ALTHING_UPGRADE_FROM`, else the last release tag, else release 0.1.0. If it has no older
+ * cluster version of its own, it runs with `clusterVersionMax`.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { formatsPath } from "../../../scripts/lib/formats.ts";
 import { root } from "../../../scripts/lib/repository.ts";
 import { CLI, type CliResult, runCli } from "../../../src/cli/testing/run-cli.ts";
 import { supportedVersions } from "../../../src/config/cluster-version.ts";
+import { DIRECTORY_FORMAT } from "../../../src/node/data-directory.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster, type ClusterNode, type ClusterSpec, type NodePlan } from "../lib/cluster.ts";
 import { freePorts } from "../lib/free-ports.ts";
@@ -23,7 +23,11 @@ import { until } from "../lib/until.ts";
 interface Release {
   readonly program: string;
   readonly config: { readonly clusterVersionMax?: number };
+  /** The newest format of data directories that it opens. */
+  readonly format: number;
 }
+
+const RELEASE_0_1_0 = "d1dacc842";
 
 const folder = mkdtempSync(join(tmpdir(), "althing-upgrade-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -32,7 +36,7 @@ const git = (...args: readonly string[]): string => execFileSync("git", args, { 
 
 function earlierCommit(): string {
   const [tag = ""] = git("tag", "--merged", "HEAD^", "--sort=-version:refname", "--list", "v*").split("\n");
-  return process.env["ALTHING_UPGRADE_FROM"] ?? (tag === "" ? git("log", "-1", "--format=%H", "--", formatsPath) : tag);
+  return process.env["ALTHING_UPGRADE_FROM"] ?? (tag === "" ? RELEASE_0_1_0 : tag);
 }
 
 async function buildEarlier(): Promise<Release> {
@@ -51,7 +55,12 @@ async function buildEarlier(): Promise<Release> {
   };
   const isOlder = versions.supportedVersions.max < supportedVersions.max;
   const config = isOlder ? {} : { clusterVersionMax: supportedVersions.max - 1 };
-  return { program: join(checkout, "dist/bundle/main.js"), config };
+  const formats = (await import(join(checkout, "src/node/data-directory.ts"))) as {
+    readonly DATA_FORMAT: number;
+    readonly DIRECTORY_FORMAT?: number;
+  };
+  const format = formats.DIRECTORY_FORMAT ?? formats.DATA_FORMAT;
+  return { program: join(checkout, "dist/bundle/main.js"), config, format };
 }
 
 /** A node runs what these two files name. */
@@ -74,13 +83,22 @@ function specOf(first: Release): ClusterSpec {
 
 test("a cluster under load is upgraded, rolled back, upgraded and finalized, and loses nothing", async () => {
   const earlier = await buildEarlier();
-  const current: Release = { program: CLI, config: {} };
+  const current: Release = { program: CLI, config: {}, format: DIRECTORY_FORMAT };
   await using cluster = await Cluster.start(specOf(earlier), { ports: await freePorts(6) });
   await using load = await MixedLoad.start(cluster.endpoints);
   const upgrade = (command: string): Promise<CliResult> =>
     runCli(["upgrade", command, "--endpoints", cluster.endpoints.join(",")]);
+  const isConverted = earlier.format < current.format;
   const restart = async (node: ClusterNode, release: Release): Promise<void> => {
+    const okToStop = ["member", "ok-to-stop", String(node.plan.id), "--endpoints", cluster.endpoints.join(",")];
+    await until(
+      "ok-to-stop",
+      300_000,
+      async () => !node.process.running || (await runCli(okToStop)).code === 0 || undefined,
+    );
     await node.process.stop(60_000);
+    // docs/guide/upgrades.md#roll-back
+    if (release === earlier && isConverted) rmSync(join(node.plan.folder, "data"), { recursive: true });
     install(node.plan, release);
     node.process.start();
     await cluster.ready();
@@ -109,7 +127,11 @@ test("a cluster under load is upgraded, rolled back, upgraded and finalized, and
   install(second.plan, earlier);
   second.process.start();
   await until("the end of the earlier build", 60_000, () => !second.process.running || undefined);
-  expect(second.process.logTail(3)).toContain(`it has cluster version ${supportedVersions.max}, and this build`);
+  expect(second.process.logTail(3)).toContain(
+    isConverted
+      ? `format ${current.format} was written by a newer version`
+      : `it has cluster version ${supportedVersions.max}, and this build`,
+  );
   expect(identity()).toBe(before);
   await restart(second, current);
   await load.finish();
