@@ -74,6 +74,8 @@ export async function importLane(options: ImportLaneOptions): Promise<Lane & Asy
     }
   };
   const owned = stack.move();
-  const verify = async (): Promise<void> => void (await command("cutover", DATABASE));
+  const verify = async (): Promise<void> => {
+    await command("cutover", DATABASE);
+  };
   return { name: "import", pauseMs: 100, step, verify, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
