@@ -81,7 +81,8 @@ whenInstalled(hasSpark(), "jobs on Spark need `spark-submit` on the PATH", () =>
         ...(isJoin ? inputs : { input: whole }), // the name of an inline input
       });
       const args = [
-        ...[file, "--split", "1", "--partitions", file === "page-rank.ts" ? "1" : "2"],
+        ...[file, "--split", "1"],
+        ...(file === "grep.ts" ? [] : ["--partitions", file === "page-rank.ts" ? "1" : "2"]), // it has no reduce
         ...(isJoin ? [] : ["--input", "input"]),
         ...Object.entries(params).flatMap(([name, value]) => ["--param", `${name}=${value}`]),
       ];
