@@ -30,11 +30,13 @@ import type { Keyspace } from "../../../src/node/tablets/keyspace.ts";
 import type { TabletReplica } from "../../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../../src/ports/ports.ts";
 import { deposingFaultKinds, type FaultKind } from "../../../src/sim/faults/faults.ts";
+import { drawNetwork } from "../../../src/sim/faults/swarm.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import { simKernels } from "../../../src/sim/sim-kernels.ts";
 import { simTimeZones } from "../../../src/sim/sim-time-zones.ts";
 import type { Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
+import { World } from "../../../src/sim/world.ts";
 import type { QueryThreadOptions } from "../../../src/sql/contract/query-threads.ts";
 import type { SqlServerOptions } from "../../../src/sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
@@ -128,6 +130,11 @@ const ELECTION_MS = 500;
 const LEASE_MS = 400;
 /** Shorter than a run, so that old versions and records are garbage collected during the faults. */
 const HISTORY_MS = 1_000;
+/**
+ * On the slowest links, DDL takes longer than `HISTORY_MS`, and would lose its snapshot in every attempt. With pages of
+ * one row, loading the catalog alone would take 4 s.
+ */
+const SLOW_HISTORY_MS = 4_000;
 const TIDY_WITHIN_MS = 45_000;
 
 /** All kinds of faults that a cluster survives if a majority of its disks is undamaged. */
@@ -147,19 +154,24 @@ export const keyspaceFaults: readonly FaultKind[] = [
   "kill-at-write",
 ];
 
+/** Whether the simulator will draw its slowest network for this seed, with round trips of about 50 ms. */
+export const hasSlowLinks = (seed: number): boolean =>
+  drawNetwork(new World(seed, nodeSimHost).prng.fork()).link.delayMeanMs > 10;
+
 /**
  * What a seed runs: its number decides the engine, size, isolation level and form, so the number identifies the run.
  */
 export function shapeOf(seed: number): KeyspaceRunOptions {
   const levels: readonly IsolationLevel[] = ["serializable", "serializable", "repeatable-read", "read-committed"];
+  const isSlow = hasSlowLinks(seed);
   return {
     consensus: seed % 2 === 1 ? "raft" : "paxos",
     nodes: seed % 5 === 0 ? 5 : 3,
     level: levels[(seed >> 1) % levels.length] ?? "serializable",
     tuning: {
       commitForm: (seed >> 3) % 2 === 1 ? "staged" : "plain",
-      controller: { historyMs: HISTORY_MS },
-      ...(seed % 3 === 0 ? { pageRowsMax: 1 } : {}),
+      controller: { historyMs: isSlow ? SLOW_HISTORY_MS : HISTORY_MS },
+      ...(seed % 3 === 0 && !isSlow ? { pageRowsMax: 1 } : {}),
     },
     repeatChance: 0.3,
     faults: [...keyspaceFaults, ...deposingFaultKinds],
@@ -389,7 +401,8 @@ async function end(
       if (call.value.unused > 0) return `node ${node} has ${call.value.unused} unused segments`;
     }
     const call = await client.call(client.anyNode(), ({ keyspace }) => declared(keyspace));
-    if (call.type !== "response") return "no node reports what is declared";
+    // A node that has just started may not have replayed the directory yet.
+    if (call.type !== "response" || call.value.length === 0) return "no node reports what is declared";
     tally.tablets = call.value.length;
     return untidy(call.value, views);
   });
