@@ -1,4 +1,4 @@
-# Build from the root of the repository: docker build -f deploy/Dockerfile -t althing:0.1.0 .
+# Build from the root of the repository: docker build -f deploy/Dockerfile -t althing:0.2.0 .
 ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build

@@ -5,7 +5,7 @@
 name: althing
 
 x-container: &container
-  image: althing:0.1.0
+  image: althing:0.2.0
   pull_policy: never
   read_only: true
   tmpfs: ["/tmp:mode=1777"]

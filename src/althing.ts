@@ -97,7 +97,7 @@ export type { ObservedEvent, Observer } from "./ports/observer.ts";
 export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
 
 /** The package's version; a test compares it with package.json. */
-export const version = "0.1.0";
+export const version = "0.2.0";
 
 /** Either `dir` or `memory`. */
 export type StartOptions = NodeOptions &

@@ -294,7 +294,7 @@ describe("the bundle", () => {
     async (path) => {
       const program = join(root, path);
       const version = spawnSync(process.execPath, [program, "--version"], { encoding: "utf8" });
-      expect(version.stdout).toBe("0.1.0\n");
+      expect(version.stdout).toBe("0.2.0\n");
 
       const folder = mkdtempSync(join(tmpdir(), "althing-bundle-"));
       const [port, peerPort] = await freePorts(2);
