@@ -6,7 +6,9 @@ import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hasCode } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { HOLD_GRACE_MS } from "../../src/database/held-snapshot.ts";
 import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
+import { blobHoldRows, HOLD_TTL_MS } from "../../src/fs/upkeep/holds.ts";
 import type { BranchOptions } from "../../src/node/branches/branch.ts";
 import { drawFaults, type Fault } from "../../src/sim/faults/faults.ts";
 import { branchesOf } from "./lib/branch-stories.ts";
@@ -58,6 +60,17 @@ const failureAt = (cluster: ErasureCluster, at: number): Promise<unknown> =>
         (error: unknown) => error,
       ),
   );
+
+/** blob-hold/expires: a node that dies while it creates a branch leaves a hold, which retains every blob. */
+async function outlastHolds(cluster: ErasureCluster): Promise<void> {
+  const { client } = cluster;
+  const untilMs = client.nowMs + HOLD_TTL_MS + HOLD_GRACE_MS + 60_000;
+  while ((await valueOf(cluster, ({ database }) => blobHoldRows(database).scan())).sessions.length > 0) {
+    assert(client.nowMs < untilMs, "the hold of a dead node expires");
+    client.progress();
+    await client.sleep(10_000);
+  }
+}
 
 const run = (nodes: number, story: (cluster: ErasureCluster) => Promise<void>, faults: readonly Fault[] = []) =>
   ErasureCluster.run(
@@ -207,6 +220,7 @@ testSeeds(
       await cluster.readAll();
       cluster.promised = -1;
       await remove(cluster, "b");
+      await outlastHolds(cluster);
       await cluster.settled(wide);
       expect(cluster.survives).toBe(-1);
     });
