@@ -61,15 +61,21 @@ const failureAt = (cluster: ErasureCluster, at: number): Promise<unknown> =>
       ),
   );
 
-/** blob-hold/expires: a node that dies while it creates a branch leaves a hold, which retains every blob. */
-async function outlastHolds(cluster: ErasureCluster): Promise<void> {
+/**
+ * blob-hold/expires: a node that dies while it creates a branch leaves a hold, which retains every blob. Nodes watch it
+ * expire only while they have orphans.
+ */
+async function settledAfterHolds(cluster: ErasureCluster): Promise<void> {
   const { client } = cluster;
   const untilMs = client.nowMs + HOLD_TTL_MS + HOLD_GRACE_MS + 60_000;
   while ((await valueOf(cluster, ({ database }) => blobHoldRows(database).scan())).sessions.length > 0) {
     assert(client.nowMs < untilMs, "the hold of a dead node expires");
     client.progress();
-    await client.sleep(10_000);
+    await client.sleep(3 * UPKEEP_MS);
+    const { nodes } = await valueOf(cluster, ({ files }) => files.contents.health());
+    if (nodes.every(({ state }) => state?.orphanBytes === 0)) break;
   }
+  await cluster.settled(wide);
 }
 
 const run = (nodes: number, story: (cluster: ErasureCluster) => Promise<void>, faults: readonly Fault[] = []) =>
@@ -216,12 +222,11 @@ testSeeds(
       if (seed % 2 === 0) await remove(cluster, "a");
       cluster.branch = "b";
       await cluster.healed();
-      await cluster.settled(wide);
+      await settledAfterHolds(cluster);
       await cluster.readAll();
       cluster.promised = -1;
       await remove(cluster, "b");
-      await outlastHolds(cluster);
-      await cluster.settled(wide);
+      await settledAfterHolds(cluster);
       expect(cluster.survives).toBe(-1);
     });
   },
