@@ -72,7 +72,8 @@ whenInstalled(hasSpark(), "jobs on Spark need `spark-submit` on the PATH", () =>
   afterAll(() => project.close());
 
   describe("local[2]", { timeout: LIMIT_MS }, () => {
-    test.each(exampleJobs(1, 30_000))("$file gives the same output inline", async ({ file, inputs, params = {} }) => {
+    test.each(exampleJobs(1, 30_000))("$file gives the same output inline", async (example) => {
+      const { file, inputs, params = {}, isMapOnly } = example;
       const source = readFileSync(join(root, "examples", file), "utf8");
       const isJoin = file === "join.ts";
       const whole = Object.values(inputs).join("");
@@ -82,7 +83,7 @@ whenInstalled(hasSpark(), "jobs on Spark need `spark-submit` on the PATH", () =>
       });
       const args = [
         ...[file, "--split", "1"],
-        ...(file === "grep.ts" ? [] : ["--partitions", file === "page-rank.ts" ? "1" : "2"]), // it has no reduce
+        ...(isMapOnly === true ? [] : ["--partitions", file === "page-rank.ts" ? "1" : "2"]),
         ...(isJoin ? [] : ["--input", "input"]),
         ...Object.entries(params).flatMap(([name, value]) => ["--param", `${name}=${value}`]),
       ];

@@ -7,6 +7,8 @@ export interface ExampleJob {
   /** By name, for the input folder of this job. */
   readonly inputs: Readonly<Record<string, string>>;
   readonly params?: Readonly<Record<string, string>>;
+  /** Such a job rejects `partitions`. */
+  readonly isMapOnly?: boolean;
 }
 
 /** Names that sort differently from their numbers. Some are not ASCII. */
@@ -23,7 +25,7 @@ export function exampleJobs(seed: number, lines: number): readonly ExampleJob[] 
   const users = Math.ceil(lines / 20);
   return [
     { file: "word-count.ts", inputs: { a: text(prose), b: text(prose) } },
-    { file: "grep.ts", inputs: { a: text(prose), b: text(prose) }, params: { pattern: "b1 c2" } },
+    { file: "grep.ts", inputs: { a: text(prose), b: text(prose) }, params: { pattern: "b1 c2" }, isMapOnly: true },
     { file: "inverted-index.ts", inputs: { a: text(prose), b: text(prose), c: text(prose, 100) } },
     {
       file: "sessions.ts",

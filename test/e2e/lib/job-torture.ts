@@ -203,14 +203,14 @@ class JobTorture {
     );
   }
 
-  async #run(file: string, { inputs, params = {} }: ExampleJob, options: RunJobOptions): Promise<void> {
+  async #run(file: string, { inputs, params = {}, isMapOnly }: ExampleJob, options: RunJobOptions): Promise<void> {
     const name = file.replace(/^.*\/|\.ts$/g, "");
     const namesInputs = Object.keys(inputs).some((part) => part.includes("."));
     const input = namesInputs ? {} : { input: `${BUCKET}/in/${name}` };
     await runJobFile(file, {
       ...input,
       params,
-      partitions: REDUCES,
+      ...(isMapOnly !== true && { partitions: REDUCES }),
       splitMb: SPLIT_MB,
       endpoints: this.#urls,
       maxAttempts: 20,
