@@ -135,7 +135,9 @@ class JobTorture {
     });
     running.catch(() => undefined); // it is awaited below
     const prng = this.#prng.fork();
-    await until("an executor", LEFT_LIMIT_MS, () => (isOver || executorsOf(cluster).length > 0 ? true : undefined));
+    // Idle executors exist before the submission, which fails at once if no node is reachable.
+    const isRunning = (): boolean => id !== "" && executorsOf(cluster).length > 0;
+    await until("an executor", LEFT_LIMIT_MS, () => isOver || isRunning() || undefined);
     await sleep(fault === "kill-master" || needsDisk(fault) ? 0 : prng.below(2_500));
     const text = db.withValues(textValues, "reserved");
     await makeJobFault(fault, {
