@@ -88,7 +88,8 @@ describe.each(frozenVersions())("release %s", (version) => {
 
   test("none of its public names is removed", () => {
     const current = new Set(qualifiedNames(readFileSync(join(root, apiPagePath), "utf8")));
-    const frozen = qualifiedNames(readFileSync(namesOf(version), "utf8"));
+    const ownVersion = `version: "${version}"`; // the value of that export, which each release changes
+    const frozen = qualifiedNames(readFileSync(namesOf(version), "utf8")).filter((name) => name !== ownVersion);
     expect(frozen).toEqual(expect.arrayContaining(["althing/saga: openEngine", "SagaEngine: start"]));
     expect(frozen.filter((name) => !current.has(name))).toEqual([]);
   });
