@@ -1,7 +1,6 @@
 /** Commits over several tablets that one node leads (`txn/local/local-coordinator.ts`), on whole nodes under faults. */
 import { afterEach, beforeAll, expect, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
-import { defaultLink } from "../../src/sim/network/topology.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -9,13 +8,7 @@ import { Coordinator } from "../../src/txn/gateway/coordinator.ts";
 import { LocalParticipant } from "../../src/txn/local/local-participant.ts";
 import { LocalTablet } from "../../src/txn/local/local-tablet.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
-import {
-  hasSlowLinks,
-  type KeyspaceNode,
-  type KeyspaceRunOptions,
-  keyspaceScenario,
-  shapeOf,
-} from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { changeTablets } from "./lib/planned-changes.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
@@ -156,9 +149,7 @@ testSeeds(
   (seed) => {
     const limits = seed % 2 === 0 ? { writeBufferRowsMax: 1 + ((seed >> 1) % 3) } : {};
     const moves = seed % 4 === 1 ? ({ nodes: 4, operations: ["gather", "move", "gather", "split"] } as const) : {};
-    // With round trips of 50 ms, an online change among these writers takes longer than a call may.
-    const link = hasSlowLinks(seed) ? { network: { link: { ...defaultLink, delayMinMs: 5 } } } : {};
-    return run(seed, { loads: [transferLoad(true, 0.2)], clients: 6, operations, ...moves, ...limits, ...link });
+    return run(seed, { loads: [transferLoad(true, 0.2)], clients: 6, operations, ...moves, ...limits });
   },
   // A rewrite of the table moves all accounts to one tablet.
   (runs) => expect(sumOf(runs, ({ local, single }) => local + single)).toBeGreaterThan(20),

@@ -8,7 +8,6 @@
  */
 import { assert } from "../../../src/base/assert.ts";
 import type { ConsensusEngine } from "../../../src/config/node-config.ts";
-import { defaultLink } from "../../../src/sim/network/topology.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
@@ -56,7 +55,7 @@ export function deposedLeader(
     clients: 1,
     operations: (client) => story(client, isLeased),
     tuning: { controller: { splitBytes: 2 ** 20, oracleWorkPerSecond: 0 } }, // the story places the leaders
-    network: { link: defaultLink, datagram: undefined }, // on slow links it misses its timetable
+    network: { datagram: undefined },
     faults: [
       { type: "pause", atMs: PAUSE_AT_MS, node: OLD, forMs: PAUSE_MS },
       { type: "partition", shape: "isolate", atMs: PAUSE_AT_MS, cuts: OLD_ALONE, forMs: PAUSE_MS + DEAF_MS },
