@@ -13,6 +13,9 @@
  *     under the table lock, or a writer could add an entry after the cleanup. The wait for that lock is short, because
  *     new writers queue behind it. Without the lock the log only stops growing, and its storage is left for a later
  *     attempt.
+ *
+ * The periodic cleanup does not wait for the descriptor's lock. Its holder is alive, or loses it soon. A waiter would
+ * get it whenever that statement retries, and make it start from the beginning.
  */
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
@@ -25,6 +28,7 @@ import { type CatalogChange, changeCatalog } from "./catalog-change.ts";
 import { type CatalogStore } from "./catalog-store.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
 import { ignoreSqlError } from "./lease-rows.ts";
+import { lockNameOf, objectLockKey } from "./object-locks.ts";
 import type { Oid, Table } from "./relation.ts";
 
 const LOCK_MS = 1_000;
@@ -91,12 +95,20 @@ export async function withdrawIndex(change: CatalogChange, of: { table: Oid; ind
 }
 
 /** Withdraws in separate transactions. If a table is locked or unavailable, `withdrawAbandoned` retries. */
-export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
+export async function tryWithdrawing(
+  service: TransactionService,
+  store: CatalogStore,
+  database: Oid,
+  descriptorWaitMs: number = LOCK_MS,
+): Promise<void> {
   const catalog = await store.current(database).catch(ignoreSqlError);
   for (const { oid } of catalog ? new Set([...announcedTables(catalog), ...loggedTables(catalog)]) : []) {
     const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
     try {
-      await changeCatalog(store, database, transaction, (change) => withdrawFrom(transaction, change, oid));
+      await changeCatalog(store, database, transaction, async (change) => {
+        await change.statement.getLocked([objectLockKey(database, lockNameOf(oid))], "update", descriptorWaitMs);
+        await withdrawFrom(transaction, change, oid);
+      });
       await transaction.commit();
     } catch (error) {
       ignoreSqlError(error);
@@ -149,7 +161,7 @@ export function withdrawAbandoned(
       await refresh(store, caches).catch((error: unknown) => task.reportError(error));
     for (const [database, catalog] of [...store.allNewest()]) {
       if (clean.has(catalog) || hasNoAnnouncement(catalog)) clean.add(catalog);
-      else if (isDue(catalog)) await tryWithdrawing(service, store, database);
+      else if (isDue(catalog)) await tryWithdrawing(service, store, database, 0);
     }
     return "idle";
   };

@@ -409,6 +409,17 @@ test("online-ddl/log-withdrawn: the log of a statement that runs stays", async (
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6"]]);
 });
 
+test("online-ddl/log-withdrawn: the cleanup does not queue behind a statement that runs", async () => {
+  const { server, b, starts } = await setUp();
+  const { ends } = await starts(REWRITE);
+  const key = objectLockKey(FIRST_OID, lockNameOf(Number((await b.run("select 't'::regclass::oid"))[0])));
+  const { sent } = server.cluster.link;
+  const before = sent.length;
+  await server.cluster.pass(30_000);
+  const waits = sent.slice(before).flatMap((it) => (it.type === "lock" && equalBytes(it.key, key) ? [it.waitMs] : []));
+  expect([new Set(waits), await ends()]).toEqual([new Set([0]), "ALTER TABLE"]);
+});
+
 test("it is retried if it has lost its locks during a round", async () => {
   const { server, b, starts, step } = await setUp();
   const { link } = server.cluster;
