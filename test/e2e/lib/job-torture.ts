@@ -88,14 +88,16 @@ class JobTorture {
   async all(): Promise<number> {
     const { seed, rounds, endMs = Number.POSITIVE_INFINITY, faults, lines = 30_000 } = this.#options;
     const jobs = exampleJobs(seed, lines);
+    let period = jobs.length;
+    while (period % Math.max(1, faults.length) !== 0) period += jobs.length;
     const transactions = await openRemoteTransactions(this.#urls);
     const db = openDatabase(transactions, { clock: new NodeClock(), random: new NodeRandom() });
     try {
       await this.#files.createBucket(BUCKET);
       while (this.round < rounds && performance.now() < endMs) {
         const job = jobs[this.round % jobs.length];
-        // Each fault meets each job: both lists go round, and one of them is shifted each time.
-        const fault = faults[(this.round + Math.floor(this.round / jobs.length)) % faults.length];
+        // Each fault meets each job: both lists go round, and the faults shift when the pairs would repeat.
+        const fault = faults[(this.round + Math.floor(this.round / period)) % faults.length];
         if (job === undefined || fault === undefined) throw new Error("Cannot run a round: there is no fault to make");
         this.round++;
         try {
