@@ -228,7 +228,7 @@ export async function attempt(name: string): Promise<void> {
     const { keyspaceScenario } = await import("../sim/lib/keyspace-scenario.ts");
     const { deposedLeader } = await import("../sim/lib/deposed-leader.ts");
     await (await import("../../src/sql/syntax/parse-statement.ts")).loadParser();
-    await runSimulation(keyspaceScenario(seed, deposedLeader("raft")));
+    await runSimulation(keyspaceScenario(seed, deposedLeader(seed, "raft")));
     return;
   }
   if (engine === "node" && killer === "catalog") {

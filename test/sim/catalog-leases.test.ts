@@ -72,7 +72,7 @@ test("without faults no transaction fails, and every lease is returned", async (
 test.each(["raft", "paxos"] as const)(
   "no client sees or commits the rows of a deposed leader, %s",
   async (consensus) => {
-    await runSimulation(keyspaceScenario(1, deposedLeader(consensus, "leased")));
+    await runSimulation(keyspaceScenario(1, deposedLeader(1, consensus, "leased")));
   },
 );
 

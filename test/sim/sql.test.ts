@@ -75,7 +75,7 @@ testSeeds(
 
 for (const consensus of ["raft", "paxos"] as const) {
   testSeeds(`no client sees or commits the rows of a deposed leader, ${consensus}`, { usual: 2, long: 20 }, (seed) =>
-    runSimulation(scenarioOf(seed, deposedLeader(consensus))),
+    runSimulation(scenarioOf(seed, deposedLeader(seed, consensus))),
   );
   testSeeds(`no statement without BEGIN fails when leaders change, ${consensus}`, { usual: 1, long: 30 }, (seed) =>
     runSimulation(scenarioOf(seed, writesWithoutBlocks(consensus))),

@@ -12,14 +12,15 @@ import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import { tableRange } from "../../../src/sql/storage/row-keys.ts";
-import type { KeyspaceNode, KeyspaceRunOptions } from "./keyspace-scenario.ts";
+import { hasSlowLinks, type KeyspaceNode, type KeyspaceRunOptions } from "./keyspace-scenario.ts";
 import { inSession, openSession, rowsOf } from "./sql-load.ts";
 import { lead, toFirst } from "./tablet-stories.ts";
 
 const [OLD, NEW] = [1, 2];
 const OLD_ALONE = [2, 3].flatMap((other) => [[OLD, other] as const, [other, OLD] as const]);
-const PAUSE_AT_MS = 8_000;
-const PAUSE_MS = 7_000;
+/** On slow links, the statements before and during the pause take longer. */
+const pauseOf = (seed: number) =>
+  hasSlowLinks(seed) ? { atMs: 16_000, forMs: 14_000 } : { atMs: 8_000, forMs: 7_000 };
 /** So long after the pause no message reaches the old leader. */
 const DEAF_MS = 50;
 
@@ -43,27 +44,30 @@ const INSERT = ["insert into t values (8); commit; select n from t where id = 8"
 
 /** `leased`: the old leader has a catalog lease throughout, no DDL runs, and the rows have a tablet of their own. */
 export function deposedLeader(
+  seed: number,
   consensus: ConsensusEngine,
   catalog: "guarded" | "leased" = "guarded",
 ): KeyspaceRunOptions {
   const isLeased = catalog === "leased";
+  const { atMs, forMs } = pauseOf(seed);
   return {
     catalogLeases: isLeased ? { checksMin: 1, leaseMs: 90_000 } : { checksMin: Number.POSITIVE_INFINITY },
     consensus,
-    durationMs: 17_000,
+    durationMs: atMs + forMs + 2_000,
     loads: ["counter"],
     clients: 1,
-    operations: (client) => story(client, isLeased),
+    operations: (client) => story(client, seed, isLeased),
     tuning: { controller: { splitBytes: 2 ** 20, oracleWorkPerSecond: 0 } }, // the story places the leaders
     network: { datagram: undefined },
     faults: [
-      { type: "pause", atMs: PAUSE_AT_MS, node: OLD, forMs: PAUSE_MS },
-      { type: "partition", shape: "isolate", atMs: PAUSE_AT_MS, cuts: OLD_ALONE, forMs: PAUSE_MS + DEAF_MS },
+      { type: "pause", atMs, node: OLD, forMs },
+      { type: "partition", shape: "isolate", atMs, cuts: OLD_ALONE, forMs: forMs + DEAF_MS },
     ],
   };
 }
 
-async function story(client: SimClient<KeyspaceNode>, isLeased: boolean): Promise<void> {
+async function story(client: SimClient<KeyspaceNode>, seed: number, isLeased: boolean): Promise<void> {
+  const pause = pauseOf(seed);
   const transactions = isLeased ? updatesAndReads : [...updatesAndReads, INSERT];
   const beganMs = client.nowMs;
   const until = (ms: number): Promise<void> => {
@@ -85,10 +89,10 @@ async function story(client: SimClient<KeyspaceNode>, isLeased: boolean): Promis
     });
     assert(call.type === "response", "a transaction begins", call);
   }
-  await until(PAUSE_AT_MS);
+  await until(pause.atMs);
   await client.sleep(1_500);
   await commit(client, NEW, isLeased ? CHANGES : `${CHANGES}; ${DEFINITION}`);
-  await until(PAUSE_AT_MS + PAUSE_MS - 10);
+  await until(pause.atMs + pause.forMs - 10);
   await Promise.all(
     transactions.map(async ([statements, right], i) => {
       const session = sessions[i] as SqlSession; // one for each

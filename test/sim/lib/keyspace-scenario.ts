@@ -155,7 +155,7 @@ export const keyspaceFaults: readonly FaultKind[] = [
 ];
 
 /** Whether the simulator will draw its slowest network for this seed, with round trips of about 50 ms. */
-const hasSlowLinks = (seed: number): boolean =>
+export const hasSlowLinks = (seed: number): boolean =>
   drawNetwork(new World(seed, nodeSimHost).prng.fork()).link.delayMeanMs > 10;
 
 /**
