@@ -100,7 +100,7 @@ export function s3Page(): string {
     "",
     "## Conformance",
     "",
-    "Althing 0.1.0 passes 531 of 684 tests of [ceph/s3-tests](https://github.com/ceph/s3-tests), with version 2 URLs",
+    "Althing 0.2.0 passes 531 of 684 tests of [ceph/s3-tests](https://github.com/ceph/s3-tests), with version 2 URLs",
     "accepted. 86 failures are rejected features, 58 of them SSE-KMS. In 51 the suite expects behavior of its own, and in",
     "16 a response differs. The details are in `test/e2e/s3/s3-conformance.md`.",
     "",
