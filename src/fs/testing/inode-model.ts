@@ -13,7 +13,7 @@ interface Node {
   /** Undefined: a file. */
   readonly entries?: Map<string, Node>;
   text: string;
-  mode?: number;
+  mode?: number | undefined;
   /** How a client that never looks it up again refers to it. */
   ref?: InodeRef;
 }
@@ -283,8 +283,9 @@ export class InodeModel {
       const content = await writer.finish();
       if (kind === "append") await objects.append({ bucket, key }, content);
       else await objects.put({ bucket, key, content, etag: `${this.#steps}`, headers: {}, metadata: {}, tags: {} });
+      const mode = node?.mode === undefined ? undefined : node.mode & ~0o6000; // inode/keeps-access
       if (kind === "append" && node !== undefined) node.text += text;
-      else entries.set(name, { text, ref: await paths.ref(key) });
+      else entries.set(name, { text, mode, ref: await paths.ref(key) });
     } else if (kind === "delete") {
       await objects.delete({ bucket, key });
       entries.delete(name);
