@@ -121,7 +121,8 @@ async function work(client: Client): Promise<number> {
   // A seed whose faults leave no time for orders continues after them.
   for (let id = 1; !client.stopping || acknowledged.length < 3; id++) {
     const commits = client.random.below(5) > 0;
-    const call = await client.call(client.anyNode(), ({ sql }) => insert(sql, id, commits), { timeoutMs: 400 });
+    const timeoutMs = client.stopping ? 5_000 : 400; // on slow links an order takes longer
+    const call = await client.call(client.anyNode(), ({ sql }) => insert(sql, id, commits), { timeoutMs });
     if (!commits) rolledBack.push(id);
     if (call.type === "response") acknowledged.push(id);
     if (id % 2 === 0) {
