@@ -54,6 +54,10 @@ describe("TabletStore equals its naive twin", () => {
     await fc.assert(seeds, { numRuns: isLong ? 1_000 : 10, seed: 5, endOnFailure: true });
   });
 
+  test("and frees a small segment of which a split has left no row", async () => {
+    await expect(fuzzOnce(403_384_382)).resolves.toBeDefined();
+  });
+
   test("on LMDB, which is closed and opened again", async () => {
     const directory = mkdtempSync(join(tmpdir(), "althing-tablet-"));
     directories.push(directory);
