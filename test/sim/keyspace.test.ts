@@ -49,7 +49,16 @@ describe("the keyspace under faults", () => {
     { usual: 3, long: 200, further: 17 },
     async (seed) => {
       const shape = { ...shapeOf(seed), consensus: "raft", level: "serializable", readsNow: true } as const;
-      return await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 }, runSeeded);
+      const scenario = keyspaceScenario(seed, {
+        ...shape,
+        loads: ["append", "register"],
+        clients: 3,
+        durationMs: 3_000,
+      });
+      // With leases a tablet's first election takes a whole timeout. The start is no stall, so the clients wait for it.
+      const leads = ({ keyspace }: KeyspaceNode) => [...keyspace.replicas].some(({ group }) => group.isReadyLeader);
+      await runSeeded({ ...scenario, isReady: (running) => running.some(leads) });
+      return scenario.tally;
     },
     (runs) => expect(sumOf(runs, ({ readsNow }) => readsNow)).toBeGreaterThan(20),
   );
