@@ -185,7 +185,7 @@ function wasteJobs({ committed, isSpaceLow, sharedSegments }: PlanContext): Fold
   let shared: ReadonlySet<number> | undefined;
   return [...Map.groupBy(committed.parts, ({ segment }) => segment)].flatMap(([segment, parts]) => {
     // Sizes count whole blocks, so a small segment looks used even if its parts lie between its rows.
-    const isEmpty = segment.summary.blocks <= 2 * parts.length && parts.every((part) => exactRows(part) === 0);
+    const isEmpty = segment.blockCount <= 2 * parts.length && parts.every((part) => exactRows(part) === 0);
     const used = isEmpty ? 0 : bytesOf(parts) / segment.sizeOf(EVERY_KEY).bytes;
     if (used > (isSpaceLow ? 1 - 1 / CHANGED_ONE_IN : 1 / 2)) return [];
     // While another tablet has the segment, a copy only takes more space.
