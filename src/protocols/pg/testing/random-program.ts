@@ -78,6 +78,7 @@ const postgresOnlyErrors: readonly (readonly [sqlState: string, statement: RegEx
   // A duplicate in the middle of an UPDATE; Althing checks at the end
   ["23505", /^(with|update|execute|delete)|do update/],
   ["23503", /^with/], // a child that a cascade of the same statement removes later
+  ["42601", /^(with|update|execute|delete)|do update/, /^multiple assignments/], // by a foreign key with a column twice
   ["55006", /^(alter|create|drop|truncate)/], // PostgreSQL also queues deferred checks that cannot fail
   ["42883", /^alter table .* type /], // a literal in a check or an index keeps the old type of its column
   ["XX000", /^alter table .* type mood/], // PostgreSQL's bug with an enum in a foreign key
