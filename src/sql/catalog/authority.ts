@@ -14,7 +14,7 @@ import type { Membership, SqlRole } from "../../access/sql-roles.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { type Acl, aclKindOf, aclOf, type Owned, type Privilege, PUBLIC } from "./acl.ts";
 import type { Catalog } from "./catalog.ts";
-import type { Column, Table } from "./relation.ts";
+import type { Column, Oid, Schema, Table } from "./relation.ts";
 import { plainRole, type RoleCatalog } from "./roles.ts";
 
 export interface AuthorityScope {
@@ -43,6 +43,24 @@ export function nounOf(object: Owned): string {
 
 export const permissionDenied = (object: Owned, noun: string = nounOf(object)): SqlError =>
   new SqlError("42501", `permission denied for ${noun} ${object.name}`);
+
+/** What looking up a name needs of an authority. */
+export type SchemaUsage = Pick<Authority, "requireUsage" | "usablePath">;
+
+/** For a query thread, which has no roles. The role lacks USAGE on the `closed` schemas. */
+export function usageWithout(closed: readonly Oid[]): SchemaUsage {
+  const closedSchema = (catalog: Catalog, name: string): Schema | undefined => {
+    const schema = name === "pg_temp" ? undefined : catalog.schema(name);
+    return schema !== undefined && closed.includes(schema.oid) ? schema : undefined;
+  };
+  return {
+    requireUsage: (catalog, name) => {
+      const schema = closedSchema(catalog, name);
+      if (schema !== undefined) throw permissionDenied(schema);
+    },
+    usablePath: (catalog, path) => path.filter((name) => closedSchema(catalog, name) === undefined),
+  };
+}
 
 export class Authority {
   readonly scope: AuthorityScope;

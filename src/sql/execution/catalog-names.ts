@@ -4,7 +4,7 @@
  */
 
 import { oidOfRole } from "../../access/role-oids.ts";
-import type { Authority } from "../catalog/authority.ts";
+import type { SchemaUsage } from "../catalog/authority.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { tableOfIndex } from "../catalog/catalog-indexes.ts";
@@ -51,7 +51,7 @@ export class SessionNames implements CatalogNames {
   readonly #users: () => readonly string[];
   /** undefined: the database in a name is ignored. */
   readonly #database: string | undefined;
-  readonly #authority: (() => Authority) | undefined;
+  readonly #authority: (() => SchemaUsage) | undefined;
   /** The authority needs USAGE on the schema of a name. False for the names of stored SQL. */
   readonly #checksUsage: boolean;
 
@@ -60,7 +60,7 @@ export class SessionNames implements CatalogNames {
     path: readonly string[],
     users: () => readonly string[],
     database?: string,
-    authority?: () => Authority,
+    authority?: () => SchemaUsage,
     checksUsage = true,
   ) {
     this.#catalog = catalog;

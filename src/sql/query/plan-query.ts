@@ -90,6 +90,7 @@ function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" 
     operator,
     columns: columns.map(resultColumn),
     parameterTypes: parameterTypesOf(binding),
+    declaredTypes: binding.context.parameterTypes,
     reads: [...binding.reads],
     targets: [...binding.targets],
     isWriting: binding.isWriting,

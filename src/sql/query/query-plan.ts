@@ -238,6 +238,8 @@ export interface Measure {
 export interface QueryPlan {
   readonly columns: readonly ResultColumn[];
   readonly parameterTypes: readonly SqlType[];
+  /** As in `PlanContext`. Declaring an inferred type can give another plan, as for `$1::a_domain`. */
+  readonly declaredTypes: readonly Oid[];
   /** The referenced tables, views and sequences, for permission checks and `View.reads`. */
   readonly reads: readonly Oid[];
   /** The relations that it changes or whose rows it locks (table-lock/before-read). */

@@ -28,12 +28,16 @@ export interface QueryRequest {
   /** The parse tree as JSON. */
   readonly tree: string;
   readonly text: string;
+  readonly declaredTypes: readonly Oid[];
+  /** The types in which the parameters are sent. */
   readonly parameterTypes: readonly Oid[];
   /** The types that the client has received. */
   readonly columnTypes: readonly Oid[];
   /** The wire format of each column. undefined: rows are returned in the format of spill files. */
   readonly formats: readonly number[] | undefined;
   readonly searchPath: readonly string[];
+  /** The schemas on which the user lacks USAGE. */
+  readonly closedSchemas: readonly Oid[];
   readonly user: string;
   readonly userNames: readonly string[];
   readonly database: { readonly oid: Oid; readonly name: string };

@@ -60,6 +60,19 @@ async function setUp(
   return { memory, server, client, plain, pool, disk, faults, received, count, moved };
 }
 
+test("a thread checks the parameter of a domain, and the USAGE of a schema in a name", async () => {
+  const { client, plain, moved, count } = await setUp();
+  await plain.run(
+    "create domain code as varchar(3); create role guest; create schema closed; create table closed.t ()",
+  );
+  await client.run("prepare p as select $1::code; set role guest");
+  expect(await client.run("execute p ('abc')")).toEqual(["abc"]);
+  expect(await client.rows("execute p ('abcd')")).toMatch(/^22001/);
+  expect(await client.run("select to_regclass('public.t')")).toEqual(["t"]);
+  expect(await client.rows("select to_regclass('closed.t')")).toMatch(/^42501/);
+  expect([moved(), count("thread-fallback")]).toEqual([4, 0]);
+});
+
 describe("query-thread/same-snapshot", () => {
   test.each([1, 7])("results are those of the main thread, with batches of %i", async (batchSize) => {
     const { client, plain, moved, count } = await setUp({ heavySlices: 0, chunkBytes: 1 }, { batchSize });

@@ -14,6 +14,7 @@ import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import { ThreadPool } from "../../ports/thread-pool.ts";
 import { withHeirs } from "../catalog/inheritance.ts";
+import { objectsOfKind } from "../catalog/catalog-indexes.ts";
 import { leavesOf } from "../catalog/partitions.ts";
 import type { DatabaseStatistics } from "../catalog/relation.ts";
 import type { QueryThreadOptions } from "../contract/query-threads.ts";
@@ -291,7 +292,8 @@ class MovableQuery implements QueryRows {
 
   /** Returns undefined if the parse tree is too deep to serialize. */
   #request(): QueryRequest | undefined {
-    const { owner, environment, memoryBytesMax, batchSizes, loops, temporaryFiles } = this.#execution;
+    const { owner, catalog, environment, memoryBytesMax, batchSizes, loops, temporaryFiles } = this.#execution;
+    const { authority } = owner.roles;
     const { pool, steps } = owner.services;
     const { transactionTimestamp, statementTimestamp, settings } = environment;
     const unlimited = Number.POSITIVE_INFINITY;
@@ -305,10 +307,12 @@ class MovableQuery implements QueryRows {
     return {
       tree,
       text: this.#statement.text,
+      declaredTypes: this.#plan.declaredTypes,
       parameterTypes: this.#plan.parameterTypes.map(({ oid }) => oid),
       columnTypes: this.#plan.columns.map(({ type }) => type.oid),
       formats: this.#formats,
-      searchPath: owner.roles.authority.usablePath(this.#execution.catalog, owner.runner.setup.path),
+      searchPath: authority.usablePath(catalog, owner.runner.setup.path),
+      closedSchemas: objectsOfKind(catalog, "schema").flatMap((it) => (authority.has(it, "U") ? [] : [it.oid])),
       user: owner.user,
       userNames: owner.roles.catalog.list().map(({ name }) => name),
       database: { oid: owner.database.oid, name: owner.database.name },

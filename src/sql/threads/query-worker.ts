@@ -16,6 +16,7 @@ import type { Watchdog } from "../../ports/watchdog.ts";
 import { Budget, limitErrorOf } from "../budget/budget.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
 import { runSteps } from "../budget/steps.ts";
+import { usageWithout } from "../catalog/authority.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { DatabaseCounters } from "../catalog/relation-counters.ts";
 import type { ThreadMessage } from "../contract/query-threads.ts";
@@ -237,7 +238,8 @@ class WorkerQuery implements Calls {
 
   #environment(catalog: CatalogVersion): SqlEnvironment {
     const { clock, random, kernels, timeZones } = this.#ports;
-    const { transactionTimestamp, statementTimestamp, settings, searchPath, user, userNames } = this.#request;
+    const { transactionTimestamp, statementTimestamp, settings, searchPath, user, userNames, database } = this.#request;
+    const usage = usageWithout(this.#request.closedSchemas);
     const sqlClock = new SqlClock(clock, statementTimestamp);
     return {
       transactionTimestamp,
@@ -248,23 +250,32 @@ class WorkerQuery implements Calls {
       random,
       kernels,
       types: catalog.types,
-      names: new SessionNames(catalog, searchPath, () => [user, ...userNames], this.#request.database.name),
+      names: new SessionNames(
+        catalog,
+        searchPath,
+        () => [user, ...userNames],
+        database.name,
+        () => usage,
+      ),
       budget: this.#budget,
     };
   }
 
-  /** Returns undefined unless the plan has the columns that the client expects. */
+  /** Returns undefined unless the plan has the parameters and columns that the client expects. */
   #plan(catalog: CatalogVersion, { cache, counters }: Plans, environment: SqlEnvironment): QueryPlan | undefined {
-    const { tree, text, searchPath, parameterTypes, columnTypes, user, database, statistics } = this.#request;
+    const { tree, text, searchPath, declaredTypes, parameterTypes, columnTypes, user, database, statistics } =
+      this.#request;
     const names = { user, database: database.name, databaseOid: database.oid };
-    const context = { catalog, statistics, counters, searchPath, environment, parameterTypes, ...names };
+    const context = { catalog, statistics, counters, searchPath, environment, parameterTypes: declaredTypes, ...names };
     // The tree identifies the statement among those of its text.
     const statement = { node: JSON.parse(tree) as Node, text, inner: tree }; // the main thread has parsed it
     try {
       const planned = planStatement(statement, 0, context, cache);
       // Without the user's privileges, a function may not be inlined that was in the main thread's plan.
       if (planned.type !== "query" || planned.plan.usesSession) return undefined;
-      return planned.plan.columns.map(({ type }) => type.oid).join() === columnTypes.join() ? planned.plan : undefined;
+      const { plan } = planned;
+      if (plan.parameterTypes.map(({ oid }) => oid).join() !== parameterTypes.join()) return undefined;
+      return plan.columns.map(({ type }) => type.oid).join() === columnTypes.join() ? plan : undefined;
     } catch (error) {
       if (error instanceof SqlError) return undefined;
       throw error;
