@@ -11,7 +11,8 @@
  * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
- *     Nor can they use what the session has left pending: its cursors and its deferred triggers.
+ *     Nor can they use what the session has left pending: its cursors and its deferred triggers. A user who
+ *     only has MAINTAIN does not choose their search path, or it could make them call its own functions.
  * session-roles/deferred-as-caller. As in PostgreSQL 18, a deferred trigger runs as the user of the statement that has
  *     deferred it. Otherwise SET CONSTRAINTS in a SECURITY DEFINER function would run the triggers of the caller's
  *     temporary tables as its owner. It also gets that statement's search path, which the current user must not choose.
@@ -268,6 +269,8 @@ export class SessionRoles implements RoleRules, RoleClient {
     const [outer, since, { settings }] = [this.#restrictedSince, portalsCreated(), this.#session];
     this.#restrictedSince = since;
     try {
+      if (table.kind === "table" && !this.authority.owns(table))
+        this.#session.settings = settings.set("search_path", "pg_catalog, pg_temp", true);
       return await this.#runAs(this.#standInFor(table), work);
     } finally {
       this.#restrictedSince = outer;
