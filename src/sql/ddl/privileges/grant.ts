@@ -312,7 +312,8 @@ class Grants {
     const { grantor, options } = bestGrantor(authority, object, [...aclOf(object), ...(column?.acl ?? [])], requested);
     const where = column === undefined ? `"${object.name}"` : `column "${column.name}" of relation "${object.name}"`;
     // Each letter is a privilege.
-    const hasAny = (ALL_PRIVILEGES.split("") as Privilege[]).some((one) => authority.hasOnColumn(object, column, one));
+    const letters = column === undefined ? ALL_PRIVILEGES : privilegesOf.column.all;
+    const hasAny = (letters.split("") as Privilege[]).some((one) => authority.hasOnColumn(object, column, one));
     if (options === "" && !hasAny)
       throw column === undefined ? permissionDenied(object) : new SqlError("42501", `permission denied for ${where}`);
     if (options === "" || (!isAll && options !== requested)) {
@@ -336,11 +337,11 @@ function bestGrantor(
   acl: Acl,
   requested: string,
 ): { readonly grantor: string; readonly options: string } {
-  if (authority.owns(object)) return { grantor: object.owner, options: requested };
+  if (authority.ownsAll) return { grantor: object.owner, options: requested };
   let best = { grantor: authority.user, options: "" };
   for (const grantor of authority.inherited) {
     const held = acl.reduce((all, item) => (item.grantee === grantor ? union(all, item.grantable) : all), "");
-    const options = common(held, requested);
+    const options = grantor === object.owner ? requested : common(held, requested);
     if (options.length > best.options.length) best = { grantor, options };
   }
   return best;
