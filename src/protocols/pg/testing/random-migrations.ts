@@ -338,7 +338,13 @@ export class MigrationGenerator {
       },
       ...Array.from({ length: 4 }, () => () => this.#routine()),
       ...Array.from({ length: 4 }, () => () => `create view ${this.#newName()} as ${this.#query()}`),
-      () => `create materialized view ${this.#newName()} as ${this.#query()}`,
+      () => {
+        // Only PostgreSQL fills it under a fixed search path.
+        const name = this.#newName();
+        return `create materialized view ${name} as ${this.#query()};
+          do $$ declare created regclass := '${name}'; begin
+            set local search_path = pg_catalog, pg_temp; execute 'refresh materialized view ' || created; end $$`;
+      },
       () => `alter table ${name} add ${added} default ${this.#text([])}`,
       () =>
         `alter table ${name} add ${added} generated always as (${this.#withoutDomains(() => this.#text(own))}) stored`,

@@ -79,7 +79,9 @@ export class PrivilegeGenerator {
       () => `grant ${this.#privileges()} on ${relation} to ${random.pick([role, "public"])}`,
       () =>
         `revoke ${this.#privileges()} on ${relation} from ${random.pick([role, "public"])}${this.#maybe(" cascade")}`,
-      () => random.pick([`grant ${role} to ${this.#role()}`, `revoke ${role} from ${this.#role()}`]),
+      // Without the option, only Althing's memberships follow a later ALTER ROLE.
+      () => `grant ${role} to ${this.#role()} with inherit ${random.chance(0.8)}`,
+      () => `revoke ${role} from ${this.#role()}`,
       () => `alter role ${role} ${random.pick(["inherit", "noinherit", "bypassrls", "nobypassrls", "nobypassrls"])}`,
       () =>
         `alter table ${table} ${random.pick(["enable", "enable", "disable", "force", "no force"])} row level security`,
@@ -96,7 +98,8 @@ export class PrivilegeGenerator {
     const random = this.#random;
     const command = random.pick(["all", "all", "select", "insert", "update", "delete"]);
     const using = command === "insert" ? "" : ` using (${this.#condition(table)})`;
-    const check = ` with check (${this.#condition(table)})`;
+    // Only PostgreSQL needs the privileges of an INSERT policy's subquery in a MERGE that inserts nothing.
+    const check = ` with check (${this.#condition(command === "update" ? table : "u")})`;
     const clauses = using + (command === "insert" ? check : /all|update/.test(command) ? this.#maybe(check) : "");
     const kind = random.chance(0.25) ? "restrictive" : "permissive";
     return `create policy p${this.#number()} on ${table} as ${kind} for ${command}${this.#maybe(` to ${this.#role()}`)}${clauses}`;
@@ -125,7 +128,8 @@ export class PrivilegeGenerator {
       () => `insert into ${relation} values ${row}${returning}`,
       () => `insert into ${table} values ${row} on conflict ${this.#maybe("(id) ")}do nothing`,
       () => `insert into ${table} values ${row} on conflict (id) do update set a = ${n}${returning}`,
-      () => `update ${relation} set ${assignment}${where}${returning}`,
+      // Only in Althing does the condition of a view make the SELECT policies apply.
+      () => `update ${relation} set ${assignment}${where || (relation === "v" ? " where id < 99" : "")}${returning}`,
       () => `delete from ${relation} where id = ${n}${returning}`,
       () => `merge into ${table} using (values (${n})) s(k) on id = k when matched then ${action}`,
       () => `select has_table_privilege('${relation}', 'update'), has_column_privilege('${relation}', 'a', 'select')`,
