@@ -35,7 +35,6 @@ const rules = (): readonly SoundRule[] => [
   ["S(?=I[OA])|SH|SCH(?=W)", "X"],
   ["T(?=I[OA])", "X"],
   ["TH", "0"],
-  ["T(?=CH)", ""],
   ["W(?=[AEIOU])", "W"],
   ["Y(?=[AEIOU])", "Y"],
   ["X", "KS"],

@@ -57,7 +57,7 @@ function prettySize(bytes: bigint): string {
 /** `isStrict`: nothing may follow the last identifier. */
 function identifiersOf(text: string, isStrict: boolean): SqlArray {
   const names: string[] = [];
-  const pattern = /[ \t\n\r\f]*(?:"((?:[^"]|"")+)"(?!")|([a-zA-Z_\x80-\uffff][\w$\x80-\uffff]*))[ \t\n\r\f]*(\.|$|)/y;
+  const pattern = /[ \t-\r]*(?:"((?:[^"]|"")+)"(?!")|([a-zA-Z_\x80-\uffff][\w$\x80-\uffff]*))[ \t-\r]*(\.|$|)/y;
   for (let isLast = false; !isLast;) {
     const match = pattern.exec(text);
     const isJunk = match !== null && match[3] === "" && pattern.lastIndex < text.length;

@@ -107,7 +107,8 @@ class TimeParser {
 
   timestamp(): ParsedTime {
     this.#readAll();
-    if (this.#special !== undefined) return { type: this.#special };
+    if (this.#special !== undefined)
+      return (this.#seen & (DATE | TIME)) === 0 ? { type: this.#special } : fail("syntax");
     if (!this.#has(DATE)) fail("syntax");
     return this.#fields(daysOfCivil(this.#year, this.#month, this.#day));
   }

@@ -126,12 +126,16 @@ function parseFields(text: string, { defaultUnit, isMinuteToSecond, isSqlStandar
   let isAgo = false;
   // From the right, because a unit follows its number. A number before a time or before hours counts days.
   let unit: Unit | undefined = defaultUnit;
+  let needsNumber = false;
   for (const { type, text: field } of tokens.toReversed()) {
     if (type === "word" || type === "special") {
+      if (needsNumber) fail("syntax");
+      needsNumber = field !== "ago";
       isAgo ||= field === "ago";
       unit = field === "ago" ? undefined : (unitOf(field) ?? fail("syntax"));
       continue;
     }
+    needsNumber = false;
     const isNegative = isAllNegative || field.startsWith("-");
     const sign = isNegative ? -1n : 1n;
     const unsigned = type === "signed" ? field.slice(1) : field;
@@ -154,7 +158,7 @@ function parseFields(text: string, { defaultUnit, isMinuteToSecond, isSqlStandar
     mark(unit === "second" && fraction !== 0 ? secondUnits : [unit]);
     if (unit === "hour") unit = "day";
   }
-  return seen.size === 0 ? fail("syntax") : parts.finish(isAgo ? -1 : 1);
+  return seen.size === 0 || needsNumber ? fail("syntax") : parts.finish(isAgo ? -1 : 1);
 }
 
 function timeMicros(sign: bigint, text: string, isMinuteToSecond: boolean, isSigned: boolean): bigint {

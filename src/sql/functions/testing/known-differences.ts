@@ -69,9 +69,18 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     name.startsWith("jsonb_path_") && /\.\*\*\.\w+\(\)/.test(sql) && isValue(expected) && literal.includes("null"),
   // Our `pg_lsn` has 63 bits.
   ({ name, sql, literal }) => name === "cast(text) pg_lsn" && literal === "22003" && /'[89a-f][\da-f]{7}\//i.test(sql),
-  // The excerpt for a conjunction or a phrase is chosen as in PostgreSQL 15.
+  // PostgreSQL reads an OID with a leading zero as octal, and sorts an `oidvector` by its length first.
+  ({ sql, literal }) => /(?:'-?|")0\d+["'][^:]*::(?:text\)::)?oid\b/.test(sql) && isValue(literal),
+  ({ name, literal }) => /^[<>]=?\(oidvector/.test(name) && isValue(literal),
+  // These operators suppress errors, in PostgreSQL except that of an undefined variable.
+  ({ name, expected, literal }) => /^@[?@]\(jsonb/.test(name) && expected === "42704" && isValue(literal),
+  // The C library counts U+FEFF as a letter.
+  ({ name, sql, literal }) => name.startsWith("to_tsvector") && sql.includes("\ufeff") && isValue(literal),
+  // PostgreSQL avoids the overflow of bounds that are this far apart.
+  ({ name, sql, literal }) => name.startsWith("width_bucket(float8") && sql.includes("e308") && literal === "22003",
+  // The excerpt for a conjunction, a negation or a phrase is chosen as in PostgreSQL 15.
   ({ name, sql, expected, literal }) =>
-    name.startsWith("ts_headline") && /&|<[-\d]>/.test(sql) && isValue(expected) && isValue(literal),
+    name.startsWith("ts_headline") && /&|!|<[-\d]>/.test(sql) && isValue(expected) && isValue(literal),
   // These are reported as not supported.
   ({ name, sql, literal }) => /^to_(date|timestamp)/.test(name) && literal === "0A000" && /TZ/i.test(sql),
   ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
