@@ -70,7 +70,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   // Our `pg_lsn` has 63 bits.
   ({ name, sql, literal }) => name === "cast(text) pg_lsn" && literal === "22003" && /'[89a-f][\da-f]{7}\//i.test(sql),
   // PostgreSQL reads an OID with a leading zero as octal, and sorts an `oidvector` by its length first.
-  ({ sql, literal }) => /(?:'-?|")0\d+["'][^:]*::(?:text\)::)?oid\b/.test(sql) && isValue(literal),
+  ({ sql, literal }) => /['"][\s+-]*0\d+\s*["'][^:]*::(?:text\)::)?oid\b/.test(sql) && isValue(literal),
   ({ name, literal }) => /^[<>]=?\(oidvector/.test(name) && isValue(literal),
   // These operators suppress errors, in PostgreSQL except that of an undefined variable.
   ({ name, expected, literal }) => /^@[?@]\(jsonb/.test(name) && expected === "42704" && isValue(literal),
