@@ -129,7 +129,8 @@ export class PrivilegeGenerator {
       () => `insert into ${table} values ${row} on conflict ${this.#maybe("(id) ")}do nothing`,
       () => `insert into ${table} values ${row} on conflict (id) do update set a = ${n}${returning}`,
       // Only in Althing does the condition of a view make the SELECT policies apply.
-      () => `update ${relation} set ${assignment}${where || (relation === "v" ? " where id < 99" : "")}${returning}`,
+      () =>
+        `update ${relation} set ${assignment}${where === "" && relation === "v" ? " where id < 99" : where}${returning}`,
       () => `delete from ${relation} where id = ${n}${returning}`,
       () => `merge into ${table} using (values (${n})) s(k) on id = k when matched then ${action}`,
       () => `select has_table_privilege('${relation}', 'update'), has_column_privilege('${relation}', 'a', 'select')`,
