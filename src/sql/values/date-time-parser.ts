@@ -262,7 +262,7 @@ class TimeParser {
   }
 
   #readLabelled(label: string, text: string): void {
-    this.#label = this.#special = undefined;
+    this.#label = undefined;
     const [integer = "", decimals] = text.split(".");
     const value = int4Of(integer);
     if (decimals !== undefined && !["j", "t", "s"].includes(label)) fail("syntax");
@@ -362,7 +362,6 @@ class TimeParser {
     } else if (word.type === "allballs") {
       this.#mark(TIME);
       this.#setZone(fixedZone(0));
-      this.#special = undefined;
     } else if (word.type === "now") this.#readNow();
     else if (word.type !== "ignored") this.#readDateKeyword(word);
   }
@@ -375,7 +374,6 @@ class TimeParser {
     this.#mark(DATE);
     this.#setDays(days);
     this.#setZone(fixedZone(eastSeconds));
-    this.#special = undefined;
   }
 
   #readDateKeyword(word: TimeKeyword): void {
@@ -384,7 +382,6 @@ class TimeParser {
     else if (word.type === "relative-day") {
       this.#mark(DATE);
       this.#setDays(this.#now().days + word.days);
-      this.#special = undefined;
     } else if (word.type === "month") {
       // In "8 jan 1999" the 8 was read as a month.
       const wasDay = this.#has(MONTH) && !this.#hasMonthName && this.#month >= 1 && this.#month <= 31;
