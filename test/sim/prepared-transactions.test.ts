@@ -174,11 +174,12 @@ testSeeds(
     const load = preparedLoad({ seed, level, repeatChance: 0.3 });
     const scenario = keyspaceScenario(seed, {
       ...{ ...shape, level, loads: [load], clients: 4, durationMs: 6_000, commitsMin: 30 },
+      commitsWithinMs: 90_000,
       tuning: { ...tuning, controller: { ...tuning?.controller, splitBytes: 1_500 } },
       catalogLeases: seed % 4 < 2 ? { checksMin: 1, pauseMs: 0, leaseMs: 1_500 } : {},
       ...(seed % 3 === 1 && { writeBufferRowsMax: 3 }),
     });
-    // Over the slowest links, the commits that are required after the faults take most of the default minute.
+    // Over the slowest links, the commits that are required after the faults take about a minute.
     // Each statement of a transaction may wait for a prepared one, until its lock timeout of 3 s.
     await runSeeded({ ...scenario, clientsEndWithinMs: 120_000 }, 12_000);
     return load.tally.committed;

@@ -312,14 +312,20 @@ function filesOf({ files }: KeyspaceNode["node"]): NodeFiles {
 const keyspaceOf = ({ node }: KeyspaceNode, branch: Branch | undefined): BranchKeyspace =>
   branchesOf(node).keyspaceOf(branch?.id ?? MAIN_BRANCH);
 
-async function transfer({ random }: Pick<Client, "random">, { database }: BranchKeyspace): Promise<void> {
+/** Another client may reset or delete the branch meanwhile, which ends a commit with an unknown outcome. */
+async function transfer({ random }: Pick<Client, "random">, { database, ended }: BranchKeyspace): Promise<void> {
   const [from = "", to = ""] = random.shuffle([...ACCOUNTS]);
   const amount = random.between(1, 99);
-  await database.transaction(async (tx) => {
-    const [has = 0, gets = 0] = await tx.getMany<number>([from, to]);
-    tx.put(from, has - amount);
-    tx.put(to, gets + amount);
-  });
+  try {
+    await database.transaction(async (tx) => {
+      const [has = 0, gets = 0] = await tx.getMany<number>([from, to]);
+      tx.put(from, has - amount);
+      tx.put(to, gets + amount);
+    });
+  } catch (error) {
+    if (hasCode(error, "OUTCOME_UNKNOWN")) ended.throwIfAborted();
+    throw error;
+  }
 }
 
 async function putFile(objects: ObjectStore, key: string): Promise<void> {

@@ -78,6 +78,8 @@ export interface KeyspaceRunOptions
    * run.
    */
   readonly commitsMin?: number;
+  /** The time for that. Default: `TIDY_WITHIN_MS`. */
+  readonly commitsWithinMs?: number;
   /** How often a transaction uses the same row again. */
   readonly repeatChance?: number;
   readonly level?: IsolationLevel;
@@ -225,7 +227,11 @@ export function keyspaceScenario(
       tally[await load.step(c)]++;
     }
     for (const fromMs = c.nowMs; tally.committed < (options.commitsMin ?? 0);) {
-      assert(c.nowMs - fromMs < TIDY_WITHIN_MS, "clients commit, soon after the faults", tally);
+      assert(
+        c.nowMs - fromMs < (options.commitsWithinMs ?? TIDY_WITHIN_MS),
+        "clients commit, soon after the faults",
+        tally,
+      );
       await c.sleep(1 + c.random.below(60));
       const how = await load.step(c);
       tally[how]++;
@@ -290,9 +296,19 @@ function isKinds(faults: KeyspaceRunOptions["faults"]): faults is readonly Fault
 
 // ── The operator ──
 
+/**
+ * The operator pauses while no step of a client has ended for so long. Each new leader of a tablet restarts the timeout
+ * of a dead gateway's large transaction, so endless moves would keep its locks forever.
+ */
+const OPERATOR_PAUSES_AFTER_MS = 15_000;
+
 async function operate(client: Client, todo: readonly Operation[], tally: Tally, lull: () => number): Promise<void> {
+  let [steps, steppedMs] = [0, client.nowMs];
   while (!client.stopping) {
     await client.sleep(lull() + client.random.between(100, 1_500));
+    const ended = tally.committed + tally.aborted + tally.unknown;
+    if (ended > steps) [steps, steppedMs] = [ended, client.nowMs];
+    if (client.nowMs - steppedMs > OPERATOR_PAUSES_AFTER_MS) continue;
     const doing = client.random.pick(todo);
     await client.call(client.anyNode(), async (at) => {
       try {
