@@ -232,7 +232,9 @@ test.each([wide, null])(
       const crashMs = client.nowMs + crash.atMs;
       await cluster.createBucket();
       await cluster.setPolicy(layout);
-      await cluster.store([...SIZES, 4 * BLOB_BYTES], 5); // no node knows that the blobs of a lost writer are settled
+      // The blobs of a file share their nodes, so it takes several files for every node to have a piece.
+      const sizes = [...SIZES, 4 * BLOB_BYTES, ...[200, 300, 400].map((extra) => BLOB_BYTES + extra)];
+      await cluster.store(sizes, 5); // no node knows that the blobs of a lost writer are settled
       await cluster.settled(layout);
       await cluster.until("a backup holds the blobs", ({ database }) => blobHoldRows(database).create("backup", {}));
       await cluster.removeFiles({ isHeld: true });

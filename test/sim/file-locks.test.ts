@@ -68,10 +68,12 @@ class Link implements InodeService {
       this.send(({ files }) => files.inodes.write(request, bytes));
     const { random } = this.#client;
     if (random.below(5) === 0) {
-      // The request is delayed on its way, and the client gives up.
-      void this.#client
-        .sleep(random.below(600))
-        .then(() => this.#client.call(this.#client.anyNode(), ({ files }) => files.inodes.write(request, bytes)));
+      // The request is delayed on its way, and the client gives up. It may have closed its session on arrival.
+      const late = ({ files }: FilesNode): Promise<unknown> =>
+        files.inodes.write(request, bytes).catch((error: unknown) => {
+          if (!isSessionEnded(error)) throw error;
+        });
+      void this.#client.sleep(random.below(600)).then(() => this.#client.call(this.#client.anyNode(), late));
       throw new AlthingError("TIMEOUT", "Cannot write: no response");
     }
     if (random.below(3) === 0) await attempt(); // the response is lost
