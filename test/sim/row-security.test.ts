@@ -58,10 +58,13 @@ async function compare(seed: number): Promise<number> {
   const after = await observe(session, seed);
   for (const [i, outcome] of before.entries()) expect(after[i], outcome.text).toEqual(outcome);
 
-  // The valid errors: the cast of a word, a conflict with a hidden row, and a MERGE with a repeated source row.
+  // The valid errors: the cast of a word, a conflict with a hidden row, a MERGE with a repeated source row, and the
+  // insertion of a null from an outer join.
   const failed = before.filter(({ result }) => ERROR.test(result));
-  for (const { result, text } of failed)
-    expect(result, text).toMatch(/^22P02 .*"word |^22012 |^42501 new row|^21000 MERGE/);
+  for (const { result, text } of failed) {
+    if (result.startsWith("23502 ")) expect(text).toMatch(/INSERT .* (?:LEFT|RIGHT|FULL) JOIN /);
+    else expect(result, text).toMatch(/^22P02 .*"word |^22012 |^42501 new row|^21000 MERGE/);
+  }
   return 1 - failed.length / before.length;
 }
 

@@ -176,7 +176,7 @@ async function rebuilt(client: Client): Promise<readonly unknown[]> {
 async function play(
   consensus: ConsensusEngine,
   story: (client: Client, disks: DamagedDisks) => Promise<void>,
-  more: Partial<Scenario<KeyspaceNode>> = {},
+  { nodes = 3, ...more }: Partial<Scenario<KeyspaceNode>> = {},
 ) {
   const disks = new DamagedDisks();
   let isTold = false;
@@ -198,7 +198,7 @@ async function play(
     await story(client, disks);
     isTold = true;
   };
-  const options = { consensus, loads: [], durationMs: 40_000, engines: disks.engines, operations };
+  const options = { consensus, nodes, loads: [], durationMs: 40_000, engines: disks.engines, operations };
   await runSimulation({ ...keyspaceScenario(1, options), ...more });
   expect(isTold).toBe(true);
 }
@@ -442,6 +442,27 @@ test("scrub/findings-stay: without a majority that agrees, a tablet is reported,
   return play("raft", story, {
     faults: [{ type: "crash", atMs: 8_000, node: 3, mode: "power", downMs: 15_000 }],
     tolerates: ({ type }) => type === "tablet-inconsistent",
+  });
+});
+
+test("a voter that a move has not replaced yet takes part in the majority", () => {
+  const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
+    const moveTo = (nodes: readonly number[]): Promise<void> =>
+      call(client, 1, async ({ keyspace: { admin, map } }) => {
+        void admin.move(map.at(keyOf("y")).descriptor.tablet, nodes.map(nodeId)).catch(ignoreOperatingError);
+      });
+    await moveTo([1, 2, 3]);
+    await client.sleep(5_000);
+    await checkpoint(client, 2);
+    await client.sleep(12_000 - client.nowMs);
+    await moveTo([1, 2, 4]); // node 4 is down
+    await client.sleep(500);
+    expect(disks.damage(2, "checksum", "y")).toBe(true);
+    expect(await scrub(client)).toMatchObject({ rebuilt: 1, inconsistent: [] });
+  };
+  return play("raft", story, {
+    nodes: 4,
+    faults: [{ type: "crash", atMs: 10_000, node: 4, mode: "power", downMs: 25_000 }],
   });
 });
 

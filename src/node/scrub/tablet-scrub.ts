@@ -17,7 +17,7 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { NodeCalls } from "../../group/peers/node-calls.ts";
-import { type BranchId, MAIN_BRANCH, type TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import { type BranchId, MAIN_BRANCH } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { TabletMaps } from "../../keyspace/tablet-maps.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
@@ -58,6 +58,7 @@ export interface TabletScrubOptions {
 interface Outcome extends Verdict {
   /** As in `CheckedTablet`. */
   readonly end: string | null;
+  readonly voters: readonly NodeId[];
 }
 
 const ENTRY = "scrub";
@@ -175,11 +176,13 @@ export class TabletScrub {
     const { meta, ports } = this.#options;
     const key = Uint8Array.from(cursor.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
     let isInconsistent = false;
+    let voters: readonly NodeId[] = [];
     for (let attempt = 1; ; attempt++) {
       if (!map().isBootstrapped) return { pass, end: null }; // the branch was deleted
-      const { descriptor } = map().at(key);
-      const { tablet, range } = descriptor;
-      const outcome = await this.#check(descriptor, signal);
+      const { tablet, range, replicas } = map().at(key).descriptor;
+      // During a move the descriptor names the new replicas, while the old ones may still be the voters.
+      const outcome = await this.#check(tablet, [...new Set([...replicas, ...voters])], signal);
+      voters = outcome?.voters ?? voters;
       // scrub/covers-all-keys. Hexadecimal keys sort as their bytes do. A split may have taken the cursor's key away.
       const covers = outcome !== undefined && (outcome.end === null || outcome.end > cursor);
       const isComplete = covers && outcome.isComplete;
@@ -206,7 +209,7 @@ export class TabletScrub {
   }
 
   /** Compares the replicas, and has the outvoted ones rebuilt. Undefined: no replica has applied the command. */
-  async #check({ tablet, replicas }: TabletDescriptor, signal: AbortSignal): Promise<Outcome | undefined> {
+  async #check(tablet: GroupId, replicas: readonly NodeId[], signal: AbortSignal): Promise<Outcome | undefined> {
     const { clock, random } = this.#options.ports;
     const check = random.below(0x1_0000_0000);
     const ask = async (type: CheckRequest["type"], nodes: readonly NodeId[]): Promise<Map<NodeId, CheckResponse>> =>
@@ -227,7 +230,7 @@ export class TabletScrub {
     const confirmed = await ask("rebuild", verdict.outvoted);
     const outvoted = verdict.outvoted.filter((node) => confirmed.get(node)?.result.type !== "unknown");
     const isComplete = verdict.isComplete && outvoted.length === verdict.outvoted.length;
-    return { ...verdict, outvoted, isComplete, end: checked.end };
+    return { ...verdict, outvoted, isComplete, end: checked.end, voters: checked.voters };
   }
 
   async #call(node: NodeId, request: CheckRequest, signal: AbortSignal): Promise<[NodeId, CheckResponse]> {
