@@ -522,7 +522,7 @@ test("a pass continues under the next leader, and covers a tablet that is split 
 
 testSeeds(
   "corrupt rows and scrubs during transactions, splits, merges, moves and GC",
-  { usual: 2, long: 200 },
+  { usual: [1, 34], long: 200 }, // 34: a corrupt segment is shared with a child that is not open yet
   async (seed) => {
     const disks = new DamagedDisks();
     const reasons: unknown[] = [];

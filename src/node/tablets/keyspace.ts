@@ -176,7 +176,7 @@ export class Keyspace {
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes, freesMore) => this.#space.hasSpaceForDeleted(bytes, freesMore),
       isSpaceLow: () => this.#space.isLow,
-      onTabletDamage: (tablets, { message }) => tablets.every((id) => this.#replicas.rebuild(id, "checksum", message)),
+      onTabletDamage: (tablets, { message }) => this.#replicas.rebuildOwners(tablets, message),
       onSegmentWork: () => this.#gcWorker.wake(),
       fail,
     });

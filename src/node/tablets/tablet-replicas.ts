@@ -199,6 +199,15 @@ export class TabletReplicas<Service extends ReplicaService> {
     return true;
   }
 
+  /**
+   * The same for all tablets that share a corrupt segment. The child of a split may not be open yet: it is rebuilt when
+   * it reads the segment itself.
+   */
+  rebuildOwners(tablets: readonly GroupId[], why: string): boolean {
+    const open = tablets.filter((tablet) => this.#replicas.has(tablet));
+    return (this.#isStarted && open.length > 0 ? open : tablets).every((id) => this.rebuild(id, "checksum", why));
+  }
+
   /** Opens the replicas that this node had when it stopped. Fails as `GroupHost.open` and `TabletEngine.open` do. */
   async openHeldTablets(): Promise<void> {
     const { host, engine, map } = this.#options;
