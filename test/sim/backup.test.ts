@@ -57,6 +57,8 @@ beforeAll(loadParser);
 
 const seeds = { usual: 1, long: 40 };
 
+/** Unlike TCP, the simulated network may drop a request for work, which is sent again after three minutes. */
+const JOB_MS = 300_000;
 const TARGET = "/backups";
 const KEY = new Uint8Array(32).fill(1);
 const SECRETS = { key: Buffer.from(KEY).toString("base64") };
@@ -108,7 +110,8 @@ class World {
       this.#backups.set(running, backups);
       return running;
     };
-    await this.simulate({ ...scenario, ...(options.clock && { clock: options.clock }), factory: { start } });
+    const clock = options.clock && { clock: options.clock };
+    await this.simulate({ ...scenario, ...clock, factory: { start }, clientsEndWithinMs: JOB_MS });
   }
 
   /** Calls any node until one succeeds. */
@@ -141,7 +144,7 @@ class World {
     for (const startMs = client.nowMs; ; await client.sleep(200)) {
       const job = await this.call(client, ({ jobs }) => jobs.get(id));
       if (job.finishedAtMs !== null) return job;
-      assert(client.nowMs - startMs < 120_000, "the job ends", job);
+      assert(client.nowMs - startMs < JOB_MS, "the job ends", job);
     }
   }
 
