@@ -298,6 +298,9 @@ export function filesScenario(
     for (;;) {
       const why = (await move?.unfinished(c)) ?? (await untidy(c)) ?? (await wrongCopy(c));
       if (why === undefined) break;
+      // A copy that a substitute took for a slow or full owner stays until the next audit, which may be the daily one.
+      if (move === undefined && /, which [\d,]+ should have$/.test(why))
+        await c.call(c.anyNode(), async ({ files }) => files.contents.requestAudit());
       assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "copies are complete and without garbage soon after the faults", {
         why,
       });
