@@ -8,7 +8,13 @@ import { Coordinator } from "../../src/txn/gateway/coordinator.ts";
 import { LocalParticipant } from "../../src/txn/local/local-participant.ts";
 import { LocalTablet } from "../../src/txn/local/local-tablet.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
-import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import {
+  hasSlowLinks,
+  type KeyspaceNode,
+  type KeyspaceRunOptions,
+  keyspaceScenario,
+  shapeOf,
+} from "./lib/keyspace-scenario.ts";
 import { changeTablets } from "./lib/planned-changes.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
@@ -127,7 +133,9 @@ async function run(seed: number, options: Partial<KeyspaceRunOptions>, simulate 
   const { tuning, ...shape } = shapeOf(seed);
   const nodes = seed % 3 === 0 ? 1 : 3;
   const all = { ...shape, consensus: "raft", nodes, tuning: { ...tuning, commitForm: "staged" }, ...options } as const;
-  await simulate(keyspaceScenario(seed, { durationMs: 6_000, commitsMin: 60, ...all }));
+  // Over slow links the transfers, which wait for each other, take about a second each.
+  const commitsMin = hasSlowLinks(seed) ? 20 : 60;
+  await simulate(keyspaceScenario(seed, { durationMs: 6_000, commitsMin, ...all }));
   const single = commits.mock.results.filter(({ value }) => value !== undefined).length;
   const counts = { local: ends.mock.calls.length, handed: takeOvers.mock.calls.length, single };
   vi.restoreAllMocks();

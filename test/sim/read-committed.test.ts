@@ -16,7 +16,7 @@ import {
   workloadNames,
 } from "./lib/read-committed-load.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
-import { runWithoutFaults } from "./lib/stalls.ts";
+import { runWithoutFaults, STALL_MS } from "./lib/stalls.ts";
 
 const TRANSACTIONS_MIN = 20;
 
@@ -41,7 +41,9 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations };
   const options = { ...shape, ...calm, network, tuning: { ...tuning, controller }, readsNow: seed % 3 === 2 };
   const scenario = keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 });
-  await (isReliable ? runWithoutFaults : runSimulation)(scenario);
+  // lock-table/fifo: the posts that have checked a foreign key upgrade its lock ahead of a waiting writer.
+  const stallMs = workload === "posts" ? 2 * STALL_MS : STALL_MS;
+  await (isReliable ? runWithoutFaults(scenario, stallMs) : runSimulation(scenario));
   return load.tally;
 }
 

@@ -10,7 +10,7 @@ export async function changeTablets(client: SimClient<KeyspaceNode>): Promise<vo
   await client.sleep(1_000);
   for (let round = 0; round < 4; round++) {
     // A request backs off for up to 500 ms, so it could meet every one of an unbroken series of changes (sim/no-stall).
-    if (round === 2) await client.sleep(600);
+    if (round > 0) await client.sleep(600);
     await client.call(1, async ({ keyspace: { admin } }) => {
       const { tablet } = random.pick(await admin.tablets());
       await admin.split(tablet, undefined).catch(ignoreOperatingError); // it may have a single key
