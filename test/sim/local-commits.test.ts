@@ -15,7 +15,7 @@ import {
   keyspaceScenario,
   shapeOf,
 } from "./lib/keyspace-scenario.ts";
-import { changeTablets } from "./lib/planned-changes.ts";
+import { changeTablets, QUEUE_STALL_MS } from "./lib/planned-changes.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
 import { runSeeded, runWithoutFaults } from "./lib/stalls.ts";
@@ -198,7 +198,7 @@ testSeeds(
   { usual: [], long: 40 },
   (seed) => {
     const options = { loads: [transferLoad(false)], clients: 6, tuning: {}, operations: changeTablets };
-    return run(seed, options, runWithoutFaults);
+    return run(seed, options, (scenario) => runWithoutFaults(scenario, QUEUE_STALL_MS));
   },
   (runs) => expect(sumOf(runs, ({ handed }) => handed)).toBeGreaterThan(0),
 );

@@ -8,7 +8,7 @@ import { drawNetwork } from "../../src/sim/faults/swarm.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
-import { changeTablets } from "./lib/planned-changes.ts";
+import { changeTablets, QUEUE_STALL_MS } from "./lib/planned-changes.ts";
 import {
   type ReadCommittedTally,
   readCommittedLoad,
@@ -42,7 +42,7 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   const options = { ...shape, ...calm, network, tuning: { ...tuning, controller }, readsNow: seed % 3 === 2 };
   const scenario = keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 });
   // lock-table/fifo: the posts that have checked a foreign key upgrade its lock ahead of a waiting writer.
-  const stallMs = workload === "posts" ? 2 * STALL_MS : STALL_MS;
+  const stallMs = workload === "posts" || faults === "planned" ? QUEUE_STALL_MS : STALL_MS;
   await (isReliable ? runWithoutFaults(scenario, stallMs) : runSimulation(scenario));
   return load.tally;
 }
