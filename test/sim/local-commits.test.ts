@@ -13,6 +13,7 @@ import {
   type KeyspaceNode,
   type KeyspaceRunOptions,
   keyspaceScenario,
+  SLOW_HISTORY_MS,
   shapeOf,
 } from "./lib/keyspace-scenario.ts";
 import { changeTablets, QUEUE_STALL_MS } from "./lib/planned-changes.ts";
@@ -132,9 +133,15 @@ async function run(seed: number, options: Partial<KeyspaceRunOptions>, simulate 
   const [ends, takeOvers] = [vi.spyOn(LocalParticipant.prototype, "end"), vi.spyOn(Coordinator.prototype, "takeOver")];
   const { tuning, ...shape } = shapeOf(seed);
   const nodes = seed % 3 === 0 ? 1 : 3;
-  const all = { ...shape, consensus: "raft", nodes, tuning: { ...tuning, commitForm: "staged" }, ...options } as const;
-  // Over slow links the transfers, which wait for each other, take about a second each.
-  const commitsMin = hasSlowLinks(seed) ? 20 : 60;
+  // With round trips of 15 ms the transfers, which wait for each other, take seconds: longer than the usual history.
+  const isSlow = hasSlowLinks(seed, 2);
+  const staged = {
+    ...tuning,
+    ...(isSlow && { controller: { historyMs: SLOW_HISTORY_MS } }),
+    commitForm: "staged",
+  } as const;
+  const all = { ...shape, consensus: "raft", nodes, tuning: staged, ...options } as const;
+  const commitsMin = isSlow ? 20 : 60;
   await simulate(keyspaceScenario(seed, { durationMs: 6_000, commitsMin, ...all }));
   const single = commits.mock.results.filter(({ value }) => value !== undefined).length;
   const counts = { local: ends.mock.calls.length, handed: takeOvers.mock.calls.length, single };

@@ -136,7 +136,7 @@ const HISTORY_MS = 1_000;
  * On the slowest links, DDL takes longer than `HISTORY_MS`, and would lose its snapshot in every attempt. With pages of
  * one row, loading the catalog alone would take 4 s.
  */
-const SLOW_HISTORY_MS = 4_000;
+export const SLOW_HISTORY_MS = 4_000;
 const TIDY_WITHIN_MS = 45_000;
 
 /** All kinds of faults that a cluster survives if a majority of its disks is undamaged. */
@@ -156,9 +156,9 @@ export const keyspaceFaults: readonly FaultKind[] = [
   "kill-at-write",
 ];
 
-/** Whether the simulator will draw its slowest network for this seed, with round trips of about 50 ms. */
-export const hasSlowLinks = (seed: number): boolean =>
-  drawNetwork(new World(seed, nodeSimHost).prng.fork()).link.delayMeanMs > 10;
+/** Whether the simulator will draw a slow network for this seed: by default its slowest, with round trips of 50 ms. */
+export const hasSlowLinks = (seed: number, meanMs = 10): boolean =>
+  drawNetwork(new World(seed, nodeSimHost).prng.fork()).link.delayMeanMs > meanMs;
 
 /**
  * What a seed runs: its number decides the engine, size, isolation level and form, so the number identifies the run.
