@@ -52,6 +52,7 @@ const TEST_LOCK_MS = 7_000;
 class Link implements InodeService {
   /** No request leaves, as if the client's process were suspended. */
   isSuspended = false;
+  isClosed = false;
   readonly #client: SimClient<FilesNode>;
 
   constructor(client: SimClient<FilesNode>) {
@@ -68,11 +69,8 @@ class Link implements InodeService {
       this.send(({ files }) => files.inodes.write(request, bytes));
     const { random } = this.#client;
     if (random.below(5) === 0) {
-      // The request is delayed on its way, and the client gives up. It may have closed its session on arrival.
-      const late = ({ files }: FilesNode): Promise<unknown> =>
-        files.inodes.write(request, bytes).catch((error: unknown) => {
-          if (!isSessionEnded(error)) throw error;
-        });
+      // The request is delayed on its way, and the client gives up.
+      const late = this.#unlessClosed(({ files }) => files.inodes.write(request, bytes));
       void this.#client.sleep(random.below(600)).then(() => this.#client.call(this.#client.anyNode(), late));
       throw new AlthingError("TIMEOUT", "Cannot write: no response");
     }
@@ -80,11 +78,23 @@ class Link implements InodeService {
     return await attempt();
   };
 
+  /** A write or a heartbeat may arrive after the client has closed its session. That is no expiry (sim/no-stall). */
+  #unlessClosed<T>(run: (node: FilesNode) => Promise<T>): typeof run {
+    return (node) =>
+      run(node).catch((error: unknown) => {
+        throw this.isClosed && isSessionEnded(error)
+          ? new AlthingError("REQUEST_INVALID", "Cannot use a closed session")
+          : error;
+      });
+  }
+
   async send<T>(run: (node: FilesNode) => Promise<T>, timeoutMs = 2_000): Promise<T> {
     const client = this.#client;
     for (let attempt = 0; ; attempt++, await client.sleep(50)) {
       while (this.isSuspended) await client.sleep(100);
-      const call = await client.call(client.anyNode(), run, { timeoutMs: timeoutMs + 200 * attempt });
+      const call = await client.call(client.anyNode(), this.#unlessClosed(run), {
+        timeoutMs: timeoutMs + 200 * attempt,
+      });
       if (call.type === "response") return call.value;
       if (call.type !== "error") continue;
       const { error } = call;
@@ -169,6 +179,7 @@ testSeeds("appends under a lock are exclusive, fenced and applied once", { usual
       });
       await c.sleep(c.random.below(300));
     }
+    link.isClosed = true;
     await sessions.close();
     if (--working > 0) return;
 
