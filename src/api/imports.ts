@@ -7,7 +7,11 @@ import { route } from "./route.ts";
 
 export const sslModes = ["disable", "prefer", "require", "verify-ca", "verify-full"] as const;
 
-const name = v.pipe(textUpTo(63), v.nonEmpty("must not be empty"));
+const name = v.pipe(
+  textUpTo(63),
+  v.nonEmpty("must not be empty"),
+  v.check((given) => given.isWellFormed(), "must be valid Unicode"),
+);
 const pem = optional(textUpTo(512 * 1024, "must have at most 512 KiB"));
 
 const source = fields({
