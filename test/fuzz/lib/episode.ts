@@ -3,8 +3,11 @@ import { enableCompileCache, flushCompileCache, registerHooks } from "node:modul
 import { parentPort, workerData } from "node:worker_threads";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Job, Report } from "./engine.ts";
+import { refuseOtherHosts } from "./loopback-only.ts";
 import { Progress } from "./progress.ts";
 import type { Episode, Target } from "./target.ts";
+
+refuseOtherHosts();
 
 const CHECK_EVERY = 250;
 const progress = new Progress(workerData as SharedArrayBuffer); // from `Engine`
